@@ -20,6 +20,11 @@ const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePattern
 const run = promisify(execFile);
 const storePassword = 'store-password';
 
+/** Returns the code of an operation that the manual names, such as `DescribeConfigs`. */
+function aclOperation(name: string): number {
+  return AclOperationTypes[name.replace(/(?<=[a-z])(?=[A-Z])/, '_').toUpperCase() as 'READ'];
+}
+
 /** A key pair with a self-signed certificate for 127.0.0.1, in a store that Kafka reads, and the certificate as PEM. */
 async function makeCertificate(folder: string): Promise<{ keystore: string; certificate: string }> {
   const keystore = join(folder, 'server.p12');
@@ -175,7 +180,7 @@ describe('a Kafka that asks for TLS and a login', () => {
         resourcePatternType: isPrefix === undefined ? ResourcePatternTypes.LITERAL : ResourcePatternTypes.PREFIXED,
         principal: 'User:carol',
         host: '*',
-        operation: AclOperationTypes[operation!.replace(/(?<=[a-z])(?=[A-Z])/, '_').toUpperCase() as 'READ'],
+        operation: aclOperation(operation),
         permissionType: AclPermissionTypes.ALLOW,
       })),
     );
@@ -189,6 +194,35 @@ describe('a Kafka that asks for TLS and a login', () => {
     expect((await node.fetch('/rpc?key=b&value=1', create)).status).to.equal(200);
     expect(node.output).not.to.match(/authori[sz]/i);
     expect(await oldKeysOf(kafka, topic)).to.deep.equal([]);
+  });
+
+  it('is exported and imported with the rights that docs/YOUR-KAFKA.md lists [nightly]', async function () {
+    this.timeout(120_000);
+    const topics = { export: freshTopicName('export'), import: freshTopicName('import') };
+    await createTopic(kafka, topics.export);
+    await produceRaw(kafka, topics.export, [{ key: 'a', value: '1' }]);
+    const page = await readFile(new URL('../../docs/YOUR-KAFKA.md', import.meta.url), 'utf8');
+    const carol = { principal: 'User:carol', host: '*', permissionType: AclPermissionTypes.ALLOW };
+    const rule = { ...carol, resourcePatternType: ResourcePatternTypes.PREFIXED };
+    const acl = Object.entries(topics).flatMap(([command, topic]) => {
+      const row = page.split('\n').find((line) => line.startsWith(`| \`bitacora ${command}\` |`))!;
+      const [, , operations, group] = row.split(/ *\| */);
+      return [
+        ...operations!.split(', ').map((name) => ({ type: AclResourceTypes.TOPIC, resourceName: topic, name })),
+        { type: AclResourceTypes.GROUP, resourceName: group!.split('`')[1]!, name: group!.split(' ')[0]! },
+      ].map(({ type, resourceName, name }) => ({
+        ...rule,
+        resourceType: type,
+        resourceName,
+        operation: aclOperation(name),
+      }));
+    });
+    await withAdmin(kafka, (admin) => admin.createAcls({ acl }));
+    const login = { ...secure, KAFKA_SASL_USERNAME: 'carol', KAFKA_SASL_PASSWORD: 'no more than this' };
+    const file = join(folder!, 'export');
+    await current.command(['export', '--topic', topics.export, file], login);
+    await current.command(['import', '--topic', topics.import, '--verify', file], login);
+    expect(await rawRecords(kafka, topics.import)).to.have.length(1);
   });
 
   describe('with too few rights', function () {

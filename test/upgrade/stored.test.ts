@@ -370,6 +370,23 @@ for (const commit of releases) {
       }
     });
 
+    itSince('5d5a4538', 'the way back: the broker, the snapshot and the owners of this version', async () => {
+      const ports = { API_PORT: String(await freePort()), BROKER_PORT: String(await freePort()) };
+      const environment = { ...ports, SNAPSHOT_INTERVAL_MS: '600000', VALUE_FORMAT: 'json', INDEXES: 'price' };
+      const newer = await start(current, environment);
+      for (let i = 0; i < 20; i += 1) await put(newer, `row-${i}`, { price: 19 - i });
+      await createKey(newer, 'first');
+      const cheapKeys = await cheapKeysOf(newer);
+      const entries = await entriesOf(newer);
+      await newer.stop();
+
+      const older = await start(old, environment);
+      expect((await older.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 21 });
+      expect(await entriesOf(older)).to.deep.equal(entries);
+      expect(await cheapKeysOf(older)).to.deep.equal(cheapKeys);
+      await createKey(older, 'second');
+    });
+
     itSince('5d5a4538', 'a snapshot of a table that keeps only rows', async () => {
       const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
       const environment = { ...onKafka(), ...own, VALUE_FORMAT: 'json', KEEP: 'rows', KEEP_FIELDS: 'price' };
