@@ -16,7 +16,7 @@ export interface Examination {
   readonly topics: ReadonlyMap<string, TopicDescription | string | undefined>;
   /** The names of some keys that have records in several partitions, by topic. */
   readonly splitKeys?: ReadonlyMap<string, readonly string[]>;
-  /** Whether to assume that nodes will only read the topics that none of them serves yet. */
+  /** Whether to check only the topic settings that affect reads, even if a node writes to the topic. */
   readonly readOnly?: boolean;
 }
 
@@ -50,7 +50,7 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
   const withoutFacts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
   const clusters = clustersOf(facts);
   const settingFaults = [...topics].flatMap(([topic, description]) =>
-    faultsOfTopic(topic, description, facts, isOnlyRead(topic, findings) ?? readOnly),
+    faultsOfTopic(topic, description, facts, readOnly || isOnlyRead(topic, findings)),
   );
   const settings = (harm: Harm): Problem[] =>
     settingFaults.filter((each) => each.harm === harm).map(({ problem, advice }) => ({ problem, advice }));
@@ -150,12 +150,12 @@ function serving(topic: string, facts: Facts): Facts {
   return facts.filter(([, each]) => topicsOf(each).includes(topic));
 }
 
-/** Returns whether all tables of the topic are read-only on all nodes, or undefined if no node reports such a table. */
-function isOnlyRead(topic: string, { nodes }: Findings): boolean | undefined {
+/** Returns whether nodes serve the topic, and all their tables of it are read-only. */
+function isOnlyRead(topic: string, { nodes }: Findings): boolean {
   const tables = nodes
     .flatMap(({ health }) => (typeof health === 'object' ? [...(health.named?.values() ?? [])] : []))
     .filter((table) => table.topic === topic);
-  return tables.length === 0 ? undefined : tables.every(({ refuses }) => refuses === 'read_only');
+  return tables.length > 0 && tables.every(({ refuses }) => refuses === 'read_only');
 }
 
 function absence({ kafka, clusterName, nodes }: Findings): Problem[] {
@@ -170,7 +170,7 @@ function faultsOfTopic(
   topic: string,
   description: TopicDescription | string | undefined,
   facts: Facts,
-  readOnly: boolean | undefined,
+  readOnly: boolean,
 ): readonly (Problem & { readonly harm: Harm })[] {
   if (typeof description === 'string') {
     const advice = 'Use the login of a node: it has the right to describe the topic.';

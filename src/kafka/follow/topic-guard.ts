@@ -50,7 +50,7 @@ export interface TopicFault {
   readonly advice: string;
   /** Whether the setting makes writes fail already. Otherwise, it is only a risk. */
   readonly failsNow?: boolean;
-  /** Whether the setting can make a reader miss a deletion. */
+  /** Whether the setting also harms a node that only reads, for example by making it read more at a start. */
   readonly affectsReads?: boolean;
 }
 
@@ -148,6 +148,7 @@ export function topicFaults(
         advice:
           'Keep the setting if you need these values as the history of keys. ' +
           `To let Kafka remove them for good, run ${alter(topic, 'min.compaction.lag.ms=0')}.`,
+        affectsReads: true,
       },
     );
   }

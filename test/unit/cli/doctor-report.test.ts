@@ -88,10 +88,13 @@ describe('the report of bitacora doctor', () => {
     };
     expect(problemsWith('read_only', 'read_only')).to.deep.equal(['delete.retention.ms']);
     expect(problemsWith('read_only', undefined)).to.deep.equal(['max.message.bytes', 'delete.retention.ms']);
-    // While no node serves the topic, the command's flag decides.
     const unserved = { facts: new Map(), topics: new Map([['prices', { ...description, replicationFactor: 2 }]]) };
     expect(faultsOf(findings, unserved)).to.have.length(2);
-    expect(faultsOf(findings, { ...unserved, readOnly: true })).to.deep.equal([]);
+    const writer = { id: 'n:0', health: { named: new Map([['prices', { topic: 'prices' }]]) }, heardMs: 0 };
+    for (const nodes of [[], [writer]] as unknown as Findings['nodes'][]) {
+      const problems = faultsOf({ ...findings, nodes }, { ...unserved, readOnly: true });
+      expect(problems.filter(({ problem }) => problem.startsWith('Topic'))).to.deep.equal([]);
+    }
   });
 
   it('asks nothing of a topic that nodes only serve as records', () => {

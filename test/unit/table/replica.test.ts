@@ -148,8 +148,9 @@ describe('replica', () => {
       rig.log.describedAs = { maxMessageBytes: 1_000, minCompactionLagMs: 604_800_000, deleteRetentionMs: 1 };
       await rig.run();
       const warnings = rig.lines.filter((line) => line.startsWith('warn: '));
-      expect(warnings).to.have.length(1);
+      expect(warnings).to.have.length(2);
       expect(warnings[0]).to.contain('delete.retention.ms=1');
+      expect(warnings[1]).to.contain('min.compaction.lag.ms=604800000');
     });
 
     it('can be stopped while it waits for the log', async () => {
