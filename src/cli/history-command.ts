@@ -27,6 +27,8 @@ interface VersionJson {
 }
 
 const pageVersions = 100;
+const headerLengthMax = 200;
+const allHeadersLengthMax = 2_000;
 
 export const historyCommand = command({
   path: ['history'],
@@ -34,7 +36,7 @@ export const historyCommand = command({
   takes: 'KEY',
   flags: { limit: { type: integer(1, 1_000_000_000), help: 'Stop after this many versions.' }, ...nodeFlags },
   notes: [
-    'A line has the version, the time, the author, the state and the value, with tabs between them. The state is current, lost or old, and ends in ",deleted" for a deletion. Standard error has the headers of each record, and tells why a record has lost. --json prints all of this on standard output.',
+    'A line has the version, the time, the author, the state and the value, with tabs between them. The state is current, lost or old, and ends in ",deleted" for a deletion. Standard error has the headers of each record, shortened if they are long, and tells why a record has lost. --json prints all of this in full on standard output.',
     'The node searches the whole topic, which takes time if that is large. A token needs the right history or admin.',
   ],
   examples: ['bitacora history order:42', 'bitacora history order:42 --limit 2 --json'],
@@ -68,12 +70,13 @@ export const historyCommand = command({
   },
 });
 
-/** Lists the headers of a version, except the one whose value the line already shows as the author. */
+/** Lists the headers of a version, except the one whose value the line already shows as the author. Shortens long headers and a long list. */
 function headersOf({ headers = [], author }: VersionJson): string {
-  return headers
+  const cut = (text: string, max: number): string => (text.length > max ? `${text.slice(0, max)}…` : text);
+  const texts = headers
     .filter(({ name, value }) => name !== 'bitacora-author' || value !== author)
-    .map(({ name, value, encoding }) => `${name}=${value}${encoding === undefined ? '' : ` (${encoding})`}`)
-    .join(', ');
+    .map(({ name, value, encoding }) => cut(`${name}=${value}`, headerLengthMax) + (encoding ? ` (${encoding})` : ''));
+  return cut(texts.join(', '), allHeadersLengthMax);
 }
 
 function lineOf(name: string, version: VersionJson, json: string, destination: Destination): Buffer {

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { startBrowser } from '../support/browser.ts';
+import { runCli } from '../support/cli-process.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Cluster, type Environment } from '../support/model/cluster.ts';
@@ -161,6 +162,23 @@ describe('the history of a key', function () {
     }
     const { versions } = await historyAt(cluster.doors(0), { key: 'k' });
     expect(versions.map(({ headers }) => headers)).to.deep.equal(lists.toReversed());
+  });
+
+  it('escapes and shortens the headers that the command prints', async () => {
+    const producer = kafkajsClient(stage.broker).producer();
+    await producer.connect();
+    const headers = { trace: 'x'.repeat(50_000), 'a\n': '\x1b[2J', many: Array<string>(5_000).fill('') };
+    const messages = [{ key: 'k', value: '1', partition: 0, headers }];
+    await producer.send({ topic: topic.name, messages }).finally(() => producer.disconnect());
+    await start(1, {}, false);
+    const { stderr } = await runCli(stage.broker, [
+      'history',
+      'k',
+      '--node',
+      `http://127.0.0.1:${cluster.doors(0).ports.http}`,
+    ]);
+    expect(stderr.length).to.be.below(2_100);
+    expect(stderr).to.match(/^0-0 has the headers trace=x+…, a\\n=\\u001b\[2J, many=, .*…\n$/);
   });
 
   it('counts headers towards the size of a page, and loses no version for it', async () => {
