@@ -19,8 +19,8 @@ export function cellsOf(row) {
   return row.cells;
 }
 
-/** @param {Row} row of a table of records */
-export function isDeletion(row) {
+/** Whether a record is a tombstone or has the value `null`. Its row is the same for both. @param {Row} row */
+export function hasNullValue(row) {
   return cellsOf(row).get('$record.value')?.json === 'null';
 }
 

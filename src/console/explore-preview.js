@@ -1,6 +1,6 @@
 // The newest rows of a topic, which the page shows while the table is read.
 import { keyParameter, keyText } from './api.js';
-import { isDeletion } from './cells.js';
+import { hasNullValue } from './cells.js';
 import { h } from './dom.js';
 import { fieldsOf, membersOf, namesOf } from './fields.js';
 import { cellView } from './time.js';
@@ -12,7 +12,7 @@ const columnsMax = 40;
 export function previewTable(entries, format, context) {
   const rows = entries.map((entry) => {
     const fields = fieldsOf(entry, format);
-    return { ...entry, isDeleted: isDeletion({ ...entry, fields }), fields: withRecord(fields) };
+    return { ...entry, isNull: hasNullValue({ ...entry, fields }), fields: withRecord(fields) };
   });
   const names = namesOf(rows).slice(0, columnsMax);
   const titles = ['Key', ...(names.length > 0 ? names : ['Value'])].map((name) =>
@@ -25,7 +25,7 @@ export function previewTable(entries, format, context) {
         'th',
         { scope: 'row' },
         keyText(keyParameter(row.key, row.keyEncoding)) || '""',
-        row.isDeleted && h('strong', ' Deleted'),
+        row.isNull && h('strong', ' Deleted or null'),
       ),
       row.fields
         ? names.map((name) => h('td', cellView(row.fields?.get(name), name, context)))

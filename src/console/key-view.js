@@ -1,7 +1,7 @@
 // Draws one key: its value, its editor, and a conflict with somebody else's write.
 import { keepNote, oldRecordsWarning } from './about.js';
 import { fromBase64, hex, keyText, versionOf } from './api.js';
-import { isDeletion } from './cells.js';
+import { hasNullValue } from './cells.js';
 import { button, bytes, duration, factList, h, verbatim } from './dom.js';
 import { fieldsOf } from './fields.js';
 import { historyView } from './history.js';
@@ -66,7 +66,10 @@ function valueDetail(panel, { entry, forms, headers }) {
   const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
   const isStored = !table?.view;
   const isTombstone =
-    panel.page.isRecords && forms.bytes.length === 0 && isDeletion({ ...entry, fields: fieldsOf(entry, 'json') });
+    isStored &&
+    panel.page.isRecords &&
+    forms.bytes.length === 0 &&
+    hasNullValue({ ...entry, fields: fieldsOf(entry, 'json') });
   const names = formNames(forms).filter((name) => isStored || name === 'JSON');
   const chosen = names.find((name) => name.toLowerCase() === panel.page.place.tab) ?? names[0] ?? 'Hex';
   const left = expiresAt !== undefined && duration(Math.max(0, expiresAt - Date.now()));

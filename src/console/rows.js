@@ -2,7 +2,7 @@
 import { keyParameter, keyText } from './api.js';
 import { chosenFields } from './cards.js';
 import { editCell, isPatchable } from './cell-editor.js';
-import { cellsOf, isDeletion, recordKey, recordTime } from './cells.js';
+import { cellsOf, hasNullValue, recordKey, recordTime } from './cells.js';
 import { button, h, opening, svg } from './dom.js';
 import { keyFields, keyLabel } from './key-label.js';
 import { load } from './keys.js';
@@ -111,7 +111,9 @@ export function recordKeyView(json = 'null', isNamed = false) {
 export function timeLabel(row, context, field = recordTime) {
   const json = cellsOf(row).get(field)?.json ?? 'null';
   const time = json !== 'null' && cellView(json, field, context);
-  return isDeletion(row) ? [time, time && ' ', h('strong', 'Deleted')] : time || h('span.muted', `record ${row.key}`);
+  return hasNullValue(row)
+    ? [time, time && ' ', h('strong', 'Deleted or null')]
+    : time || h('span.muted', `record ${row.key}`);
 }
 
 /** @param {string} name @param {string} type @param {KeysPage} page @param {View} view */

@@ -147,7 +147,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     }
     await visit(view('/keys/orders?rows=records&search=10644'), {});
     await hasRows('2 rows');
-    expect((await shownRows()).map((row) => row.includes('Deleted'))).to.deep.equal([true, false]);
+    expect((await shownRows()).map((row) => row.includes('Deleted or null'))).to.deep.equal([true, false]);
     await page.getByRole('link', { name: 'Deleted' }).click();
     await shows('This record is a tombstone');
     await expectAccessible(page);
