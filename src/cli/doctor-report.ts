@@ -158,12 +158,10 @@ function isOnlyRead(topic: string, { nodes }: Findings): boolean {
   return tables.length > 0 && tables.every(({ refuses }) => refuses === 'read_only');
 }
 
-function absence({ kafka, clusterName, nodes }: Findings): Problem[] {
-  // Report missing nodes only if all brokers respond, because a silent broker may be the one that stores the nodes' heartbeats.
-  const isComplete = typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
-  if (nodes.length > 0 || !isComplete) return [];
+function absence(findings: Findings): Problem[] {
+  const problem = noNodeText(findings);
   const advice = 'Start one with "bitacora start". If nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
-  return [{ problem: noNodeText(clusterName), advice }];
+  return problem === undefined ? [] : [{ problem, advice }];
 }
 
 function faultsOfTopic(

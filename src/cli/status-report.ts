@@ -179,12 +179,15 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
 }
 
 /** Returns the remarks of `bitacora status` that are not problems. */
-export function statusNotes({ kafka, clusterName, nodes }: Findings): readonly string[] {
-  const isUnknown = typeof kafka === 'object' && clusterName !== undefined && nodes.length === 0;
-  return isUnknown ? [noNodeText(clusterName)] : skippedIn(nodes).notes;
+export function statusNotes(findings: Findings): readonly string[] {
+  const absence = findings.clusterName === undefined ? undefined : noNodeText(findings);
+  return absence === undefined ? skippedIn(findings.nodes).notes : [absence];
 }
 
-export function noNodeText(clusterName: string | undefined): string {
+/** Says that no node was found. Returns undefined if one was found, or if a broker is silent, because that broker may store the nodes' heartbeats. */
+export function noNodeText({ kafka, clusterName, nodes }: Findings): string | undefined {
+  const isComplete = typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
+  if (nodes.length > 0 || !isComplete) return undefined;
   return `No node ${clusterName === undefined ? '' : `of the cluster "${clusterName}" `}announces itself in this Kafka.`;
 }
 

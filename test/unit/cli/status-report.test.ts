@@ -144,6 +144,12 @@ node2:8082  ready       0`);
     expect(report({ ...well, nodes })).to.match(/^node1:8082 +ready .*\nnode2:8082 +NO KAFKA /m);
   });
 
+  it('notes that the named cluster has no node, unless a silent broker may have its heartbeats', () => {
+    const empty = { ...well, clusterName: 'shop', nodes: [] };
+    expect(report(empty)).to.include('Note: No node of the cluster "shop" announces itself');
+    expect(report({ ...empty, kafka: withPartitions({}) })).not.to.include('No node');
+  });
+
   it('sends clients only to nodes of the same cluster', () => {
     const advice = (firstTopic: string) =>
       problems({ nodes: [node('node1:8082'), { ...node('node2:8082', 'does not respond'), firstTopic }] })[0];
