@@ -9,8 +9,7 @@ import { splitKeyNames } from './doctor-keys.ts';
 import { type Examination, faultsOf, notesOf, topicsOf } from './doctor-report.ts';
 import { clusterRightsFaults, rightsFaults } from './doctor-rights.ts';
 import type { Findings, Problem } from './findings.ts';
-import { failWith, noteText, problemsOf, problemsText } from './status-report.ts';
-import { skippedIn } from './status-skipped.ts';
+import { failWith, nodeNotes, noteText, problemsOf, problemsText } from './status-report.ts';
 import { fromNode, patienceMs, survey } from './survey.ts';
 import { withBrokers } from './with-brokers.ts';
 
@@ -50,7 +49,7 @@ export const doctorCommand = kafkaCommand({
     );
     const faults = faultsOf(findings, { ...examination, readOnly: flags.readOnly });
     const problems = [...problemsOf(findings), ...rights.flat(), ...faults];
-    const notes = [...skippedIn(findings.nodes).notes, ...notesOf(examination)];
+    const notes = [...nodeNotes(findings), ...notesOf(examination)];
     if (flags.json) await output.json({ problems, ...(notes.length > 0 && { notes }) });
     else await output.line([problemsText(findings, problems), ...notes.map(noteText)].join('\n\n'));
     failWith(problems);

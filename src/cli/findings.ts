@@ -30,6 +30,8 @@ export interface Findings {
   readonly controllers: readonly ControllerState[] | undefined;
   /** The cluster that the user has asked about. It is absent if `nodes` has the nodes of all clusters. */
   readonly clusterName?: string;
+  /** The cluster that the user has asked about, if Kafka has no topic for its heartbeats. `nodes` then has the nodes of all clusters. */
+  readonly unknownCluster?: string;
   readonly nodes: readonly NodeState[];
 }
 

@@ -1,5 +1,6 @@
 import type { Health } from '../cluster/health.ts';
 import type { BrokerState, ClusterState, ControllerState, PartitionState } from '../kafka/cluster-state.ts';
+import { membersSuffix } from '../runtime/access.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import type { Findings, NodeState, Problem } from './findings.ts';
@@ -181,7 +182,14 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
 /** Returns the remarks of `bitacora status` that are not problems. */
 export function statusNotes(findings: Findings): readonly string[] {
   const absence = findings.clusterName === undefined ? undefined : noNodeText(findings);
-  return absence === undefined ? skippedIn(findings.nodes).notes : [absence];
+  return absence === undefined ? nodeNotes(findings) : [absence];
+}
+
+/** Returns the remarks on the nodes that were found, which `status` and `doctor` both print. */
+export function nodeNotes({ unknownCluster, nodes }: Findings): readonly string[] {
+  const { notes } = skippedIn(nodes);
+  if (unknownCluster === undefined || nodes.length === 0) return notes;
+  return [`Kafka has no topic "${unknownCluster}${membersSuffix}", so this report covers all clusters.`, ...notes];
 }
 
 /** Says that no node was found. Returns undefined if one was found, or if a broker is silent, because that broker may store the nodes' heartbeats. */

@@ -102,7 +102,11 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
       expect(await textOf(...ofFile, other.url), command)
         .to.include('flights')
         .and.include('sales');
-      expect(await textOf(command, '--cluster-name', 'none')).to.include('No node of the cluster "none" announces');
+      // Other programs use the variable CLUSTER_NAME too, and such a name must not hide the nodes.
+      expect(await textOf(command, '--cluster-name', 'none'), command)
+        .to.include('Kafka has no topic "none-members"')
+        .and.include('flights')
+        .and.include('sales');
     }
   });
 
