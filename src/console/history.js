@@ -107,6 +107,7 @@ export function historyView(own) {
           'li',
           heading(version, panel.host.zone),
           changes(version, versions[i + 1], format),
+          version.deleted && lastValue(versions[i + 1], format),
           actions(own, version, format),
         ),
       ),
@@ -155,6 +156,11 @@ function changes(version, older, format) {
     return h('div', h('dt', name), h('dd', was === undefined ? [] : [h('del', cut(was)), ' → '], now));
   });
   return [h('dl', rows), names.length > changesMax && h('p.hint', `And ${count(names.length - changesMax)} more.`)];
+}
+
+/** @param {Version | undefined} older @param {string} format */
+function lastValue(older, format) {
+  return older && !older.deleted && h('div', h('p.muted', 'Its last value was:'), changes(older, undefined, format));
 }
 
 /** @param {View} own @param {Version} version @param {string} format */

@@ -222,7 +222,7 @@ function rowsView(page, table, list, all) {
 
 /** @param {KeysPage} page */
 function historyNote(page) {
-  const key = page.place.prefix;
+  const key = page.place.prefix || page.place.search;
   if (key === '' || !may(page.host.table(), 'history', key)) return undefined;
   const href = page.address({ key, tab: 'history' });
   return h('p.why', `Was the key “${keyText(key)}” deleted? `, h('a', { href }, 'Show its history'));

@@ -1,4 +1,4 @@
-import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { access, constants, cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -39,4 +39,9 @@ describe('the first `npx bitacora` in a clone', () => {
   it('builds the program if there is none', async () => {
     expect(await npx()).to.equal('new build');
   });
+});
+
+describe('the build', () => {
+  it('makes the program executable, because npx does so only the first time that it meets a folder', () =>
+    access(new URL('../../dist/cli.js', import.meta.url), constants.X_OK));
 });

@@ -138,12 +138,17 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect(third.y + third.height).to.be.lessThan(740);
   });
 
-  it('finds who deleted a key, by its prefix and among all records', async () => {
-    for (const sort of ['', 'status']) {
+  it('finds who deleted a key, by its prefix, by a search and among all records', async () => {
+    for (const [name, sort] of [
+      ['Prefix of keys', ''],
+      ['Prefix of keys', 'status'],
+      ['Search text', ''],
+    ] as const) {
       await visit(view(`/keys/orders?rows=keys&sort=${sort}`), {});
-      await page.getByRole('searchbox', { name: 'Prefix of keys' }).fill('10644');
+      await page.getByRole('searchbox', { name }).fill('10644');
       await page.getByRole('link', { name: 'Show its history' }).click();
       await shows('Headers: service=cleanup-job');
+      expect(await page.locator('.versions li').first().textContent()).to.include('Its last value was:status"paid"');
     }
     await visit(view('/keys/orders?rows=records&search=10644'), {});
     await hasRows('2 rows');

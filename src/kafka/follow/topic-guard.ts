@@ -146,7 +146,7 @@ export function topicFaults(
       'min.compaction.lag.ms=0',
       {
         advice:
-          'Keep the setting if you need these values as the history of keys. ' +
+          'Keep the setting if anybody needs these values as the history of keys, or if the topic is not yours. ' +
           `To let Kafka remove them for good, run ${alter(topic, 'min.compaction.lag.ms=0')}.`,
         affectsReads: true,
       },
