@@ -23,7 +23,7 @@ export const doctorCommand = kafkaCommand({
     kafkaTopic: { env, type, help: 'Topics to check. Default: those that the nodes serve.' },
     clusterName: {
       ...options.clusterName,
-      help: 'Find only the nodes of this cluster, and check the rights to the topic NAME-members.',
+      help: 'Report only the nodes of this cluster, if it has any, and check the rights to the topic NAME-members.',
       defaultNote: 'all clusters',
     },
     readOnly: {

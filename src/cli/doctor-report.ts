@@ -5,7 +5,7 @@ import type { TopicDescription } from '../kafka/log.ts';
 import type { PartitionerName } from '../kafka/partitioner.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
-import { count, duration, noNodeText } from './status-report.ts';
+import { count, duration, hasAllHeartbeats } from './status-report.ts';
 import { type Swap, swapsOf } from './status-swaps.ts';
 
 /** The facts that `bitacora doctor` collects in addition to the findings of `bitacora status`. */
@@ -159,9 +159,9 @@ function isOnlyRead(topic: string, { nodes }: Findings): boolean {
 }
 
 function absence(findings: Findings): Problem[] {
-  const problem = noNodeText(findings);
+  if (findings.nodes.length > 0 || !hasAllHeartbeats(findings)) return [];
   const advice = 'Start one with "bitacora start". If nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
-  return problem === undefined ? [] : [{ problem, advice }];
+  return [{ problem: 'No node announces itself in this Kafka.', advice }];
 }
 
 function faultsOfTopic(

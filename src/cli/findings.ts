@@ -28,9 +28,7 @@ export interface Findings {
   readonly loginAdvice?: string;
   /** The state of Kafka's controllers. The list is empty if they do not respond, and undefined if this user may not ask for them. */
   readonly controllers: readonly ControllerState[] | undefined;
-  /** The cluster that the user has asked about. It is absent if `nodes` has the nodes of all clusters. */
-  readonly clusterName?: string;
-  /** The cluster that the user has asked about, if Kafka has no topic for its heartbeats. `nodes` then has the nodes of all clusters. */
+  /** The cluster that the user has asked about, if no node announces itself under that name. `nodes` then has the nodes of all clusters. */
   readonly unknownCluster?: string;
   readonly nodes: readonly NodeState[];
 }

@@ -1,7 +1,7 @@
 import { options } from '../server/options.ts';
 import { kafkaCommand } from './command.ts';
 import type { NodeState } from './findings.ts';
-import { failWith, problemsOf, reportText, statusNotes } from './status-report.ts';
+import { failWith, nodeNotes, problemsOf, reportText } from './status-report.ts';
 import { swapsOf } from './status-swaps.ts';
 import { survey } from './survey.ts';
 
@@ -10,7 +10,11 @@ export const statusCommand = kafkaCommand({
   summary: 'show what is wrong with Kafka and the nodes, and what to do',
   takes: '[NODE]...',
   flags: {
-    clusterName: { ...options.clusterName, help: 'Find only the nodes of this cluster.', defaultNote: 'all clusters' },
+    clusterName: {
+      ...options.clusterName,
+      help: 'Report only the nodes of this cluster, if it has any.',
+      defaultNote: 'all clusters',
+    },
     json: { help: 'Print JSON.' },
   },
   notes: [
@@ -24,7 +28,7 @@ export const statusCommand = kafkaCommand({
     const problems = problemsOf(findings);
     const swaps = swapsOf(findings.nodes);
     const nodes = findings.nodes.map(nodeJson);
-    const notes = statusNotes(findings);
+    const notes = nodeNotes(findings);
     const more = { ...(swaps.length > 0 && { swaps }), ...(notes.length > 0 && { notes }) };
     if (flags.json) await output.json({ problems, ...findings, nodes, ...more });
     else await output.line(reportText(findings, problems));

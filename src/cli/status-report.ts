@@ -1,6 +1,5 @@
 import type { Health } from '../cluster/health.ts';
 import type { BrokerState, ClusterState, ControllerState, PartitionState } from '../kafka/cluster-state.ts';
-import { membersSuffix } from '../runtime/access.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import type { Findings, NodeState, Problem } from './findings.ts';
@@ -172,31 +171,25 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
   const { kafka, controllers = [], nodes } = findings;
   return [
     problemsText(findings, problems),
-    ...statusNotes(findings).map(noteText),
+    ...nodeNotes(findings).map(noteText),
     ...(typeof kafka === 'string' ? [] : kafkaTables(kafka, controllers, nodes)),
     ...(nodes.length === 0 ? [] : [nodeTable(nodes)]),
     ...swapsOf(nodes).map(swapText),
   ].join('\n\n');
 }
 
-/** Returns the remarks of `bitacora status` that are not problems. */
-export function statusNotes(findings: Findings): readonly string[] {
-  const absence = findings.clusterName === undefined ? undefined : noNodeText(findings);
-  return absence === undefined ? nodeNotes(findings) : [absence];
-}
-
-/** Returns the remarks on the nodes that were found, which `status` and `doctor` both print. */
-export function nodeNotes({ unknownCluster, nodes }: Findings): readonly string[] {
+/** Returns the remarks on the nodes that are not problems. `status` and `doctor` both print them. */
+export function nodeNotes(findings: Findings): readonly string[] {
+  const { unknownCluster, nodes } = findings;
   const { notes } = skippedIn(nodes);
-  if (unknownCluster === undefined || nodes.length === 0) return notes;
-  return [`Kafka has no topic "${unknownCluster}${membersSuffix}", so this report covers all clusters.`, ...notes];
+  if (unknownCluster === undefined || !hasAllHeartbeats(findings)) return notes;
+  const note = `No node of the cluster "${unknownCluster}" announces itself, so this report covers all clusters.`;
+  return [note, ...notes];
 }
 
-/** Says that no node was found. Returns undefined if one was found, or if a broker is silent, because that broker may store the nodes' heartbeats. */
-export function noNodeText({ kafka, clusterName, nodes }: Findings): string | undefined {
-  const isComplete = typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
-  if (nodes.length > 0 || !isComplete) return undefined;
-  return `No node ${clusterName === undefined ? '' : `of the cluster "${clusterName}" `}announces itself in this Kafka.`;
+/** Returns whether all brokers respond. Otherwise nodes may only seem to be missing, because a silent broker stores their heartbeats. */
+export function hasAllHeartbeats({ kafka }: Findings): boolean {
+  return typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
 }
 
 /** Returns the text of the problems, or a sentence that says that all is well. */

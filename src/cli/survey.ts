@@ -19,7 +19,8 @@ export const patienceMs = 3_000;
 
 /**
  * Returns the state of Kafka and the nodes. It asks the nodes that `names` lists as HOST:PORT, and those that announce themselves in Kafka. With
- * `clusterName`, only the announcements of that cluster count. If Kafka knows no such cluster, all count, because other programs set CLUSTER_NAME too.
+ * `clusterName`, only the announcements of that cluster count. If it has no node, the nodes of all clusters count, because other programs set the
+ * variable CLUSTER_NAME too.
  */
 export async function survey(
   connection: KafkaConnection,
@@ -43,9 +44,8 @@ export async function survey(
     const isLoginRefused = found !== undefined || (state instanceof WireClientError && state.kind === 'login-refused');
     const topics = typeof kafka === 'string' ? [] : kafka.partitions.map(({ topic }) => topic);
     const heard = await announced(brokers, [...new Set(topics)]);
-    const isCluster = clusterName !== undefined && topics.includes(clusterName + membersSuffix);
-    const members = [...heard.keys()].filter((id) => !isCluster || heard.get(id)!.firstTopic === clusterName);
-    const ids = [...new Set([...named, ...members])].sort();
+    const members = [...heard].filter(([, { firstTopic }]) => firstTopic === clusterName).map(([id]) => id);
+    const ids = [...new Set([...named, ...(members.length > 0 ? members : heard.keys())])].sort();
     const nodes = ids.map(async (id): Promise<NodeState> => {
       const health = await fromNode(id, (http) => askHealth(http, patienceMs));
       const served = typeof health === 'object' && (await fromNode(id, (http) => askTables(http, patienceMs)));
@@ -56,7 +56,7 @@ export async function survey(
       ...(isLoginRefused && { isLoginRefused }),
       ...(found && { loginAdvice: found.advice }),
       controllers: await controllers,
-      ...(clusterName !== undefined && (isCluster ? { clusterName } : { unknownCluster: clusterName })),
+      ...(clusterName !== undefined && members.length === 0 && { unknownCluster: clusterName }),
       nodes: byOwnIds(await Promise.all(nodes)),
     };
   });

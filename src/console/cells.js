@@ -19,7 +19,7 @@ export function cellsOf(row) {
   return row.cells;
 }
 
-/** Whether a record is a tombstone or has the value `null`. Its row is the same for both. @param {Row} row */
+/** Whether a record is a tombstone or has the value `null`. A row does not show which. @param {Row} row */
 export function hasNullValue(row) {
   return cellsOf(row).get('$record.value')?.json === 'null';
 }

@@ -158,9 +158,9 @@ function changes(version, older, format) {
   return [h('dl', rows), names.length > changesMax && h('p.hint', `And ${count(names.length - changesMax)} more.`)];
 }
 
-/** @param {Version | undefined} older @param {string} format */
+/** Shows the whole version before a deletion. @param {Version | undefined} older @param {string} format */
 function lastValue(older, format) {
-  return older && !older.deleted && h('div', h('p.muted', 'Its last value was:'), changes(older, undefined, format));
+  return older && !older.deleted && h('div', h('p.muted', 'The version before it:'), changes(older, undefined, format));
 }
 
 /** @param {View} own @param {Version} version @param {string} format */

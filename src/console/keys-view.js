@@ -11,7 +11,7 @@ import { keyDetail } from './key-view.js';
 import { follow, load } from './keys.js';
 import { entryTable, toolbar } from './list.js';
 import { buildingNote, isQuery, midnightNote, undecodedNote } from './query.js';
-import { may, maySql, noRightNote } from './rights.js';
+import { beginsWith, may, maySql, noRightNote } from './rights.js';
 import { rowTable } from './rows.js';
 import { searchBox } from './search.js';
 import { curlView } from './terminal.js';
@@ -222,8 +222,9 @@ function rowsView(page, table, list, all) {
 
 /** @param {KeysPage} page */
 function historyNote(page) {
-  const key = page.place.prefix || page.place.search;
-  if (key === '' || !may(page.host.table(), 'history', key)) return undefined;
+  const { prefix, search } = page.place;
+  const key = beginsWith(search, prefix) ? search : prefix;
+  if (key === '' || page.isRecords || !may(page.host.table(), 'history', key)) return undefined;
   const href = page.address({ key, tab: 'history' });
   return h('p.why', `Was the key “${keyText(key)}” deleted? `, h('a', { href }, 'Show its history'));
 }

@@ -148,8 +148,13 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
       await page.getByRole('searchbox', { name }).fill('10644');
       await page.getByRole('link', { name: 'Show its history' }).click();
       await shows('Headers: service=cleanup-job');
-      expect(await page.locator('.versions li').first().textContent()).to.include('Its last value was:status"paid"');
+      expect(await page.locator('.versions li').first().textContent()).to.include('The version before it:status"paid"');
     }
+    await visit(view('/keys/orders?rows=keys&prefix=106&search=10644'), {});
+    await shows('Was the key “10644” deleted?');
+    await visit(view('/keys/orders?rows=records&search=nothing'), {});
+    await shows('No row matches.');
+    expect(await page.getByRole('link', { name: 'Show its history' }).count()).to.equal(0);
     await visit(view('/keys/orders?rows=records&search=10644'), {});
     await hasRows('2 rows');
     expect((await shownRows()).map((row) => row.includes('Deleted or null'))).to.deep.equal([true, false]);

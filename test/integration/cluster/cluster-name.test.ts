@@ -104,7 +104,7 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
         .and.include('sales');
       // Other programs use the variable CLUSTER_NAME too, and such a name must not hide the nodes.
       expect(await textOf(command, '--cluster-name', 'none'), command)
-        .to.include('Kafka has no topic "none-members"')
+        .to.include('No node of the cluster "none" announces itself')
         .and.include('flights')
         .and.include('sales');
     }

@@ -145,9 +145,10 @@ node2:8082  ready       0`);
   });
 
   it('notes that the named cluster has no node, unless a silent broker may have its heartbeats', () => {
-    const empty = { ...well, clusterName: 'shop', nodes: [] };
+    const empty = { ...well, unknownCluster: 'shop', nodes: [] };
     expect(report(empty)).to.include('Note: No node of the cluster "shop" announces itself');
-    expect(report({ ...empty, kafka: withPartitions({}) })).not.to.include('No node');
+    for (const kafka of [withPartitions({}), 'connection refused'])
+      expect(report({ ...empty, kafka })).not.to.include('No node');
   });
 
   it('sends clients only to nodes of the same cluster', () => {
