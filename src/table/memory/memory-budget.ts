@@ -106,7 +106,7 @@ export class MemoryBudget {
   }
 
   register({ gauge }: Metrics): void {
-    gauge('bitacora_memory_used_bytes', 'Memory that keys and values take.', () => this.usedBytes);
+    gauge('bitacora_memory_used_bytes', 'Memory that keys, values and indexes take.', () => this.usedBytes);
     gauge(
       'bitacora_columns_bytes',
       'Memory that columns take. They go when keys and values need it.',
