@@ -16,6 +16,7 @@ import {
   valueAfter,
 } from '../json/bytes.ts';
 import { rowParts } from '../records/record-row.ts';
+import { unshared } from './unshared.ts';
 
 /**
  * A callback for each value that a path leads to. `at` is the value's byte offset in `document`, or `missing`. Returning true skips the remaining values.
@@ -108,7 +109,7 @@ export class Path {
   static of(name: string): Path {
     if (knownPaths.size > knownPathsMax) knownPaths.clear();
     // The name is cloned, because a slice of a string would keep the whole request in memory.
-    const path = knownPaths.get(name) ?? new Path(structuredClone(name));
+    const path = knownPaths.get(name) ?? new Path(unshared(name));
     knownPaths.set(path.name, path);
     return path;
   }

@@ -1,6 +1,7 @@
 import { documentInText, documentOf, openBrace } from '../json/bytes.ts';
 import { JsonReader, valueEnd } from '../json/text.ts';
 import { invalid, Path } from './path.ts';
+import { unshared } from './unshared.ts';
 
 const fieldsMax = 200;
 /** A result is copied if its input is longer than this and more than twice as long as the result. A slice would keep the whole input in memory. */
@@ -47,7 +48,7 @@ export class Projection {
   of(whole: string, isTyped = false): string {
     const result = this.#project(this.#within?.of(whole, isTyped) ?? whole, isTyped);
     // In V8, a slice keeps its whole text in memory, so a page of small results would hold all of its large rows.
-    return whole.length > Math.max(sharedLengthMax, 2 * result.length) ? structuredClone(result) : result;
+    return whole.length > Math.max(sharedLengthMax, 2 * result.length) ? unshared(result) : result;
   }
 
   #project(json: string, isTyped: boolean): string {

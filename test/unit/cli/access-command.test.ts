@@ -15,7 +15,7 @@ describe('access add', () => {
   afterEach(() => file.remove());
 
   async function add(path: string | undefined, ...argv: readonly string[]) {
-    const stream = new PassThrough();
+    const stream = new PassThrough({ encoding: 'utf8' });
     const notes: string[] = [];
     const code = await dispatch([accessCommand], ['access', 'add', ...argv], {
       environment: { ACCESS_FILE: path },

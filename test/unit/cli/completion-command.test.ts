@@ -6,7 +6,7 @@ import { completionCommand } from '../../../src/cli/completion-command.ts';
 import { Output } from '../../../src/cli/output.ts';
 
 async function scriptFor(shell: string): Promise<string> {
-  const stream = new PassThrough({ highWaterMark: 1_048_576 });
+  const stream = new PassThrough({ encoding: 'utf8', highWaterMark: 1_048_576 });
   const context = { environment: {}, stdin: Readable.from([]), output: new Output(stream), note: () => undefined };
   const input = { flags: {}, positionals: [shell] };
   await completionCommand(commands).run(input, { ...context, interrupted: () => new AbortController().signal });

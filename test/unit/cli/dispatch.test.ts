@@ -17,7 +17,7 @@ interface Ran {
 }
 
 async function run(argv: readonly string[], environment: NodeJS.ProcessEnv = {}, table = commands): Promise<Ran> {
-  const stream = new PassThrough({ highWaterMark: 1_048_576 });
+  const stream = new PassThrough({ encoding: 'utf8', highWaterMark: 1_048_576 });
   const notes: string[] = [];
   const started: [string | undefined, unknown][] = [];
   const noted = ({ flags }: { flags: object }, name: string | undefined): void => {

@@ -7,7 +7,7 @@ import { snapshotCommands } from '../../../src/cli/snapshot-commands.ts';
 import { keyCount, SnapshotRig } from '../../support/snapshot-rig.ts';
 
 async function run(...argv: readonly string[]): Promise<{ code: number; stdout: string; notes: string }> {
-  const stream = new PassThrough();
+  const stream = new PassThrough({ encoding: 'utf8' });
   const notes: string[] = [];
   const code = await dispatch(snapshotCommands, ['snapshot', ...argv], {
     environment: {},

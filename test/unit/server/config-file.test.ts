@@ -40,7 +40,7 @@ describe('CONFIG_FILE', () => {
   }
 
   async function run(argv: string[], environment: NodeJS.ProcessEnv = {}, table = commands) {
-    const stream = new PassThrough({ highWaterMark: 1_048_576 });
+    const stream = new PassThrough({ encoding: 'utf8', highWaterMark: 1_048_576 });
     const notes: string[] = [];
     const code = await dispatch(table, argv, {
       environment,
