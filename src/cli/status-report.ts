@@ -182,9 +182,10 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
 export function nodeNotes(findings: Findings): readonly string[] {
   const { unknownCluster, nodes } = findings;
   const { notes } = skippedIn(nodes);
-  if (unknownCluster === undefined || !hasAllHeartbeats(findings)) return notes;
-  const note = `No node of the cluster "${unknownCluster}" announces itself, so this report covers all clusters.`;
-  return [note, ...notes];
+  const isSure = hasAllHeartbeats(findings);
+  if (unknownCluster === undefined || (!isSure && nodes.length === 0)) return notes;
+  const absence = `No node of the cluster "${unknownCluster}" ${isSure ? 'announces itself' : 'was found'}`;
+  return [`${absence}, so this report covers all clusters.`, ...notes];
 }
 
 /** Returns whether all brokers respond. Otherwise nodes may only seem to be missing, because a silent broker stores their heartbeats. */

@@ -158,7 +158,7 @@ function changes(version, older, format) {
   return [h('dl', rows), names.length > changesMax && h('p.hint', `And ${count(names.length - changesMax)} more.`)];
 }
 
-/** Shows the whole version before a deletion. @param {Version | undefined} older @param {string} format */
+/** Shows the version before a deletion. @param {Version | undefined} older @param {string} format */
 function lastValue(older, format) {
   return older && !older.deleted && h('div', h('p.muted', 'The version before it:'), changes(older, undefined, format));
 }
