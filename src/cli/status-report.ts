@@ -183,7 +183,7 @@ export function nodeNotes(findings: Findings): readonly string[] {
   const { unknownCluster, nodes } = findings;
   const { notes } = skippedIn(nodes);
   const isSure = hasAllHeartbeats(findings);
-  if (unknownCluster === undefined || (!isSure && nodes.length === 0)) return notes;
+  if (unknownCluster === undefined || (!isSure && nodes.every(({ heardMs }) => heardMs === undefined))) return notes;
   const absence = `No node of the cluster "${unknownCluster}" ${isSure ? 'announces itself' : 'was found'}`;
   return [`${absence}, so this report covers all clusters.`, ...notes];
 }

@@ -149,6 +149,8 @@ node2:8082  ready       0`);
     expect(report(empty)).to.include('Note: No node of the cluster "shop" announces itself');
     for (const kafka of [withPartitions({}), 'connection refused'])
       expect(report({ ...empty, kafka })).not.to.include('No node');
+    const named = [{ ...node('shop1:8082'), heardMs: undefined }];
+    expect(report({ ...empty, kafka: 'connection refused', nodes: named })).not.to.include('No node');
     const others = { ...well, unknownCluster: 'shop', kafka: withPartitions({}) };
     expect(report(others).replace(/\s+/g, ' ')).to.include('"shop" was found, so this report covers all clusters.');
   });

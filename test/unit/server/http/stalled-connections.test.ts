@@ -80,14 +80,17 @@ describe('a client that stops reading', () => {
   it('is given more time each time that it takes something', async () => {
     const { socket } = await open(large);
     await settle();
+    // The client stops by itself. If it read on until `until` looks again, it could leave too little for the last minute.
+    let wantedBytes = 0;
+    socket.on('data', () => socket.bytesRead > wantedBytes && socket.pause());
     for (let minute = 0; minute < 5; minute += 1) {
       await clock.pass(50_000);
-      const before = socket.bytesRead;
+      wantedBytes = socket.bytesRead + 8 * valueBytes;
       socket.resume();
-      await until(() => socket.bytesRead > before + 8 * valueBytes);
-      socket.pause();
+      await until(() => socket.bytesRead > wantedBytes);
       await settle();
     }
+    wantedBytes = Number.POSITIVE_INFINITY;
     socket.resume();
     await until(() => socket.bytesRead > requests * valueBytes);
   });
