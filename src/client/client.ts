@@ -114,7 +114,7 @@ export async function connect<Row = unknown, Related = unknown>(
  * If the topic is recreated, truncated or swapped, the client starts a new session by itself.
  *
  * Calls are sent in the order in which they are made, without waiting for each other's responses. Every method rejects with a
- * `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes, a refused read at most once at each. It
+ * `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes, but gives up after some refusals. It
  * retries a write only if a node said that it did nothing, and no later write of the same key was made. A write that was sent and
  * not answered rejects with `write_outcome_unknown`.
  *
