@@ -126,7 +126,7 @@ function rowChanges(
   const isDropped = seen.length > 0 && store.state(key, clock.nowMs()) === undefined;
   const first = ranked(isDropped ? seen : [own, ...seen])[0]!;
   // A live query needs the value that the watcher had for the row before this change. `change.transition` has the previous value of the changed spelling only.
-  // That is the watcher's value if the watcher gets the row for the first time (`firstSight`), or if none of the row's other spellings is watched. In all other
+  // The two values are equal if the watcher gets the row for the first time (`firstSight`), or if none of the row's other spellings is watched. In all other
   // cases, leave `transition` out.
   const isFormerKnown = change.transition === firstSight || !others.some((each) => isWatched(each.key));
   const ownChange = isFormerKnown ? change : { key, record, gone, position };

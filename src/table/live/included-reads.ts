@@ -138,7 +138,7 @@ export class IncludedReads {
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
       if (keys.recall(text, view) !== undefined) return;
     }
-    // So far, the live query is registered under the key's text, as it was looked up. A change may arrive under the bytes to which the table's format encodes
+    // The live query is already registered under the key's text, as it was looked up. A change may arrive under the bytes to which the table's format encodes
     // that text, so register the query for that key too. If the text cannot be encoded, there is no such key.
     const key = attempt(() => format.key.bytesOf(text, 'text'));
     if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));

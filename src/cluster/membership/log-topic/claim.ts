@@ -65,7 +65,7 @@ export class Claim {
     // `this.since` is the offset of this node's first heartbeat, or undefined until that is written. Ignore another process's heartbeats up to that offset.
     // They may be from a process that has ended, and a live process will send more.
     if (this.since === undefined || foreign.offset <= this.since) return;
-    // Of two processes with the same id, the one whose first heartbeat has the lower offset keeps the id. A process reports that offset as `since` in its later
+    // If two processes have the same id, the one whose first heartbeat has the lower offset keeps it. A process reports that offset as `since` in its later
     // heartbeats. So a heartbeat whose `since` is not below its own offset is forged, and is ignored.
     const isOlder = foreign.since !== undefined && foreign.since < foreign.offset && foreign.since < this.since;
     if (!isOlder) return;
