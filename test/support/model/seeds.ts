@@ -13,9 +13,6 @@ export interface SeededTests<S> {
   run(stage: Stage, scenario: S, seed: number): Promise<readonly string[]>;
 }
 
-/** A run mostly waits for the timers of nodes, so several share the thread. In the short form other suites use that time. */
-const runsAtOnce = Number(process.env.MODEL_AT_ONCE ?? (isShortForm ? 1 : 3));
-
 function titleOf(scenario: object): string {
   return Object.entries(scenario)
     .filter(([, value]) => value)
@@ -26,6 +23,8 @@ function titleOf(scenario: object): string {
 /**
  * Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. The
  * short form has only as many scenarios as it takes to give each setting each of its values.
+ *
+ * The runs do not overlap. Their nodes share this thread, so the work of one run would use up the time limits of another's queries.
  */
 export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }: SeededTests<S>): void {
   const first = seedOf('MODEL_SEED', 0);
@@ -33,7 +32,6 @@ export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }
   const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
   const suitable = all.filter((seed) => all.length === 1 || (suitsShortForm?.(scenarioOf(seed)) ?? true));
   const seeds = isShortForm ? withEachValue(suitable, scenarioOf) : all;
-  const started = new Map<number, Promise<readonly string[]>>();
   let stage: Stage;
 
   before(async () => {
@@ -42,16 +40,13 @@ export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }
 
   after(async function () {
     this.timeout(0);
-    await unlessStalled(Promise.allSettled(started.values())).finally(() => stage?.stop());
+    await stage?.stop();
   });
 
-  for (const [i, seed] of seeds.entries()) {
+  for (const seed of seeds) {
     it(`seed ${seed}: ${titleOf(scenarioOf(seed))}`, async () => {
-      for (const next of seeds.slice(i, i + runsAtOnce).filter((each) => !started.has(each))) {
-        const asFault = (error: Error): string[] => [`the run failed: ${error.stack}`];
-        started.set(next, run(stage, scenarioOf(next), next).catch(asFault));
-      }
-      const faults = await unlessStalled(started.get(seed)!);
+      const asFault = (error: Error): string[] => [`the run failed: ${error.stack}`];
+      const faults = await unlessStalled(run(stage, scenarioOf(seed), seed).catch(asFault));
       if (faults.length === 0) return;
       const message = [`To repeat: MODEL_SEED=${seed} MODEL_RUNS=1`, ...faults].join('\n\n');
       throw Object.assign(new Error(message), { stack: '' });

@@ -3,16 +3,16 @@
 const stalledAfterMs = 240_000;
 const timers = new Set<NodeJS.Timeout>();
 
-/** Tells that some run of this process has got a response, or has taken a step. */
+/** Tells that the current run has got a response, or has taken a step. */
 export function noteProgress(): void {
   for (const timer of timers) timer.refresh();
 }
 
-/** Resolves like `work`, but rejects if no run makes progress for four minutes. */
+/** Resolves like `work`, but rejects if the run makes no progress for four minutes. */
 export function unlessStalled<T>(work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(
-      () => reject(new Error(`No run has made progress for ${stalledAfterMs} ms.`)),
+      () => reject(new Error(`The run has made no progress for ${stalledAfterMs} ms.`)),
       stalledAfterMs,
     );
     timers.add(timer);
