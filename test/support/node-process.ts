@@ -10,7 +10,7 @@ const built = [fileURLToPath(new URL('../../dist/cli.js', import.meta.url))];
 
 /** The program from its sources, after a module of test/support/faults has changed them. The built program is a bundle, which none can change. */
 export function changedProgram(name: string): string[] {
-  const [change, program] = [`faults/${name}.mjs`, '../../src/cli.ts'].map((path) => new URL(path, import.meta.url));
+  const [change, program] = [`faults/${name}.ts`, '../../src/cli.ts'].map((path) => new URL(path, import.meta.url));
   return [...typeScriptFlags, '--import', change!.href, fileURLToPath(program!)];
 }
 

@@ -1,5 +1,6 @@
 // A bug for the checker to find: a node runs a forwarded write however late it reads it, and takes the partition back for it.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { hasCode } from '../../../../src/runtime/errors.ts';
 import { Router } from '../../../../src/table/write/router.ts';
 
 const { runForwarded } = Router.prototype;
@@ -9,7 +10,7 @@ Router.prototype.runForwarded = async function (call, request) {
     try {
       return await runForwarded.call(this, call, { ...request, ticket: undefined });
     } catch (error) {
-      if (error.code !== 'owner_changed' || performance.now() > call.deadlineMs) throw error;
+      if (!hasCode(error, 'owner_changed') || performance.now() > call.deadlineMs) throw error;
     }
   }
 };

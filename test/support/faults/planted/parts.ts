@@ -1,5 +1,6 @@
 // Several planted bugs share these changes.
 import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
+import type { Epoch, Log } from '../../../../src/kafka/log.ts';
 import { isRetriable } from '../../../../src/kafka/protocol/errors.ts';
 import { Coordinator } from '../../../../src/kafka/write/coordinator.ts';
 import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
@@ -8,20 +9,20 @@ import { FirstRecords } from '../../../../src/table/replica/first-records.ts';
 import { Tenure } from '../../../../src/table/write/tenure.ts';
 
 /** The owner does not look for records that came between an operation and its batch. That check alone keeps it from a wrong reply. */
-export function ignoreGaps() {
+export function ignoreGaps(): void {
   FirstRecords.prototype.applied = () => {};
 }
 
 /** A new owner gets an epoch of the transactional id that `idOf` returns for the partition, and writes no marker. */
-export function takeOverWithoutMarker(idOf) {
+export function takeOverWithoutMarker(idOf: (usualId: string) => string): void {
   const { node } = Brokers.prototype;
-  let brokers;
+  let brokers: Brokers;
   Brokers.prototype.node = function (...args) {
     brokers = this;
     return node.apply(this, args);
   };
-  async function takeOver(partition) {
-    const topic = process.env.KAFKA_TOPIC;
+  async function takeOver(this: Pick<Log, 'highWatermark'>, partition: number): Promise<Epoch> {
+    const topic = process.env.KAFKA_TOPIC!;
     const retries = { clock: systemClock, withinMs: 1_000, isPassing: isRetriable };
     const id = idOf(`bitacora:${topic}:${partition}`);
     const coordinator = new Coordinator(brokers, ['transaction', id], 'transactions of owners', retries);

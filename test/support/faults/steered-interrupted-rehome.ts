@@ -5,7 +5,7 @@ const { append } = SideTopic.prototype;
 const { REHOME_SIGNAL: signal, REHOME_MOMENT: moment } = process.env;
 
 SideTopic.prototype.append = async function (record) {
-  const { state, markers } = JSON.parse(record.value);
+  const { state, markers } = JSON.parse(record.value.toString());
   if (moment === 'before active' && markers !== undefined) process.kill(process.pid, signal);
   await append.call(this, record);
   if (moment === 'after pending' && state === 'pending') process.kill(process.pid, signal);

@@ -4,5 +4,5 @@ import { BrokerConnection } from '../../../../src/kafka/connection/connection.ts
 const { request } = BrokerConnection.prototype;
 
 BrokerConnection.prototype.request = function (api, body, options) {
-  return request.call(this, api, body.acks === -1 ? { ...body, acks: 1 } : body, options);
+  return request.bind(this)(api, body.acks === -1 ? { ...body, acks: 1 } : body, options);
 };

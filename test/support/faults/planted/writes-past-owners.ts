@@ -1,0 +1,33 @@
+// A bug for the checker to find: plain writes go to Kafka directly, although the partition has an owner, which does not notice them.
+import { Homes } from '../../../../src/table/homes.ts';
+import type { OwnedWrite } from '../../../../src/table/protocol/operation.ts';
+import { Writes } from '../../../../src/table/write/writes.ts';
+import { ignoreGaps } from './parts.ts';
+
+const agreed = Object.getOwnPropertyDescriptor(Homes.prototype, 'agreed')!.get!;
+let isPlain = false;
+
+Object.defineProperty(Homes.prototype, 'agreed', {
+  get() {
+    return isPlain ? undefined : agreed.call(this);
+  },
+});
+
+/** Hides the owners from `begin` if none of the writes has a condition. */
+function pastOwners<T>(writes: readonly (OwnedWrite | Error)[], begin: () => T): T {
+  isPlain = writes.every((each) => each instanceof Error || each.onlyIf === undefined);
+  try {
+    return begin();
+  } finally {
+    isPlain = false;
+  }
+}
+
+const { write, writeEach } = Writes.prototype;
+Writes.prototype.write = function (...args) {
+  return pastOwners([args[0]], () => write.apply(this, args));
+};
+Writes.prototype.writeEach = function (...args) {
+  return pastOwners(args[0], () => writeEach.apply(this, args));
+};
+ignoreGaps();
