@@ -76,8 +76,10 @@ export class RowTurns {
         Promise.all(begins).then((all) => all.includes(true)),
         finding.catch(() => {}),
       ]);
-      const found = await (isOld ? find() : finding);
+      let found = await (isOld ? find() : finding);
       const hasBecomeAlone = isAlone || needsRowsAlone(found);
+      // Only the look-up has shown that this write depends on the rows' state. Earlier writes to the same bytes may still be under way, and change that state.
+      if (hasBecomeAlone && !isAlone && ends.length > 0) found = await Promise.all(ends).then(find);
       return { result: run(found, hasBecomeAlone), isOld, hasBecomeAlone };
     });
     const result = started === undefined ? run(rows, isAlone) : started.then((each) => each.result);

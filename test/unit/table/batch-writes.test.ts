@@ -92,6 +92,21 @@ describe('a batch of writes', () => {
     return `${key} ${applied ? 'applied' : 'logged'}`;
   }
 
+  it('judges a condition after the earlier writes of the batch, which move the row to another spelling and back', async () => {
+    const { api } = await open(kinds['with keys by value and owners']!);
+    const [key, other] = spellingsOf(0) as [Buffer, Buffer];
+    const value = Buffer.from('old');
+    await api.writes.one({ key, value }, 'applied');
+    const writes: Write[] = [
+      { key: other, value },
+      { key, value },
+      { key, value: Buffer.from('new'), onlyIf: 'present' },
+    ];
+    const outcomes = await api.writes.each(writes, 'applied');
+    expect(outcomes.map(shown)).to.deep.equal(writes.map((each) => `${each.key} applied`));
+    expect((await valuesIn(api)).slice(0, 2)).to.deep.equal(['new', 'new']);
+  });
+
   for (const [name, kind] of Object.entries(kinds)) {
     it(`has the outcomes and leaves the values of single writes, ${name}`, async () => {
       const [{ api: batched }, { api: single }] = [await open(kind), await open(kind)];
