@@ -56,10 +56,8 @@ export class RowTurns {
     if (named.length === 0) return run(rows, false);
     const isAlone = needsRowsAlone(rows);
     const [waits, begins, ends]: [Promise<unknown>[], Promise<boolean>[], Promise<unknown>[]] = [[], [], []];
-    let mustFind = false;
     for (const { value, key } of named) {
       const earlier = this.#turns.get(value!);
-      mustFind ||= earlier === undefined && mayBeOld;
       if (earlier === undefined) continue;
       ends.push(earlier.ended);
       if (isAlone || !earlier.key?.equals(key)) waits.push(earlier.ended);
@@ -68,7 +66,7 @@ export class RowTurns {
         begins.push(earlier.begun);
       }
     }
-    const opens = mustFind || waits.length > 0 ? Promise.all(waits) : undefined;
+    const opens = mayBeOld || waits.length > 0 ? Promise.all(waits) : undefined;
     // The result's promise is wrapped in an object, so that `started` resolves when the work begins, and not when it ends.
     const started = opens?.then(async () => {
       const finding = find();

@@ -24,7 +24,7 @@ function titleOf(scenario: object): string {
  * Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. The
  * short form has only as many scenarios as it takes to give each setting each of its values.
  *
- * The runs do not overlap. Their nodes share this thread, so the work of one run would use up the time limits of another's queries.
+ * The seeds run one at a time. Their nodes share this thread, so the work of one run would use up the time limits of another's queries.
  */
 export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }: SeededTests<S>): void {
   const first = seedOf('MODEL_SEED', 0);
