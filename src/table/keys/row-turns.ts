@@ -75,8 +75,9 @@ export class RowTurns {
         finding.catch(() => {}),
       ]);
       let found = await (isOld ? find() : finding);
-      const hasBecomeAlone = isAlone || needsRowsAlone(found);
-      // Only the look-up has shown that this write depends on the rows' state. Earlier writes to the same bytes may still be under way, and change that state.
+      const hasOtherBytes = found.some(({ key }, i) => !key.equals(rows[i]!.key));
+      const hasBecomeAlone = isAlone || hasOtherBytes || needsRowsAlone(found);
+      // This write was queued as one that may be pipelined, but the look-up has shown otherwise. So it must still wait until the earlier writes have ended.
       if (hasBecomeAlone && !isAlone && ends.length > 0) found = await Promise.all(ends).then(find);
       return { result: run(found, hasBecomeAlone), isOld, hasBecomeAlone };
     });
