@@ -27,7 +27,7 @@ export interface CallQueueOptions {
 
 /**
  * Sends calls to a node in the order in which they were made, and resolves or rejects each call once.
- * A read is retried until it times out, or at the latest until its refusals equal the number of nodes. `shutting_down` does not count as a refusal.
+ * A read is retried until it times out or has been refused as many times as there are nodes. `shutting_down` does not count as a refusal.
  * A write is retried only if the node said that it did nothing, and no later write of the same key has been made.
  * A write that was sent and not answered is never sent again: its outcome is unknown.
  */

@@ -2,10 +2,11 @@ import type { Row } from './row.ts';
 
 interface Turn {
   /**
-   * The key bytes of the last write in this row's queue. A further write to the same bytes need not wait for that write to finish. The field is undefined if
-   * that write needs the row to itself, or goes to several spellings.
+   * The key bytes of the last write in this row's queue. Until that write begins, they come from its first look-up. Afterwards, they are the bytes that it
+   * writes to. A further write to the same bytes need not wait for that write to finish. The field is undefined while that write needs the row to itself, and
+   * if it goes to several spellings or could not begin.
    */
-  readonly key: Buffer | undefined;
+  key: Buffer | undefined;
   /**
    * Resolves when the last write in this row's queue is no longer blocked by earlier writes, and may look up the row's current spellings. It is undefined if
    * that write started at once.
@@ -52,20 +53,29 @@ export class RowTurns {
   }
 
   take<T>({ rows, needsRowsAlone, mayBeOld = false, find, run }: Work<T>): Promise<T> {
-    const named = rows.filter(({ value }) => value !== undefined);
-    if (named.length === 0) return run(rows, false);
+    if (rows.every(({ value }) => value === undefined)) return run(rows, false);
     const isAlone = needsRowsAlone(rows);
+    const keys = keysByRow(rows, rows);
     const [waits, begins, ends]: [Promise<unknown>[], Promise<boolean>[], Promise<unknown>[]] = [[], [], []];
-    for (const { value, key } of named) {
-      const earlier = this.#turns.get(value!);
+    // This write may be pipelined behind these earlier writes, because its first look-up found the same key bytes.
+    const followed: [string, Turn][] = [];
+    for (const [value, key] of keys) {
+      const earlier = this.#turns.get(value);
       if (earlier === undefined) continue;
       ends.push(earlier.ended);
-      if (isAlone || !earlier.key?.equals(key)) waits.push(earlier.ended);
-      else if (earlier.begun !== undefined) {
-        waits.push(earlier.opens!);
-        begins.push(earlier.begun);
+      if (isAlone || !areSame(earlier.key, key)) {
+        waits.push(earlier.ended);
+        continue;
       }
+      followed.push([value, earlier]);
+      if (earlier.begun === undefined) continue;
+      waits.push(earlier.opens!);
+      begins.push(earlier.begun);
     }
+    const mayFollow = (found: readonly Row[]): boolean => {
+      const used = keysByRow(rows, found);
+      return followed.every(([value, { key }]) => areSame(key, used.get(value))) && !needsRowsAlone(found);
+    };
     const opens = mayBeOld || waits.length > 0 ? Promise.all(waits) : undefined;
     // The result's promise is wrapped in an object, so that `started` resolves when the work begins, and not when it ends.
     const started = opens?.then(async () => {
@@ -75,34 +85,50 @@ export class RowTurns {
         finding.catch(() => {}),
       ]);
       let found = await (isOld ? find() : finding);
-      const hasOtherBytes = found.some(({ key }, i) => !key.equals(rows[i]!.key));
-      const hasBecomeAlone = isAlone || hasOtherBytes || needsRowsAlone(found);
-      // This write was queued as one that may be pipelined, but the look-up has shown otherwise. So it must still wait until the earlier writes have ended.
-      if (hasBecomeAlone && !isAlone && ends.length > 0) found = await Promise.all(ends).then(find);
-      return { result: run(found, hasBecomeAlone), isOld, hasBecomeAlone };
+      // The new look-up may show that this write cannot be pipelined after all. It must then wait until the earlier writes have ended.
+      const mustWait = followed.length > 0 && !mayFollow(found);
+      if (mustWait) found = await Promise.all(ends).then(find);
+      const hasBecomeAlone = isAlone || needsRowsAlone(found);
+      return { result: run(found, hasBecomeAlone), found, isOld: isOld || mustWait, hasBecomeAlone };
     });
     const result = started === undefined ? run(rows, isAlone) : started.then((each) => each.result);
-    const turns: Turn[] = [];
-    const begin = (isOld: boolean): boolean => {
-      for (const turn of turns) turn.begun = undefined;
+    const turns = new Map<string, Turn>();
+    const begin = (isOld: boolean, found?: readonly Row[]): boolean => {
+      const used = found && keysByRow(rows, found);
+      for (const [value, turn] of turns) [turn.begun, turn.key] = [undefined, used?.get(value)];
       return isOld;
     };
     const end = (): void => {
-      for (const [i, { value }] of named.entries())
-        if (this.#turns.get(value!) === turns[i]) this.#turns.delete(value!);
+      for (const [value, turn] of turns) if (this.#turns.get(value) === turn) this.#turns.delete(value);
     };
     const begun = started
-      ?.then(({ result, isOld, hasBecomeAlone }) => (hasBecomeAlone ? result.then(() => true) : isOld))
-      .then(begin, () => begin(true));
+      ?.then(({ result, found, isOld, hasBecomeAlone }) =>
+        hasBecomeAlone ? result.then(() => begin(true, found)) : begin(isOld, found),
+      )
+      .catch(() => begin(true));
     const ended = (ends.length === 0 ? result : Promise.allSettled([result, ...ends])).then(end, end);
-    for (const { value, key } of named) {
-      // Make this write the last one in the row's queue. A later write to the bytes in the queue entry's `key` may start without waiting for this write to end.
-      // If an atomic batch names one row under two spellings (`isMixed`), leave `key` undefined, so that every later write to the row waits for the batch.
-      const known = this.#turns.get(value!);
-      const isMixed = known?.ended === ended && !known.key?.equals(key);
-      turns.push({ key: isAlone || isMixed ? undefined : key, opens, begun, ended });
-      this.#turns.set(value!, turns.at(-1)!);
+    for (const [value, key] of keys) {
+      const turn = { key: isAlone ? undefined : key, opens, begun, ended };
+      turns.set(value, turn);
+      this.#turns.set(value, turn);
     }
     return result;
   }
+}
+
+/**
+ * Returns the key bytes that a write uses for each of its rows. `queued` are the rows under which the write was queued. `found` holds the same rows from the
+ * latest look-up. A row's bytes are undefined if an atomic batch names it under two spellings, so that no write to it is pipelined with the batch.
+ */
+function keysByRow(queued: readonly Row[], found: readonly Row[]): Map<string, Buffer | undefined> {
+  const keys = new Map<string, Buffer | undefined>();
+  for (const [i, { value }] of queued.entries()) {
+    const { key } = found[i]!;
+    if (value !== undefined) keys.set(value, !keys.has(value) || areSame(keys.get(value), key) ? key : undefined);
+  }
+  return keys;
+}
+
+function areSame(key: Buffer | undefined, other: Buffer | undefined): boolean {
+  return key !== undefined && other !== undefined && key.equals(other);
 }
