@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import { mainThreadCpuMs, residentMib } from './broker/process-use.ts';
+import { collectGarbage } from './garbage.ts';
 import { checksLimits } from './limits.ts';
 
 const delayMsMax = 100;
@@ -15,8 +14,7 @@ const growthMibMax = 64;
 export async function withstands(attack: () => Promise<void>): Promise<void> {
   if (!checksLimits) return attack();
   // Otherwise the garbage of all tests before may be collected now, which takes longer than the attack.
-  setFlagsFromString('--expose-gc');
-  runInNewContext('gc')();
+  collectGarbage();
   const memoryBefore = process.memoryUsage.rss();
   const cost = { longestTurnMs: 0, memoryMax: memoryBefore };
   let [lastMs, lastProcessorMs, running] = [performance.now(), processorMs(), true];

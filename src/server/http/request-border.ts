@@ -57,16 +57,18 @@ export class RequestBorder {
       const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
       this.#passPiece(bytes.subarray(at, end), parse);
       at = end;
-      if (at === bytes.length) return;
+      if (at === bytes.length) break;
       // Close the connection if input follows an upgrade request. node:http drops the rest of the bytes that it got with such a request, so the remaining
       // input could begin inside a body and be mistaken for a request.
       if (this.#last?.complete && this.#last.headers.upgrade !== undefined) socket.destroy();
       // If node:http has paused the connection because many requests are waiting, put the remaining bytes back until it resumes.
       else if (socket.isPaused()) {
         socket.unshift(bytes.subarray(at));
-        return;
+        break;
       }
     }
+    // Forget a complete request, so that an idle connection does not keep its URL and headers in memory.
+    if (this.#last?.complete) this.#last = undefined;
   }
 
   #passPiece(bytes: Buffer, parse: (piece: Buffer) => void): void {

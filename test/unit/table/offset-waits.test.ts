@@ -1,9 +1,8 @@
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import { OffsetWaits } from '../../../src/table/replica/offset-waits.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
 import { fc } from '../../support/fast-check.ts';
+import { collectGarbage } from '../../support/garbage.ts';
 
 describe('offset waits', () => {
   let clock: FakeClock;
@@ -50,8 +49,6 @@ describe('offset waits', () => {
   });
 
   it('forgets partitions that do not exist, of which clients may name any number', async () => {
-    setFlagsFromString('--expose-gc');
-    const collectGarbage = runInNewContext('gc') as () => void;
     // An object in place of a number shows whether it is still held.
     const partition = new WeakRef({});
     wait('never there', 1, 10, partition.deref() as unknown as number);

@@ -1,7 +1,6 @@
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import { Projection } from '../../../../src/formats/query/projection.ts';
+import { collectGarbage } from '../../../support/garbage.ts';
 
 describe('a projection', () => {
   it('cuts an object without escapes as it cuts one that has some', () => {
@@ -16,10 +15,8 @@ describe('a projection', () => {
   });
 
   it('does not keep a large row in memory for its small result', () => {
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as () => void;
     const heapBytes = (): number => {
-      collect();
+      collectGarbage();
       return process.memoryUsage().heapUsed;
     };
     const [projection, large, before] = [new Projection(['status']), 'x'.repeat(500_000), heapBytes()];
