@@ -15,6 +15,9 @@ export function fuzzCount(usual: number): number {
   return Number(process.env.FUZZ_COUNT ?? testCount(usual));
 }
 
+/** The time limit for a test whose inputs each take well under a millisecond. It grows with `FUZZ_COUNT`. */
+export const fuzzTimeoutMs = 60_000 + Number(process.env.FUZZ_COUNT ?? 0) * 2;
+
 /**
  * Runs `act` once for each seed. It may throw what `isRefusal` knows; any other error ends the test with the seed that repeats it.
  * With `checksLimits`, it also fails if some input takes too much processor time.

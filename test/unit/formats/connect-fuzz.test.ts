@@ -2,7 +2,7 @@ import { deepStrictEqual, notStrictEqual, strictEqual } from 'node:assert';
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
-import { eachSeed, fuzzCount } from '../../support/fuzz.ts';
+import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../support/fuzz.ts';
 import type { Random } from '../../support/protocol/mutations.ts';
 import { damaged, parsed, randomJson } from '../../support/random-json.ts';
 
@@ -26,7 +26,8 @@ function randomSchema(random: Random, levels = 2): object {
 const newReader = () =>
   tableFormat({ topic: 't', key: 'auto', value: 'connect', registry: undefined }).value.documents!;
 
-describe("the reader of Connect's JSON", () => {
+describe("the reader of Connect's JSON", function () {
+  this.timeout(fuzzTimeoutMs);
   it('makes JSON of exactly what JSON.parse takes, whether or not it has met the schema before [limits]', () =>
     eachSeed(fuzzCount(5_000), (random) => {
       const opening = `{"schema":${JSON.stringify(randomSchema(random))},"payload":`;

@@ -329,8 +329,8 @@ function expectSame(found: StoredValue | 'absent' | undefined, held: SeenValue):
 describe('arena store against a Map', () => {
   for (const tried of cases) {
     it(`${tried.name}: holds and scans the same after any steps, compaction, growth and sweeps among them`, function () {
-      this.timeout(600_000);
       const steps = Math.floor(stepsOfAll * tried.part);
+      this.timeout(Math.max(600_000, steps));
       const trial = new Trial(tried, 1);
       const checks = 12;
       for (let round = 1; round <= checks; round += 1) {

@@ -5,7 +5,7 @@ import { type CsvRecord, csvRecords } from '../../../../src/cli/rows/csv-records
 import { FileText } from '../../../../src/cli/rows/file-text.ts';
 import { jsonObjects } from '../../../../src/cli/rows/json-records.ts';
 import { RowError } from '../../../../src/cli/rows/row.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../../support/fuzz.ts';
 import { damaged, parsed, randomJson } from '../../../support/random-json.ts';
 
 const writers: Readonly<Record<QuoteStyle, (cell: string) => string>> = {
@@ -35,7 +35,8 @@ async function outcomeOf<T>(batches: AsyncIterable<T[]>): Promise<T[] | string> 
 }
 
 for (const quotes of quoteStyles)
-  describe(`the reader of CSV with --quotes ${quotes}`, () => {
+  describe(`the reader of CSV with --quotes ${quotes}`, function () {
+    this.timeout(fuzzTimeoutMs);
     const header = { delimiter: ',', quotes, cells: [], width: 0, offset: 0, line: 1 };
 
     it('returns the cells that were written, and its verdict does not depend on where the chunks end [limits]', () =>
@@ -68,7 +69,8 @@ for (const quotes of quoteStyles)
     });
   });
 
-describe('the reader of an array of objects', () => {
+describe('the reader of an array of objects', function () {
+  this.timeout(fuzzTimeoutMs);
   it('finds the objects that JSON.parse finds, and its verdict does not depend on where the chunks end [limits]', () =>
     eachSeed(fuzzCount(3_000), async (random) => {
       const text = `[${Array.from({ length: random.below(3) }, () => `{"a":${randomJson(random, 1)}}`)}]`;

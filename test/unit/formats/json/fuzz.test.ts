@@ -10,7 +10,7 @@ import { Path } from '../../../../src/formats/query/path.ts';
 import { Projection } from '../../../../src/formats/query/projection.ts';
 import { textAt } from '../../../../src/formats/query/value-text.ts';
 import { FieldOrders, keySortText, sortedValue } from '../../../../src/formats/sort-text.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../../support/fuzz.ts';
 import { metered } from '../../../support/metered.ts';
 import type { Random } from '../../../support/protocol/mutations.ts';
 import { damaged, parsed, randomJson } from '../../../support/random-json.ts';
@@ -44,7 +44,8 @@ function rebuilt(json: string): unknown {
   return Object.fromEntries(membersOf(json).map(([name, value]) => [name, rebuilt(value)]));
 }
 
-describe('the scanner of bytes', () => {
+describe('the scanner of bytes', function () {
+  this.timeout(fuzzTimeoutMs);
   it('takes for JSON what JSON.parse takes, also between other bytes [limits]', () =>
     eachSeed(fuzzCount(20_000), (random) => {
       const value = Buffer.from(damaged(randomJson(random), random));
@@ -103,7 +104,8 @@ describe('the scanner of bytes', () => {
   });
 });
 
-describe('the scanner of text', () => {
+describe('the scanner of text', function () {
+  this.timeout(fuzzTimeoutMs);
   it('finds the parts that JSON.parse finds [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       const json = randomJson(random);
@@ -135,7 +137,8 @@ describe('the scanner of text', () => {
   });
 });
 
-describe('the sort text of a key', () => {
+describe('the sort text of a key', function () {
+  this.timeout(fuzzTimeoutMs);
   const textOf = (json: string): string => keySortText(sortedValue(json, new FieldOrders(), false));
   const withoutMinusZero = (_: string, value: unknown): unknown => (value === 0 ? 0 : value);
   const reversed = (_: string, value: unknown): unknown =>

@@ -1,7 +1,7 @@
 import { deepStrictEqual, ok } from 'node:assert';
 import { parseJaas } from '../../../../src/kafka/settings/jaas.ts';
 import { parseProperties } from '../../../../src/kafka/settings/properties.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../../support/fuzz.ts';
 import type { Random } from '../../../support/protocol/mutations.ts';
 import { damaged } from '../../../support/random-json.ts';
 
@@ -19,7 +19,8 @@ function written(text: string, random: Random): string {
   });
 }
 
-describe('the reader of client.properties', () => {
+describe('the reader of client.properties', function () {
+  this.timeout(fuzzTimeoutMs);
   it('returns the settings that were written, and reads any other text as settings of its own lines [limits]', () =>
     eachSeed(fuzzCount(10_000), (random) => {
       const word = (): string => damaged('a', random, characters);

@@ -1,7 +1,7 @@
 import { ok, strictEqual } from 'node:assert';
 import { expect } from 'chai';
 import { type Glob, parseGlob } from '../../../../src/server/redis/glob.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../../support/fuzz.ts';
 import { metered } from '../../../support/metered.ts';
 import { damaged } from '../../../support/random-json.ts';
 
@@ -20,7 +20,8 @@ const parts: readonly (readonly [pattern: string, source: string, text: string])
   ['a'.repeat(31), 'a{31}', 'a'.repeat(31)],
 ];
 
-describe('patterns of Redis', () => {
+describe('patterns of Redis', function () {
+  this.timeout(fuzzTimeoutMs);
   const cases: readonly (readonly [pattern: string, prefix: string, matches: string[], others: string[]])[] = [
     ['', '', [''], ['a']],
     ['abc', 'abc', ['abc'], ['ab', 'abcd', 'Abc']],
