@@ -130,7 +130,11 @@ class Run {
     const { model, rows, random } = world;
     if (world.hasShortTtls) await this.#take(expiringPut, random.pick(rows));
     world.hasShortTtls = false;
-    for (const row of rows.filter((each) => model.get(each).mayReturn)) await this.#takePlainStep(row);
+    for (const row of rows.filter((each) => model.get(each).mayReturn)) {
+      // One step may not be enough, because Redis' DEL writes nothing for a row without a value.
+      do await this.#takePlainStep(row);
+      while (model.get(row).mayReturn && model.faults.length === 0);
+    }
     const isBuried = (row: Row): boolean => model.get(row).value !== undefined || world.keptValuesOf(row).length === 0;
     const areBuried = async (): Promise<boolean> => (await world.topic.read()) && rows.every(isBuried);
     if (world.scenario.expiry)
