@@ -20,7 +20,10 @@ export class RequestBorder {
   #isWhole = false;
   /** Whether the connection has received no byte yet, so that the next byte begins a request. */
   #isFresh = true;
+  /** The request that node:http is reading. It is forgotten once it is complete, so that an idle connection does not keep its URL and headers in memory. */
   #last: IncomingMessage | undefined;
+  /** Whether the last request is complete and has asked for an upgrade. */
+  #isAfterUpgrade = false;
   /** How many requests began in the bytes that were last passed to node:http. */
   #begun = 0;
 
@@ -41,6 +44,7 @@ export class RequestBorder {
   /** Records that node:http has begun a request. Call it for each request of the connection. */
   saw(request: IncomingMessage): void {
     this.#last = request;
+    this.#isAfterUpgrade = false;
     this.#begun += 1;
   }
 
@@ -56,19 +60,21 @@ export class RequestBorder {
       const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
       const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
       this.#passPiece(bytes.subarray(at, end), parse);
+      if (this.#last?.complete) {
+        this.#isAfterUpgrade = this.#last.headers.upgrade !== undefined;
+        this.#last = undefined;
+      }
       at = end;
-      if (at === bytes.length) break;
+      if (at === bytes.length) return;
       // Close the connection if input follows an upgrade request. node:http drops the rest of the bytes that it got with such a request, so the remaining
       // input could begin inside a body and be mistaken for a request.
-      if (this.#last?.complete && this.#last.headers.upgrade !== undefined) socket.destroy();
+      if (this.#isAfterUpgrade) socket.destroy();
       // If node:http has paused the connection because many requests are waiting, put the remaining bytes back until it resumes.
       else if (socket.isPaused()) {
         socket.unshift(bytes.subarray(at));
-        break;
+        return;
       }
     }
-    // Forget a complete request, so that an idle connection does not keep its URL and headers in memory.
-    if (this.#last?.complete) this.#last = undefined;
   }
 
   #passPiece(bytes: Buffer, parse: (piece: Buffer) => void): void {

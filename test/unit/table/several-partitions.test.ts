@@ -145,7 +145,7 @@ describe('several nodes and producers, each with partitions of its own choice', 
   });
 
   it('come to the same: the last write of each key, and deleted keys do not come back', async function () {
-    this.timeout(120_000);
+    this.timeout(120_000 + seeds * 500);
     for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
       await run(seed).catch((error: Error) => {
         if (error instanceof BitacoraError) throw new Error(`seed ${seed}: ${error.detail}`, { cause: error });
