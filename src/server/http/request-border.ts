@@ -22,7 +22,7 @@ export class RequestBorder {
   #isFresh = true;
   /** The request that node:http is reading. It is forgotten once it is complete, so that an idle connection does not keep its URL and headers in memory. */
   #last: IncomingMessage | undefined;
-  /** Whether the last request is complete and has asked for an upgrade. */
+  /** Whether the last request is complete and has an `Upgrade` header. */
   #isAfterUpgrade = false;
   /** How many requests began in the bytes that were last passed to node:http. */
   #begun = 0;
