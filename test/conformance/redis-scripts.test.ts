@@ -103,6 +103,7 @@ const kinds: Readonly<Record<string, fc.Arbitrary<string>>> = {
   'pass whole numbers to commands': joined('redis.call("echo", ', fc.oneof(whole, one('1/0', '-1/0', '-2.75')), ')'),
   'encode JSON': joined('cjson.encode(', value, ')'),
   'decode JSON': joined('cjson.decode(', fc.oneof(quoted(json), quoted(flawedJson), quoted(flawedJson)), ')'),
+  'locate a misplaced string in JSON': joined('cjson.decode(', quoted(joined('[1 ', jsonString, ']')), ')'),
   'check arguments': fc.oneof(
     joined(one('cjson.decode', 'redis.sha1hex', 'tonumber'), '(', some(one('false', 'nil', '12', '"[]"'), 2, ','), ')'),
     joined('#cjson.encode(cjson.decode(', nested, '))'),

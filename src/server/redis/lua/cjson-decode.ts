@@ -129,26 +129,30 @@ class Decoder {
       this.#machine.checkTime();
       this.#bytes ??= Buffer.allocUnsafe(this.#text.length);
       if (length === 0) length = this.#bytes.write(part, 'latin1');
-      this.#tokenAt = this.#at;
+      const escapeAt = this.#at;
       const letter = this.#text[this.#at + 1]!;
       if (letter === 'u') {
         const digits = this.#take(unicodeEscape).split('\\u').slice(1);
-        if (digits.length === 0 || digits.some(({ length }) => length !== 4)) return 'invalid unicode escape code';
+        if (digits.length === 0 || digits.some(({ length }) => length !== 4))
+          return this.#invalidAt(escapeAt, 'invalid unicode escape code');
         length += this.#bytes.write(String.fromCharCode(...digits.map((each) => Number.parseInt(each, 16))), length);
       } else if (Object.hasOwn(escapes, letter)) {
         this.#bytes[length++] = escapes[letter]!;
         this.#at += 2;
-      } else return 'invalid escape code';
+      } else return this.#invalidAt(escapeAt, 'invalid escape code');
       part = this.#take(unescaped);
       length += this.#bytes.write(part, length, 'latin1');
     }
-    if (this.#text[this.#at] !== '"') {
-      this.#tokenAt = this.#at;
-      return 'unexpected end of string';
-    }
+    if (this.#text[this.#at] !== '"') return this.#invalidAt(this.#at, 'unexpected end of string');
     this.#at += 1;
     this.#machine.pushText(this.#state, length === 0 ? start : this.#bytes!.toString('latin1', 0, length));
     return 'T_STRING';
+  }
+
+  /** Records the index at which the token turned out to be invalid, and returns the reason. */
+  #invalidAt(index: number, reason: string): string {
+    this.#tokenAt = index;
+    return reason;
   }
 
   /** Moves past the text that the pattern matches at the current index, and returns that text. */
