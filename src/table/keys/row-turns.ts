@@ -3,8 +3,8 @@ import type { Row } from './row.ts';
 interface Turn {
   /**
    * The key bytes of the last write in this row's queue. Until that write begins, they come from its first look-up. Afterwards, they are the bytes that it
-   * writes to. A further write to the same bytes need not wait for that write to finish. The field is undefined if no write may be pipelined with that
-   * write, for example because it is an atomic batch that names the row under two spellings, or because its look-up has failed.
+   * writes to. A further write to the same bytes need not wait for that write to finish. If the field is undefined, no write may be pipelined with that
+   * write. That happens, for example, if the write was queued as needing the row to itself, names the row under two spellings, or failed in its look-up.
    */
   key: Buffer | undefined;
   /**
