@@ -1,6 +1,7 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
 import { allGroups } from '../support/all-groups.ts';
+import { runCount } from '../support/counts.ts';
 import { avroSchema, columns, type DecimalRow, encodings, randomRow, textOf } from '../support/decimal-rows.ts';
 import { DuckDb } from '../support/duckdb.ts';
 import { type Exact, exact, exactNumber } from '../support/exact-json.ts';
@@ -10,10 +11,9 @@ import { orSkip } from '../support/kafka/kafka.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { nodeOver } from '../support/schema-node.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed } from '../support/seeds.ts';
 
-const firstSeed = seedOf('QUERY_SEED');
-const runs = Number(process.env.QUERY_RUNS ?? 1);
+const runs = runCount(1);
 const keyCount = 1_500;
 
 /** Each has a filter and its SQL. */
@@ -87,9 +87,9 @@ describe('sums of decimals and large integers, compared with DuckDB', function (
     expect(await allGroups([node!], members, agent), members).to.deep.equal(expected);
   }
 
-  for (let seed = firstSeed; seed < firstSeed + runs; seed += 1) {
+  for (let seed = testSeed; seed < testSeed + runs; seed += 1) {
     for (const [name, { format, encode }] of Object.entries(encodings)) {
-      it(`are equal for ${name}, also after changes, with QUERY_SEED=${seed} QUERY_RUNS=1`, async () => {
+      it(`are equal for ${name}, also after changes, with TEST_SEED=${seed} TEST_RUNS=1`, async () => {
         const random = new Random(seed);
         const rows = new Map<string, DecimalRow>();
         node = await nodeOver([], format, { server: format === 'registry' ? server : undefined });

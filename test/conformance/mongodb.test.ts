@@ -1,7 +1,7 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
 import { Decimal128, Long, MongoClient, MongoServerError } from 'mongodb';
-import { testCount } from '../support/counts.ts';
+import { runCount, testCount } from '../support/counts.ts';
 import { ask } from '../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
@@ -10,10 +10,9 @@ import { GroupTrial } from '../support/mongo-groups.ts';
 import { Mongod } from '../support/mongod.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { type Members, RandomQueries } from '../support/random-queries.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed } from '../support/seeds.ts';
 
-const firstSeed = seedOf('QUERY_SEED');
-const runs = Number(process.env.QUERY_RUNS ?? testCount(20));
+const runs = runCount(testCount(20));
 const queriesPerRound = 25;
 const groupsPerRound = 10;
 
@@ -159,15 +158,15 @@ describe('queries, compared with MongoDB', function () {
     }
   }
 
-  for (let seed = firstSeed; seed < firstSeed + runs; seed += 1) {
-    it(`give the same keys, order, fields and counts with QUERY_SEED=${seed} QUERY_RUNS=1`, async () => {
+  for (let seed = testSeed; seed < testSeed + runs; seed += 1) {
+    it(`give the same keys, order, fields and counts with TEST_SEED=${seed} TEST_RUNS=1`, async () => {
       const trial = new Trial(seed, await emptied(), nodes, agent);
       await runRounds(trial, queriesPerRound);
       expect(trial.seen.sorted, 'results that MongoDB sorted').to.be.above(0);
       expect(trial.seen.withIndex, 'queries that used an index').to.be.above(0);
     });
 
-    it(`give the same groups with QUERY_SEED=${seed} QUERY_RUNS=1`, async () => {
+    it(`give the same groups with TEST_SEED=${seed} TEST_RUNS=1`, async () => {
       const trial = new GroupTrial(seed, await emptied(), nodes, agent);
       await runRounds(trial, groupsPerRound);
       expect(trial.seen.severalPages, 'results with several pages').to.be.above(0);

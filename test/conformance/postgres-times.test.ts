@@ -5,7 +5,7 @@ import { Postgres } from '../support/debezium/postgres.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { QueryBench } from '../support/query-bench.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 
@@ -73,7 +73,6 @@ describe('groups by time, compared with PostgreSQL', function () {
   after(() => postgres?.stop());
 
   for (const [zone, texts] of Object.entries(changes)) {
-    const seed = seedOf('QUERY_SEED');
     it(`equal date_trunc and date_bin in ${zone}, seed ${seed}`, async () => {
       const random = new Random(seed);
       const times = texts.flatMap((text) => {

@@ -2,15 +2,14 @@ import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import { commandGroups } from '../../src/server/redis/commands.ts';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
-import { testCount } from '../support/counts.ts';
+import { runCount, testCount } from '../support/counts.ts';
 import { fc } from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { commandOf, RedisClient, RedisRig } from '../support/redis/redis-rig.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
-const seed = seedOf('REDIS_SEED');
-const numRuns = Number(process.env.REDIS_RUNS ?? testCount(400));
+const numRuns = runCount(testCount(400));
 
 const one = (...texts: string[]) => fc.constantFrom(...texts).map((text) => [text]);
 const odd = one(
@@ -155,7 +154,7 @@ function comparable(replies: string): string {
   return replies.replace(/(?<=Unsupported option )[^ -~].*/g, '').replace(/^:\d{3,13}\r$/gm, ':time\r');
 }
 
-describe(`random commands, REDIS_SEED=${seed}`, function () {
+describe(`random commands, TEST_SEED=${seed}`, function () {
   this.timeout(2_000 * numRuns);
   let redis: Redis;
   let rig: RedisRig;

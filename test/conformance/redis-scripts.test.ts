@@ -1,14 +1,13 @@
 import { expect } from 'chai';
 import { findRedis, Redis } from '../bench/peers/redis.ts';
-import { testCount } from '../support/counts.ts';
+import { runCount, testCount } from '../support/counts.ts';
 import { fc } from '../support/fast-check.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { RedisClient, RedisRig } from '../support/redis/redis-rig.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
-const seed = seedOf('REDIS_SEED');
-const numRuns = Number(process.env.REDIS_RUNS ?? testCount(400));
+const numRuns = runCount(testCount(400));
 
 const one = (...texts: string[]) => fc.constantFrom(...texts);
 const joined = (...parts: (string | fc.Arbitrary<string>)[]) =>
@@ -123,7 +122,7 @@ const scriptOf = (expression: string) => `
   end
   return show({ pcall(function() return { ${expression} } end) })`;
 
-describe(`random scripts, REDIS_SEED=${seed}`, function () {
+describe(`random scripts, TEST_SEED=${seed}`, function () {
   this.timeout(2_000 * numRuns);
   let redis: Redis;
   let rig: RedisRig;

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { faultSeed } from '../support/faults/fault-run.ts';
 import { Transfers } from '../support/faults/transfers.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
+import { testSeed } from '../support/seeds.ts';
 
-describe(`Redis clients of three nodes, FAULT_SEED=${faultSeed}`, function () {
+describe(`Redis clients of three nodes, TEST_SEED=${testSeed}`, function () {
   this.timeout(180_000);
   const nodes: NodeProcess[] = [];
   let transfers: Transfers | undefined;
@@ -26,7 +26,7 @@ describe(`Redis clients of three nodes, FAULT_SEED=${faultSeed}`, function () {
       );
       await nodes[i]!.ready();
     }
-    transfers = new Transfers(ports, faultSeed);
+    transfers = new Transfers(ports, testSeed);
     await transfers.start();
     await transfers.isServed(15);
     await transfers.stop();

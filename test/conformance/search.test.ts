@@ -1,16 +1,15 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
-import { testCount } from '../support/counts.ts';
+import { runCount, testCount } from '../support/counts.ts';
 import { ask } from '../support/http-client.ts';
 import { startReadyNode, type TestNode } from '../support/http-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed } from '../support/seeds.ts';
 import { putIn } from '../support/table-writes.ts';
 
 // ICU's collation judges which texts differ only in case and accents. mongodb.test.ts judges `$contains` on arrays and paths.
 
-const firstSeed = seedOf('QUERY_SEED');
-const runs = Number(process.env.QUERY_RUNS ?? testCount(3));
+const runs = runCount(testCount(3));
 const collator = new Intl.Collator('en', { sensitivity: 'base' });
 const characters = new Intl.Segmenter('en');
 
@@ -60,8 +59,8 @@ describe('$contains, compared with ICU', function () {
     return (answer.json().entries as { key: string }[]).map(({ key }) => key);
   }
 
-  for (let seed = firstSeed; seed < firstSeed + runs; seed += 1) {
-    it(`finds the same rows while they change, with QUERY_SEED=${seed} QUERY_RUNS=1`, async () => {
+  for (let seed = testSeed; seed < testSeed + runs; seed += 1) {
+    it(`finds the same rows while they change, with TEST_SEED=${seed} TEST_RUNS=1`, async () => {
       const random = new Random(seed);
       const alphabet = [[' '], ...Array.from({ length: 7 }, () => random.pick(letters))];
       const textOf = (length: number): string =>

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { isShortForm, testCount } from '../support/counts.ts';
+import { isShortForm, runCount, testCount } from '../support/counts.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 import { Judge, type Verdict } from '../support/sql/judge.ts';
 import { Shop, shopTables } from '../support/sql/shop.ts';
 import { Statements } from '../support/sql/statements.ts';
@@ -14,8 +14,7 @@ const statementsPerChange = 20;
 
 describe('SQL, compared with PostgreSQL', function () {
   this.timeout(1_200_000);
-  const seed = seedOf('QUERY_SEED');
-  const count = Number(process.env.QUERY_RUNS ?? testCount(1_000));
+  const count = runCount(testCount(1_000));
   const scale = Number(process.env.TPCH_SCALE ?? (isShortForm ? 0.01 : 0.1));
   let judge: Judge | undefined;
 

@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { faultSeed, noteCheckedWrites } from '../support/faults/fault-run.ts';
+import { noteCheckedWrites } from '../support/faults/fault-run.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
+import { testSeed } from '../support/seeds.ts';
 import { patiently, until } from '../support/until.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };
@@ -114,12 +115,12 @@ describe(`faults of ${kafkaName}`, () => {
     expect((await node.fetch('/rpc?key=c&consistency=linearizable')).status).to.equal(200);
   });
 
-  it(`takes bounded memory for writes while the broker is silent, refuses further ones early, and loses none, FAULT_SEED=${faultSeed}`, async function () {
+  it(`takes bounded memory for writes while the broker is silent, refuses further ones early, and loses none, TEST_SEED=${testSeed}`, async function () {
     this.timeout(120_000);
     const topic = freshTopicName('overload');
     const little = { NODE_OPTIONS: '--max-old-space-size=96 --max-semi-space-size=4', WRITE_TIMEOUT_MS: '5000' };
     const node = await (await start(topic, little)).ready();
-    const random = new Random(faultSeed);
+    const random = new Random(testSeed);
     const statuses = new Map<string, number>();
     let isSilent = true;
     const writer = async (name: number): Promise<void> => {

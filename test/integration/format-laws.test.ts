@@ -8,7 +8,7 @@ import { SchemaRegistry } from '../../src/formats/registry.ts';
 import type { Appended, AppendRecord } from '../../src/kafka/log.ts';
 import { partitioners } from '../../src/kafka/partitioner.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
-import { testCount } from '../support/counts.ts';
+import { runCount, testCount } from '../support/counts.ts';
 import { type Answer, ask } from '../support/http-client.ts';
 import { HeldLog, startReadyNode, type TestNode } from '../support/http-node.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
@@ -20,10 +20,9 @@ import {
   type Serializers,
   type Source,
 } from '../support/laws/serializers.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed } from '../support/seeds.ts';
 
-const firstSeed = seedOf('LAWS_SEED');
-const runs = Number(process.env.LAWS_RUNS ?? testCount(2));
+const runs = runCount(testCount(2));
 const partitions = 3;
 const maxMessageBytes = 1_000_000;
 
@@ -201,9 +200,9 @@ describe('the laws of formats', function () {
         it(strategy === undefined ? kind : `${kind}, subject by ${strategy}, id in the ${place}`, async () => {
           // Formats without a registry have one test each, not six, so they get more seeds.
           const count = strategy === undefined && runs > 1 ? runs * 2 : runs;
-          for (let seed = firstSeed; seed < firstSeed + count; seed += 1) {
+          for (let seed = testSeed; seed < testSeed + count; seed += 1) {
             await check(law, part, producer, seed).catch((error: Error) => {
-              error.message = `with LAWS_SEED=${seed} LAWS_RUNS=1: ${error.message}`;
+              error.message = `with TEST_SEED=${seed} TEST_RUNS=1: ${error.message}`;
               throw error;
             });
           }

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { faultSeed } from '../support/faults/fault-run.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import {
   abortedTransaction,
@@ -10,8 +9,9 @@ import {
 } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
+import { testSeed } from '../support/seeds.ts';
 
-describe(`a node that starts while a transaction is open, on ${kafkaName}, FAULT_SEED=${faultSeed}`, () => {
+describe(`a node that starts while a transaction is open, on ${kafkaName}, TEST_SEED=${testSeed}`, () => {
   let kafka: Kafka;
   let node: NodeProcess | undefined;
 
@@ -22,7 +22,7 @@ describe(`a node that starts while a transaction is open, on ${kafkaName}, FAULT
 
   it('is ready with all that was committed before it, and has the rest when the transaction ends', async function () {
     this.timeout(120_000);
-    const random = new Random(faultSeed);
+    const random = new Random(testSeed);
     const topic = freshTopicName('tail');
     await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
     const expected = new Map<string, string | null>();

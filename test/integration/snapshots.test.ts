@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { outputOf } from '../support/cli-process.ts';
-import { faultSeed, noteCheckedWrites } from '../support/faults/fault-run.ts';
+import { noteCheckedWrites } from '../support/faults/fault-run.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
@@ -13,6 +13,7 @@ import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/
 import { NodeProcess } from '../support/node-process.ts';
 import { mutated, Random } from '../support/protocol/mutations.ts';
 import type { NodeKind, RunningNode } from '../support/running-node.ts';
+import { testSeed } from '../support/seeds.ts';
 import { eventually, patiently, until } from '../support/until.ts';
 
 const partitions = 3;
@@ -165,13 +166,13 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     await expectAsLogged(second);
   });
 
-  it(`has every acknowledged write after kills while it wrote snapshots, some of them damaged since, FAULT_SEED=${faultSeed}`, async function () {
+  it(`has every acknowledged write after kills while it wrote snapshots, some of them damaged since, TEST_SEED=${testSeed}`, async function () {
     this.timeout(180_000);
     /** By key; undefined: deleted. A key is missing while nobody knows whether its last write has happened. */
     const acknowledged = new Map<string, string | undefined>();
     let writes = 0;
     const write = async (node: RunningNode, client: number, round: number): Promise<void> => {
-      const random = new Random(faultSeed * 100 + round * 10 + client);
+      const random = new Random(testSeed * 100 + round * 10 + client);
       for (let step = 0; ; step += 1) {
         const isDelete = step > 0 && random.below(4) === 0;
         const key = `${client}-${isDelete ? random.below(step) : step}`;
@@ -186,7 +187,7 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
         writes += 1;
       }
     };
-    const random = new Random(faultSeed);
+    const random = new Random(testSeed);
     const folder = join(dataDir, 'snapshots');
     for (let round = 0; round < 5; round += 1) {
       const node = await startProcess({ SNAPSHOT_INTERVAL_MS: '20' });
@@ -208,14 +209,14 @@ describe(`a node that starts again, on ${kafkaName}`, () => {
     noteCheckedWrites(writes);
   });
 
-  it(`brings back no deleted key from a snapshot that is older than the tombstones, FAULT_SEED=${faultSeed}`, async function () {
+  it(`brings back no deleted key from a snapshot that is older than the tombstones, TEST_SEED=${testSeed}`, async function () {
     this.timeout(120_000);
     const soon = { 'segment.ms': '100', 'min.cleanable.dirty.ratio': '0.001', 'delete.retention.ms': '100' };
     topic = freshTopicName('old-snapshot');
     await createTopic(kafka, topic, { partitions, config: { 'cleanup.policy': 'compact', ...soon } });
     await writeAll('first');
     await stopWithSnapshot(await start());
-    const random = new Random(faultSeed);
+    const random = new Random(testSeed);
     const deleted = [...expected.keys()].filter(() => random.below(3) === 0);
     await produceRaw(
       kafka,

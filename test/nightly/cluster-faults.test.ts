@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { faultSeed as seed } from '../support/faults/fault-run.ts';
 import { isWrite, longestPauses, sinceNoticed, withoutGuarantees } from '../support/faults/history.ts';
 import { Stage, type StageOptions } from '../support/faults/stage.ts';
 import type { Workload } from '../support/faults/workload.ts';
@@ -9,6 +8,7 @@ import { freshTopicName } from '../support/kafka/topics.ts';
 import { changedProgram } from '../support/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { type Build, released } from '../support/release.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
 /** Acknowledged in each run, before the fault, while it lasts and after. */
 const valuesPerRun = Number(process.env.FAULT_VALUES ?? 10_000);
@@ -41,7 +41,7 @@ interface Run {
   readonly random: Random;
 }
 
-describe(`three nodes over three brokers, FAULT_SEED=${seed} (${variant.name})`, function () {
+describe(`three nodes over three brokers, TEST_SEED=${seed} (${variant.name})`, function () {
   this.timeout(600_000);
   let cluster: KafkaCluster;
   let release: Build | undefined;

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { shellBlocks } from '../support/code-blocks.ts';
-import { faultSeed as seed } from '../support/faults/fault-run.ts';
 import { longestPauses } from '../support/faults/history.ts';
 import { Stage } from '../support/faults/stage.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { ComposeShell } from '../support/kafka/compose-shell.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 import { patiently, until } from '../support/until.ts';
 
-describe(`the commands of docs/contributors/COMPOSE-KAFKA.md, FAULT_SEED=${seed}`, function () {
+describe(`the commands of docs/contributors/COMPOSE-KAFKA.md, TEST_SEED=${seed}`, function () {
   this.timeout(1_800_000);
   let cluster: KafkaCluster;
   let stage: Stage | undefined;

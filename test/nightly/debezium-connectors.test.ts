@@ -3,11 +3,9 @@ import { record } from '../support/debezium/connectors/record.ts';
 import { databases, type Recording, writeRecording } from '../support/debezium/connectors/recording.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
-const seed = seedOf('DEBEZIUM_SEED');
-
-describe(`Debezium's connectors beside their databases, on ${kafkaName} with DEBEZIUM_SEED=${seed}`, function () {
+describe(`Debezium's connectors beside their databases, on ${kafkaName} with TEST_SEED=${seed}`, function () {
   this.timeout(1_200_000);
   let kafka: Kafka;
   let recordings: Recording[];

@@ -3,11 +3,9 @@ import { describeIncludes } from '../support/debezium/shop/includes-judge.ts';
 import { RealShop } from '../support/debezium/shop/real-shop.ts';
 import { saveRecording } from '../support/debezium/shop/recorded-shop.ts';
 import { kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
-const seed = seedOf('DEBEZIUM_SEED');
-
-describe(`includes beside PostgreSQL and Debezium, on ${kafkaName} with DEBEZIUM_SEED=${seed}`, function () {
+describe(`includes beside PostgreSQL and Debezium, on ${kafkaName} with TEST_SEED=${seed}`, function () {
   this.timeout(1_200_000);
   let shop: RealShop;
 

@@ -14,13 +14,12 @@ import { freshTopicName } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/node-process.ts';
 import { Reader } from '../support/reader.ts';
 import { type Registry, startRegistry } from '../support/registry/registry.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 import { eventually } from '../support/until.ts';
 
 type Row = Record<string, unknown>;
 
 const page = 'docs/POSTGRESQL.md';
-const seed = seedOf('DEBEZIUM_SEED');
 const followTimeoutMs = 400_000;
 const lookUpsAtOnce = 32;
 
@@ -166,7 +165,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
     });
   });
 
-  describe(`after 100,000 random changes with DEBEZIUM_SEED=${seed}`, () => {
+  describe(`after 100,000 random changes with TEST_SEED=${seed}`, () => {
     const formats = ['json', 'avro'] as const;
     const topicOf = (format: string, table: TableName) => `${prefix}-${format}.public.${table}`;
     const topics = () => formats.flatMap((format) => tableNames.map((table) => topicOf(format, table)));

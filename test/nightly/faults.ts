@@ -48,7 +48,7 @@ for (let seed = first; seed < first + seeds; seed += 1) {
 
 console.log('\n| fault | passed | acknowledged writes checked |\n|---|---|---|');
 for (const { fault, runs, failedSeeds, writes } of results) {
-  const failed = failedSeeds.length === 0 ? '' : `; failed: FAULT_SEED=${failedSeeds.join(', ')}`;
+  const failed = failedSeeds.length === 0 ? '' : `; failed: TEST_SEED=${failedSeeds.join(', ')}`;
   console.log(`| ${fault} | ${runs - failedSeeds.length} of ${runs}${failed} | ${writes.toLocaleString('en-US')} |`);
 }
 process.exitCode = results.some(({ failedSeeds }) => failedSeeds.length > 0) ? 1 : 0;
@@ -62,9 +62,9 @@ function due(titles: readonly string[], seed: number): readonly string[] {
 async function run(file: string, titles: readonly string[], seed: number): Promise<TestOutcome[]> {
   const folder = await mkdtemp(join(tmpdir(), 'bitacora-faults-'));
   const path = join(folder, 'outcomes');
-  const environment = { TEST_BROKER: 'embedded', FAULT_SEED: String(seed), FAULT_OUTCOMES: path };
+  const environment = { TEST_BROKER: 'embedded', TEST_SEED: String(seed), FAULT_OUTCOMES: path };
   const pattern = titles.map((title) => title.replaceAll(/[^\w ]/g, '\\$&')).join('|');
-  console.log(`\n${file}, FAULT_SEED=${seed}`);
+  console.log(`\n${file}, TEST_SEED=${seed}`);
   const mocha = spawn('npx', ['mocha', file, '--grep', pattern], {
     env: { ...process.env, ...environment },
     stdio: 'inherit',

@@ -1,12 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { noteCheckedWrites, faultSeed as seed } from '../support/faults/fault-run.ts';
+import { noteCheckedWrites } from '../support/faults/fault-run.ts';
 import { Stage, type StageOptions } from '../support/faults/stage.ts';
 import { Transfers } from '../support/faults/transfers.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { changedProgram } from '../support/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { released } from '../support/release.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
 const brokerIds = [1, 2, 3] as const;
 const settings = { 'offsets.topic.num.partitions': '3', 'transaction.state.log.num.partitions': '3' };
@@ -14,7 +15,7 @@ const settings = { 'offsets.topic.num.partitions': '3', 'transaction.state.log.n
 const environment = { PARTITIONER: 'murmur2-tag', WRITE_TIMEOUT_MS: '2000' };
 const isSharded = seed % 2 === 0;
 
-describe(`Redis transactions and scripts over three brokers, FAULT_SEED=${seed}${isSharded ? ' (SHARD)' : ''}`, function () {
+describe(`Redis transactions and scripts over three brokers, TEST_SEED=${seed}${isSharded ? ' (SHARD)' : ''}`, function () {
   this.timeout(600_000);
   const random = new Random(seed);
   let cluster: KafkaCluster;

@@ -1,16 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { faultSeed as seed } from '../support/faults/fault-run.ts';
 import { Stage } from '../support/faults/stage.ts';
 import type { Workload } from '../support/faults/workload.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { Random } from '../support/protocol/mutations.ts';
+import { testSeed as seed } from '../support/seeds.ts';
 
 /** Acknowledged in each run, before the fault, while it lasts and after. */
 const valuesPerRun = Number(process.env.FAULT_VALUES ?? 5_000);
 
 type Fault = (stage: Stage, workload: Workload, random: Random) => Promise<void>;
 
-describe(`three nodes that keep two thirds of a table each, FAULT_SEED=${seed}`, function () {
+describe(`three nodes that keep two thirds of a table each, TEST_SEED=${seed}`, function () {
   this.timeout(600_000);
   let cluster: KafkaCluster;
   let stage: Stage | undefined;

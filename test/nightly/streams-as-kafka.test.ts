@@ -5,16 +5,16 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { CliProcess } from '../support/cli-process.ts';
+import { runCount } from '../support/counts.ts';
 import { Orders, openResults } from '../support/embed/orders.ts';
 import { spawnSpending, spendingFile } from '../support/embed/spending.ts';
 import { killServer } from '../support/kafka/java.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { seedOf } from '../support/seeds.ts';
+import { testSeed } from '../support/seeds.ts';
 
-const firstSeed = seedOf('FAULT_SEED');
-const seeds = Number(process.env.FAULT_SEEDS ?? 10);
+const seeds = runCount(10);
 const count = Number(process.env.FAULT_VALUES ?? 1_000_000);
 const partitions = 4;
 const [kills, instances] = [4, 2];
@@ -36,8 +36,8 @@ describe(`a stream and Kafka Streams over the same ${count} orders`, function ()
     await rm(folder, { recursive: true, force: true });
   });
 
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
-    it(`have equal tables although processes are killed and added, FAULT_SEED=${seed}`, async () => {
+  for (let seed = testSeed; seed < testSeed + seeds; seed += 1) {
+    it(`have equal tables although processes are killed and added, TEST_SEED=${seed}`, async () => {
       const topic = freshTopicName('orders');
       await createTopic(kafka, topic, { partitions });
       const orders = new Orders(kafka, { topic, partitions }, seed);

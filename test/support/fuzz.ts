@@ -1,22 +1,19 @@
 import { expect } from 'chai';
-import { testCount } from './counts.ts';
+import { runCount, testCount } from './counts.ts';
 import { checksLimits } from './limits.ts';
 import { Random } from './protocol/mutations.ts';
-import { seedOf } from './seeds.ts';
+import { testSeed } from './seeds.ts';
 
 /** Processor time that one input may take at most: a thousand times what it usually takes. */
 const inputCpuMsMax = 50;
 
-/** The first seed of a run. Each input has a seed of its own, counted up from it. */
-export const firstFuzzSeed = seedOf('FUZZ_SEED');
-
-/** How many inputs a fuzz test tries: `FUZZ_COUNT`, or `usual` for a test on every change. */
+/** How many inputs a fuzz test tries: `TEST_RUNS`, or `usual` for a test on every change. */
 export function fuzzCount(usual: number): number {
-  return Number(process.env.FUZZ_COUNT ?? testCount(usual));
+  return runCount(testCount(usual));
 }
 
-/** The time limit for a test whose inputs each take well under a millisecond. It grows with `FUZZ_COUNT`. */
-export const fuzzTimeoutMs = 60_000 + Number(process.env.FUZZ_COUNT ?? 0) * 2;
+/** The time limit for a test whose inputs each take well under a millisecond. It grows with `TEST_RUNS`. */
+export const fuzzTimeoutMs = 60_000 + runCount(0) * 2;
 
 /**
  * Runs `act` once for each seed. It may throw what `isRefusal` knows; any other error ends the test with the seed that repeats it.
@@ -31,11 +28,11 @@ export async function eachSeed(
     try {
       await act(new Random(seed), seed);
     } catch (error) {
-      if (!isRefusal(error)) throw new Error(`with FUZZ_SEED=${seed} FUZZ_COUNT=1: ${error}`, { cause: error });
+      if (!isRefusal(error)) throw new Error(`with TEST_SEED=${seed} TEST_RUNS=1: ${error}`, { cause: error });
     }
   };
   const slowest = new SlowestSeed(attempt);
-  for (let seed = firstFuzzSeed; seed < firstFuzzSeed + count; seed += 1) await slowest.run(seed);
+  for (let seed = testSeed; seed < testSeed + count; seed += 1) await slowest.run(seed);
   await slowest.expectWithin(inputCpuMsMax);
 }
 
@@ -67,6 +64,6 @@ export class SlowestSeed {
       const { user, system } = process.cpuUsage(before);
       cpuMs.push((user + system) / 1000);
     }
-    expect(Math.min(...cpuMs), `processor time in ms of FUZZ_SEED=${seed} FUZZ_COUNT=1`).to.be.below(cpuMsMax);
+    expect(Math.min(...cpuMs), `processor time in ms of TEST_SEED=${seed} TEST_RUNS=1`).to.be.below(cpuMsMax);
   }
 }

@@ -4,15 +4,14 @@ import { expect } from 'chai';
 import { fuzzSources, type LiveNames } from '../../support/broker/fuzz-frames.ts';
 import { type FuzzResult, fuzz } from '../../support/broker/fuzz-run.ts';
 import { onLinuxOnly } from '../../support/broker/process-use.ts';
-import { testCount } from '../../support/counts.ts';
+import { runCount, testCount } from '../../support/counts.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
 import { checksLimits } from '../../support/limits.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { testSeed } from '../../support/seeds.ts';
 
-/** `FUZZ_COUNT=1000000` sends so many frames, `FUZZ_SEED=n` begins with another seed: each frame has a seed of its own, counted up. */
-const count = Number(process.env.FUZZ_COUNT ?? testCount(20_000));
-const firstSeed = seedOf('FUZZ_SEED');
+/** `TEST_RUNS=1000000` sends so many frames, `TEST_SEED=n` begins with another seed: each frame has a seed of its own, counted up. */
+const count = runCount(testCount(20_000));
 /** Some five times what a broker has that was asked sound things only. */
 const residentMibMax = 700;
 
@@ -29,11 +28,11 @@ describe('the embedded broker under mutated frames', function () {
     await createTopic(broker, 'live', { partitions: 2, config: small });
     await createTopic(broker, 'compacted', { config: { ...small, 'cleanup.policy': 'compact' } });
     const sources = fuzzSources([await liveNames('live'), await liveNames('compacted')]);
-    result = await fuzz({ port: broker.port, pid: broker.pid!, sources, count, firstSeed });
+    result = await fuzz({ port: broker.port, pid: broker.pid!, sources, count, firstSeed: testSeed });
     const port = /metrics at http:\/\/127\.0\.0\.1:(\d+)\/metrics/.exec(broker.output)?.[1];
     metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
     const { slowest, wrong: _, ...rest } = result;
-    if (process.env.FUZZ_COUNT !== undefined) console.log({ firstSeed, ...rest, slowest });
+    if (process.env.TEST_RUNS !== undefined) console.log({ testSeed, ...rest, slowest });
   });
   after(() => broker?.stop());
 
@@ -45,7 +44,7 @@ describe('the embedded broker under mutated frames', function () {
   }
 
   it('answers each one with what can be read, or ends its connection', () => {
-    expect(result.wrong, `first seed ${firstSeed}`).to.deep.equal([]);
+    expect(result.wrong, `first seed ${testSeed}`).to.deep.equal([]);
     expect(result.answered).to.be.above(count / 20);
     expect(result.refused).to.be.above(count / 20);
   });
@@ -57,7 +56,7 @@ describe('the embedded broker under mutated frames', function () {
 
   it('has no fault of its own', () => {
     const faults = broker.output.split('\n').filter((line) => /"level":(50|60)|"level":"(error|fatal)"/.test(line));
-    expect(faults.slice(0, 5), `first seed ${firstSeed}`).to.deep.equal([]);
+    expect(faults.slice(0, 5), `first seed ${testSeed}`).to.deep.equal([]);
     expect(metrics).to.match(/^bitacora_broker_faults_total 0$/m);
     expect(metrics).to.match(/^bitacora_broker_cleaning_failures_total 0$/m);
   });

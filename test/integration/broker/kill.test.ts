@@ -4,17 +4,17 @@ import { expect } from 'chai';
 import { CountingLoad, TransactionalLoad } from '../../support/broker/acknowledged-load.ts';
 import { dumpLogSegments } from '../../support/broker/dump-log-segments.ts';
 import { type Tear, tearTail } from '../../support/broker/torn-tail.ts';
+import { runCount } from '../../support/counts.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, type RawRecord, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { testSeed as seed } from '../../support/seeds.ts';
 import { idle, until } from '../../support/until.ts';
 
-/** `CHAOS_ROUNDS=50` kills so often, and `CHAOS_SEED=n` at other moments. */
-const rounds = Number(process.env.CHAOS_ROUNDS ?? 8);
-const seed = seedOf('CHAOS_SEED');
+/** `TEST_RUNS=50` kills so often, and `TEST_SEED=n` at other moments. */
+const rounds = runCount(8);
 
 const keys = 40;
 const partitions = 2;
@@ -89,7 +89,7 @@ describe('the embedded broker, killed again and again under load', function () {
   it('has cut what was torn, and said so', () => {
     expect(
       torn.filter(({ isTold }) => !isTold),
-      `CHAOS_SEED=${seed}`,
+      `TEST_SEED=${seed}`,
     ).to.deep.equal([]);
     expect(torn).to.have.length.above(0);
   });
@@ -99,10 +99,8 @@ describe('the embedded broker, killed again and again under load', function () {
     for (const { topic, partition, acknowledged } of counting.filter((each) => each.topic === 'counted')) {
       const numbers = records.filter((record) => record.partition === partition).map(numberOf);
       const wrong = numbers.findIndex((number, index) => number !== index);
-      expect(wrong, `CHAOS_SEED=${seed}: ${topic}-${partition} has ${numbers.slice(wrong - 2, wrong + 3)}`).to.equal(
-        -1,
-      );
-      expect(numbers.length, `CHAOS_SEED=${seed}: ${topic}-${partition}`).to.equal(acknowledged);
+      expect(wrong, `TEST_SEED=${seed}: ${topic}-${partition} has ${numbers.slice(wrong - 2, wrong + 3)}`).to.equal(-1);
+      expect(numbers.length, `TEST_SEED=${seed}: ${topic}-${partition}`).to.equal(acknowledged);
     }
   });
 
@@ -110,9 +108,9 @@ describe('the embedded broker, killed again and again under load', function () {
     const records = await rawRecords(broker, 'compacted');
     for (const { partition, acknowledged } of counting.filter((each) => each.topic === 'compacted')) {
       const numbers = records.filter((record) => record.partition === partition).map(numberOf);
-      expect(numbers, `CHAOS_SEED=${seed}`).to.deep.equal([...new Set(numbers)].sort((one, other) => one - other));
+      expect(numbers, `TEST_SEED=${seed}`).to.deep.equal([...new Set(numbers)].sort((one, other) => one - other));
       const latest = Array.from({ length: keys }, (_, index) => acknowledged - keys + index);
-      expect(numbers.slice(-keys), `CHAOS_SEED=${seed}`).to.deep.equal(latest);
+      expect(numbers.slice(-keys), `TEST_SEED=${seed}`).to.deep.equal(latest);
       expect(numbers.length).to.be.below(acknowledged);
     }
   });
@@ -137,7 +135,7 @@ describe('the embedded broker, killed again and again under load', function () {
       const isRight = { committed: isWhole, aborted: isAbsent, unknown: isWhole || isAbsent }[outcome];
       return isRight ? [] : [{ number, outcome, counts }];
     });
-    expect(wrong, `CHAOS_SEED=${seed}`).to.deep.equal([]);
+    expect(wrong, `TEST_SEED=${seed}`).to.deep.equal([]);
   });
 
   it('has the offset of the last committed transaction', async () => {
@@ -150,7 +148,7 @@ describe('the embedded broker, killed again and again under load', function () {
     await admin.connect();
     try {
       const [committed] = await admin.fetchOffsets({ groupId: 'moved', topics: ['from'] });
-      expect(Number(committed?.partitions[0]?.offset), `CHAOS_SEED=${seed}`).to.be.oneOf(possible);
+      expect(Number(committed?.partitions[0]?.offset), `TEST_SEED=${seed}`).to.be.oneOf(possible);
     } finally {
       await admin.disconnect();
     }
@@ -169,7 +167,7 @@ describe('the embedded broker, killed again and again under load', function () {
       // Compaction leaves gaps between offsets, which the tool tells of as it does with Kafka's own files.
       expect(
         complaints.filter((line) => !/consecutive/.test(line)),
-        `CHAOS_SEED=${seed}`,
+        `TEST_SEED=${seed}`,
       ).to.deep.equal([]);
       expect(files).to.be.above(20);
     });

@@ -3,11 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { outputOf } from '../../support/cli-process.ts';
-import { faultSeed, noteCheckedWrites } from '../../support/faults/fault-run.ts';
+import { noteCheckedWrites } from '../../support/faults/fault-run.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
 import { NodeProcess } from '../../support/node-process.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { testSeed } from '../../support/seeds.ts';
 
 const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
 const topic = 'lost';
@@ -19,7 +20,7 @@ const config = {
   'min.compaction.lag.ms': '3600000',
 };
 
-describe(`an embedded broker that has lost a part of its log, FAULT_SEED=${faultSeed}`, function () {
+describe(`an embedded broker that has lost a part of its log, TEST_SEED=${testSeed}`, function () {
   this.timeout(120_000);
   const flags: string[] = [];
   let broker: EmbeddedBroker;
@@ -51,7 +52,7 @@ describe(`an embedded broker that has lost a part of its log, FAULT_SEED=${fault
     await node.until(async () => node.output.includes(`wrote a snapshot: ${keys.length} keys`));
     await broker.shutDown();
 
-    const random = new Random(faultSeed);
+    const random = new Random(testSeed);
     const folder = join(broker.dataDir, 'log', `${topic}-0`);
     const segments = (await readdir(folder)).filter((name) => name.endsWith('.log'));
     expect(segments).to.have.length.above(3);

@@ -12,10 +12,9 @@ import { chain } from '../../support/embed/chain.mjs';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { testSeed as seed } from '../../support/seeds.ts';
 import { until } from '../../support/until.ts';
 
-const seed = seedOf('FAULT_SEED');
 /** Of all members together. */
 const proposalsMin = Number(process.env.FAULT_VALUES ?? 2_000);
 const program = fileURLToPath(new URL('../../support/embed/member.mjs', import.meta.url));
@@ -80,7 +79,7 @@ describe(`replicate on ${kafkaName}`, function () {
 
   after(() => Promise.all(members.map((member) => member.kill())));
 
-  it(`keeps members equal that are killed and restarted, FAULT_SEED=${seed}`, async () => {
+  it(`keeps members equal that are killed and restarted, TEST_SEED=${seed}`, async () => {
     const topic = freshTopicName('journal');
     const random = new Random(seed);
     const results = new Map<string, number>();

@@ -7,15 +7,14 @@ import { killServer } from '../../support/kafka/java.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { testSeed as seed } from '../../support/seeds.ts';
 
-const seed = seedOf('FAULT_SEED');
 const ordersMin = Number(process.env.FAULT_VALUES ?? 40_000);
 const rounds = 8;
 /** Longer than the group waits for a heartbeat. */
 const frozenMs = 12_000;
 
-describe(`bitacora stream on ${kafkaName}, FAULT_SEED=${seed}`, function () {
+describe(`bitacora stream on ${kafkaName}, TEST_SEED=${seed}`, function () {
   this.timeout(600_000);
   let kafka: Kafka;
   const processes: CliProcess[] = [];

@@ -1,9 +1,5 @@
 import { appendFileSync } from 'node:fs';
 import type { Context } from 'mocha';
-import { seedOf } from '../seeds.ts';
-
-/** The seed of the tests that inject faults. */
-export const faultSeed = seedOf('FAULT_SEED');
 
 /** What became of one test, as a line of the file `FAULT_OUTCOMES`. */
 export interface TestOutcome {

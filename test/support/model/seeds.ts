@@ -1,6 +1,6 @@
-import { isShortForm } from '../counts.ts';
+import { isShortForm, runCount } from '../counts.ts';
 import type { Random } from '../protocol/mutations.ts';
-import { seedOf } from '../seeds.ts';
+import { seedOr } from '../seeds.ts';
 import { withEachValue } from './covering.ts';
 import { Stage } from './stage.ts';
 import { unlessStalled } from './stalls.ts';
@@ -21,14 +21,14 @@ function titleOf(scenario: object): string {
 }
 
 /**
- * Declares a test for each seed. MODEL_SEED is the first seed and MODEL_RUNS their number; by default, each scenario runs once. The
+ * Declares a test for each seed. TEST_SEED is the first seed and TEST_RUNS their number; by default, each scenario runs once. The
  * short form has only as many scenarios as it takes to give each setting each of its values.
  *
  * The seeds run one at a time. Their nodes share this thread, so the work of one run would use up the time limits of another's queries.
  */
 export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }: SeededTests<S>): void {
-  const first = seedOf('MODEL_SEED', 0);
-  const all = Array.from({ length: Number(process.env.MODEL_RUNS ?? scenarios.length) }, (_, i) => first + i);
+  const first = seedOr(0);
+  const all = Array.from({ length: runCount(scenarios.length) }, (_, i) => first + i);
   const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
   const suitable = all.filter((seed) => all.length === 1 || (suitsShortForm?.(scenarioOf(seed)) ?? true));
   const seeds = isShortForm ? withEachValue(suitable, scenarioOf) : all;
@@ -48,7 +48,7 @@ export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }
       const asFault = (error: Error): string[] => [`the run failed: ${error.stack}`];
       const faults = await unlessStalled(run(stage, scenarioOf(seed), seed).catch(asFault));
       if (faults.length === 0) return;
-      const message = [`To repeat: MODEL_SEED=${seed} MODEL_RUNS=1`, ...faults].join('\n\n');
+      const message = [`To repeat: TEST_SEED=${seed} TEST_RUNS=1`, ...faults].join('\n\n');
       throw Object.assign(new Error(message), { stack: '' });
     }).timeout(0);
   }

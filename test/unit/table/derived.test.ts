@@ -9,14 +9,14 @@ import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { framingOf } from '../../../src/formats/schema-id.ts';
 import type { TopicDescription } from '../../../src/kafka/log.ts';
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
-import { testCount } from '../../support/counts.ts';
+import { runCount, testCount } from '../../support/counts.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { ask } from '../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../support/http-node.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { testSeed } from '../../support/seeds.ts';
 import { ignoreTimeout, until } from '../../support/until.ts';
 
 const record = (name: string, fields: Record<string, unknown>): object => ({
@@ -132,7 +132,6 @@ async function answersOf(node: TestNode): Promise<unknown[]> {
 
 describe('a node that ran through, one from a snapshot and a new one', function () {
   this.timeout(120_000);
-  const { DERIVED_SEED, DERIVED_RUNS = testCount(4) } = process.env;
   let server: ScriptedRegistry;
   let folder: string;
 
@@ -180,10 +179,10 @@ describe('a node that ran through, one from a snapshot and a new one', function 
     });
   }
 
-  const seeds = Array.from({ length: DERIVED_SEED ? 1 : Number(DERIVED_RUNS) }, (_, i) => seedOf('DERIVED_SEED') + i);
+  const seeds = Array.from({ length: runCount(testCount(4)) }, (_, i) => testSeed + i);
   for (const seed of seeds) {
     for (const value of ['debezium', 'registry'] as const) {
-      it(`give the same answers with ${value}, whatever changed meanwhile (DERIVED_SEED=${seed})`, () =>
+      it(`give the same answers with ${value}, whatever changed meanwhile (TEST_SEED=${seed})`, () =>
         check(new World(seed, value, server)));
     }
   }

@@ -20,18 +20,17 @@ import { keyHash } from '../../../src/store/key-hash.ts';
 import { Column } from '../../../src/table/columns/column.ts';
 import { codes } from '../../../src/table/columns/dictionary.ts';
 import { Block, RowPages } from '../../../src/table/columns/row-pages.ts';
-import { testCount } from '../../support/counts.ts';
+import { runCount, testCount } from '../../support/counts.ts';
 import { Draws, oddities, utf8 } from '../../support/drawn/draws.ts';
 import { type DrawnTopic, type DrawnValue, type Source, sources } from '../../support/drawn/topics.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { testSeed } from '../../support/seeds.ts';
 
-const firstSeed = seedOf('READER_SEED');
 /** Each format gets so many tables. */
-const runs = Number(process.env.READER_RUNS ?? testCount(40));
+const runs = runCount(testCount(40));
 /** A table first gets so many usual rows, and then more odd and damaged ones. */
 const usualRows = 10;
 /** The readers must take this share of the usual rows of usual schemas. */
@@ -259,7 +258,7 @@ describe('field readers', function () {
       const schemas = Object.entries(server.answers).filter(([path]) => path.includes('schemas/ids/'));
       const table = `${storage} of the format ${value}, with the types ${JSON.stringify(types)}`;
       throw new Error(
-        `with READER_SEED=${seed} READER_RUNS=1, in ${table}: ${error}\n${JSON.stringify(schemas).slice(0, 6_000)}`,
+        `with TEST_SEED=${seed} TEST_RUNS=1, in ${table}: ${error}\n${JSON.stringify(schemas).slice(0, 6_000)}`,
         { cause: error },
       );
     } finally {
@@ -270,7 +269,7 @@ describe('field readers', function () {
   /** With an odd seed, the schemas and paths are odd too, and the readers may decline all rows. */
   async function checkSeeds(count: number, tableOf: (seed: number) => readonly [Source, Storage]): Promise<void> {
     let [rows, taken] = [0, 0];
-    for (let seed = firstSeed; seed < firstSeed + count; seed += 1) {
+    for (let seed = testSeed; seed < testSeed + count; seed += 1) {
       const isUsual = seed % 2 === 0;
       const own = await check(...tableOf(seed), seed, isUsual);
       if (isUsual) [rows, taken] = [rows + usualRows, taken + own];

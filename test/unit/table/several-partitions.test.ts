@@ -1,17 +1,16 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import type { Table } from '../../../src/table/table.ts';
-import { testCount } from '../../support/counts.ts';
+import { runCount, testCount } from '../../support/counts.ts';
 import { settled } from '../../support/fake-clock.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { CollectingReader } from '../../support/read-log.ts';
 import { maxMessageBytes, ReplicaRig } from '../../support/replica-rig.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { testSeed } from '../../support/seeds.ts';
 import { deleteIn, putIn } from '../../support/table-writes.ts';
 
 /** One takes as long as 500 frames of other tests. */
-const seeds = Math.ceil(Number(process.env.FUZZ_COUNT ?? testCount(20_000)) / 500);
-const firstSeed = seedOf('FUZZ_SEED');
+const seeds = Math.ceil(runCount(testCount(20_000)) / 500);
 const steps = 60;
 const keys = ['a', 'b', 'c', 'd'];
 
@@ -146,7 +145,7 @@ describe('several nodes and producers, each with partitions of its own choice', 
 
   it('come to the same: the last write of each key, and deleted keys do not come back', async function () {
     this.timeout(120_000 + seeds * 500);
-    for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
+    for (let seed = testSeed; seed < testSeed + seeds; seed += 1) {
       await run(seed).catch((error: Error) => {
         if (error instanceof BitacoraError) throw new Error(`seed ${seed}: ${error.detail}`, { cause: error });
         throw new Error(`seed ${seed}: ${error.message}`, { cause: error });

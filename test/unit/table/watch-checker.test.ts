@@ -1,24 +1,22 @@
 import { expect } from 'chai';
-import { testCount } from '../../support/counts.ts';
-import { seedOf } from '../../support/seeds.ts';
+import { runCount, testCount } from '../../support/counts.ts';
+import { testSeed } from '../../support/seeds.ts';
 import { type CheckedNode, checkWatches, type WatchRun } from '../../support/watch-checker.ts';
 
-/** `WATCH_SEED=n` repeats a run. The table of faults counts on by `FAULT_SEED`. */
-const first = seedOf(process.env.WATCH_SEED ? 'WATCH_SEED' : 'FAULT_SEED');
-const count = process.env.WATCH_SEED === undefined ? Number(process.env.WATCH_RUNS ?? testCount(4)) : 1;
+const count = runCount(testCount(4));
 const steps = 400;
 /** A watcher lacks a key, or has another value than the log. */
 const missedChange = /^watching .*: \w+ is (missing,|".+") and not ".+"$/;
 const keptDeletedKey = /^watching .*: \w+ is ".+" and not "undefined"$/;
 
 describe('watchers that come and go', () => {
-  for (let seed = first; seed < first + count; seed += 1) {
-    it(`know what the log says, WATCH_SEED=${seed}`, async () => {
+  for (let seed = testSeed; seed < testSeed + count; seed += 1) {
+    it(`know what the log says, TEST_SEED=${seed}`, async () => {
       const tally = await checkWatches({ seed, steps });
       for (const [what, times] of Object.entries(tally)) if (what !== 'repeated') expect(times, what).to.be.above(0);
     });
 
-    it(`know what their queries find in the log, WATCH_SEED=${seed}`, async () => {
+    it(`know what their queries find in the log, TEST_SEED=${seed}`, async () => {
       const { events, folds, resumes, walked } = await checkWatches({ seed, steps, isFiltered: true });
       expect(Math.min(events, folds, resumes, walked)).to.be.above(0);
     });

@@ -7,7 +7,7 @@ import { checkRowFile } from '../../../../src/cli/rows/row-file.ts';
 import { membersOf } from '../../../../src/formats/json/text.ts';
 import { testCount } from '../../../support/counts.ts';
 import { fc } from '../../../support/fast-check.ts';
-import { seedOf } from '../../../support/seeds.ts';
+import { seedOr } from '../../../support/seeds.ts';
 
 function dump(entries: readonly DumpEntry[]): Promise<string> {
   return text(Readable.from(csvDump(Readable.from([entries]))));
@@ -94,6 +94,6 @@ describe('a dump in CSV', () => {
       await file.close();
       expect(loaded, csv).to.deep.equal(table.map(([key, json]) => [key, stored(json)]));
     });
-    await fc.assert(property, { seed: seedOf('LAWS_SEED', 32), numRuns: testCount(1_000) });
+    await fc.assert(property, { seed: seedOr(32), numRuns: testCount(1_000) });
   });
 });

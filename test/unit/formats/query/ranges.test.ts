@@ -14,10 +14,9 @@ import { Zone, zoneWork } from '../../../../src/formats/times/zone.ts';
 import { testCount } from '../../../support/counts.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { QueryBench } from '../../../support/query-bench.ts';
-import { seedOf } from '../../../support/seeds.ts';
+import { testSeed as seed } from '../../../support/seeds.ts';
 import { until } from '../../../support/until.ts';
 
-const seed = seedOf('QUERY_SEED');
 const iso = (ms: number): string => new Date(ms).toISOString();
 const groupOf = (...by: unknown[]): string => JSON.stringify({ by, values: { n: { $count: {} } } });
 /** A time of a schema. */

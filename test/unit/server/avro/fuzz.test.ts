@@ -10,19 +10,18 @@ import {
 } from '../../../support/avro/avro-bytes.ts';
 import { databaseProtocol, originalProtocol } from '../../../support/avro/avro-rig.ts';
 import { ConnectionRig, framesIn, type ScriptedSocket } from '../../../support/avro/connection-rig.ts';
-import { testCount } from '../../../support/counts.ts';
+import { runCount, testCount } from '../../../support/counts.ts';
 import { settled } from '../../../support/fake-clock.ts';
 import { SlowestSeed } from '../../../support/fuzz.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { ReplicaRig } from '../../../support/replica-rig.ts';
-import { seedOf } from '../../../support/seeds.ts';
+import { testSeed } from '../../../support/seeds.ts';
 
 /**
- * `FUZZ_COUNT=400000` sends so many changed streams of two or three frames, a million in all, each stream on a connection of its own; `FUZZ_SEED=n` begins with another
- * seed: each stream has a seed of its own, counted up from the first, so that `FUZZ_SEED=n FUZZ_COUNT=1` does one again.
+ * `TEST_RUNS=400000` sends so many changed streams of two or three frames, a million in all, each stream on a connection of its own; `TEST_SEED=n` begins with another
+ * seed: each stream has a seed of its own, counted up from the first, so that `TEST_SEED=n TEST_RUNS=1` does one again.
  */
-const count = Number(process.env.FUZZ_COUNT ?? testCount(5_000));
-const firstSeed = seedOf('FUZZ_SEED');
+const count = runCount(testCount(5_000));
 /** The most processor time that one stream may take: a hundred times as much as usual. */
 const streamCpuMsMax = 50;
 /** Then a new database is made, because its log keeps everything. */
@@ -207,12 +206,12 @@ describe('mutated streams of Avro frames', function () {
         await node.take(sent, random);
         if (seed % 10 === 0) await node.ask();
       } catch (error) {
-        throw new Error(`with FUZZ_SEED=${seed} FUZZ_COUNT=1: ${error}`, { cause: error });
+        throw new Error(`with TEST_SEED=${seed} TEST_RUNS=1: ${error}`, { cause: error });
       }
     };
     const slowest = new SlowestSeed(act);
     for (let done = 0; done < count; done += 1) {
-      const seed = firstSeed + done;
+      const seed = testSeed + done;
       if (done % streamsOfRoundMax === 0 && done > 0) {
         await node.stop();
         node = new FuzzedNode();
