@@ -5,6 +5,7 @@ import { FatalError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
+import { type Trouble, trouble } from '../runtime/troubles.ts';
 import type { Holder, Peers } from '../table/peers.ts';
 import type { Shard } from '../table/shard.ts';
 import { membersMax } from './membership/member-set.ts';
@@ -314,6 +315,11 @@ export class Cluster implements Service, Peers {
       `node ${stranger.id} has ${textOf(stranger.health?.shard)} and this one ${textOf(this.#options.shard)}, so they ignore each other; ` +
       'give all nodes of a cluster the same total'
     );
+  }
+
+  get troubles(): Trouble[] {
+    const { objection } = this;
+    return objection === undefined ? [] : [trouble('shards_differ', objection)];
   }
 
   #hasSameShardTotal({ health }: Peer): boolean {

@@ -5,6 +5,7 @@ import { FatalError } from './errors.ts';
 import { WatchedFiles } from './file-watch.ts';
 import type { Service } from './lifecycle.ts';
 import type { Logger } from './logger.ts';
+import { type Trouble, trouble } from './troubles.ts';
 import { isLimit, type Limits, parseLimits } from './user-limits.ts';
 
 /** A kind of access that a client may have. `admin` includes the other rights, and the actions that only operators may take. */
@@ -244,6 +245,7 @@ export class AccessList implements Service {
   #entries: ReadonlyMap<string, Entry> = new Map();
   /** The lines for JWTs. Each change of the file replaces the array, so callers can compare it by identity. */
   jwtLines: readonly JwtLine[] = [];
+  troubles: readonly Trouble[] = [];
 
   /** Throws a `FatalError` if the file cannot be used. */
   constructor(options: AccessListOptions) {
@@ -283,6 +285,7 @@ export class AccessList implements Service {
   #reload(onChange: (() => void) | undefined): void {
     try {
       this.#parse();
+      this.troubles = [];
       onChange?.();
       const { length } = this.jwtLines;
       const counts = `${this.#entries.size - length} token(s)${length === 0 ? '' : ` and ${length} jwt line(s)`}`;
@@ -293,6 +296,8 @@ export class AccessList implements Service {
   }
 
   #keep({ message }: Error): void {
-    this.#options.logger.error(`ACCESS_FILE has changed but cannot be used, so the previous rights stay: ${message}`);
+    const ignored = 'ACCESS_FILE has changed but cannot be used, so the previous rights stay';
+    this.troubles = [trouble('access_file_ignored', `${ignored}, also those that were removed from it`)];
+    this.#options.logger.error(`${ignored}: ${message}`);
   }
 }

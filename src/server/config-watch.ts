@@ -2,8 +2,12 @@ import type { Clock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { fileNameOf } from '../runtime/options/file-options.ts';
+import { type Trouble, trouble } from '../runtime/troubles.ts';
 import { type ConfigFile, type FileContent, parseConfigFile } from './config-file.ts';
 import type { TableList, TableSource } from './table-settings.ts';
+
+const ignored = 'CONFIG_FILE has changed but cannot be used, so the node goes on as before';
+const needsRestart = 'CONFIG_FILE has changes that need a restart of the node';
 
 /** Watches CONFIG_FILE, and passes changes of its tables and issuers to the running node. It logs the other changes, which need a restart. */
 export class ConfigWatch implements TableSource {
@@ -17,6 +21,10 @@ export class ConfigWatch implements TableSource {
   /** The text of the file's last version that was accepted. */
   #text: string;
   #tables: TableList;
+  /** Whether the file's latest version was refused. */
+  #isIgnored = false;
+  /** The options whose accepted changes wait for a restart. */
+  #waiting: readonly string[] = [];
 
   /** `resolve` returns the tables that the running node would serve with the file's new content, or throws a `FatalError`. */
   constructor(file: ConfigFile, tables: TableList, resolve: (content: FileContent) => TableList) {
@@ -27,8 +35,10 @@ export class ConfigWatch implements TableSource {
   }
 
   watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void {
-    const failed = ({ message }: Error): void =>
-      logger.error(`CONFIG_FILE has changed but cannot be used, so the node goes on as before: ${message}`);
+    const failed = ({ message }: Error): void => {
+      this.#isIgnored = true;
+      logger.error(`${ignored}: ${message}`);
+    };
     const changed = (): void => {
       try {
         this.#reload(logger, change);
@@ -43,6 +53,13 @@ export class ConfigWatch implements TableSource {
 
   stop(): void {
     this.#file.watched.stop();
+  }
+
+  get troubles(): Trouble[] {
+    if (this.#isIgnored) return [trouble('config_file_ignored', ignored)];
+    return this.#waiting.length === 0
+      ? []
+      : [trouble('restart_needed', `${needsRestart}: ${this.#waiting.join(', ')}`)];
   }
 
   #reload(logger: Logger, change: (tables: TableList) => void): void {
@@ -67,9 +84,10 @@ export class ConfigWatch implements TableSource {
     }
     this.#logOverridden(logger, content);
     this.#text = text;
-    const waiting = this.#needingRestart(content);
-    if (waiting.length === 0) logger.info('CONFIG_FILE has changed, and the node has read it');
-    else logger.warn(`CONFIG_FILE has changes that need a restart of the node: ${waiting.join(', ')}`);
+    this.#isIgnored = false;
+    this.#waiting = this.#needingRestart(content);
+    if (this.#waiting.length === 0) logger.info('CONFIG_FILE has changed, and the node has read it');
+    else logger.warn(`${needsRestart}: ${this.#waiting.join(', ')}`);
   }
 
   #logOverridden(logger: Logger, { variables }: FileContent): void {

@@ -16,6 +16,7 @@ import { exitWhenIdle, limitStopping, stopSignals } from '../runtime/process-end
 import { printableLines } from '../runtime/terminal-text.ts';
 import { traceSettings } from '../runtime/trace-settings.ts';
 import { startTracing } from '../runtime/tracing.ts';
+import { registerTroubles, type Trouble, trouble, troublesOf } from '../runtime/troubles.ts';
 import { tuneThread } from '../runtime/tune-thread.ts';
 import { packageVersion } from '../runtime/version.ts';
 import { defaultMemoryMax, MemoryBudget } from '../table/memory/memory-budget.ts';
@@ -124,6 +125,12 @@ export function createNode(
   const tls = config.tls && new ServerTls({ ...config.tls, clock, logger });
   const guard = { anyHost: allowAnonymous || access !== undefined, allowedOrigins: config.allowedOrigins ?? [] };
   const sql = sqlServiceOf({ config, memory, clock, logger, metrics });
+  let isStopping = false;
+  const troubles = (): Trouble[] =>
+    isStopping
+      ? [trouble('shutting_down', 'the node is shutting down')]
+      : troublesOf([keeper, memory, cluster, access?.logins, tls]);
+  registerTroubles(metrics, troubles);
   const http = new HttpServer({
     tables,
     sql,
@@ -142,6 +149,7 @@ export function createNode(
       },
       maxMessageBytes: maxMessageBytesFor(valueBytesMax),
       memory,
+      troubles,
     },
     clock,
     logger,
@@ -210,7 +218,11 @@ export function createNode(
     { ...stopLimits, clock },
   );
   const kafkaPlace = (): string => broker?.place ?? `Kafka at ${config.kafka.brokers.join(',')}`;
-  return { tables, http, avro, kafkaPlace, run: () => services.run(), stop: () => services.stop() };
+  const stop = (): Promise<void> => {
+    isStopping = true;
+    return services.stop();
+  };
+  return { tables, http, avro, kafkaPlace, run: () => services.run(), stop };
 }
 
 /** Returns the tracing service, if tracing is on. It stops last, after the spans of all requests have ended. */

@@ -6,6 +6,7 @@ import { valueIn } from '../runtime/options/file-options.ts';
 import { type OptionType, topicName } from '../runtime/options/option-types.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
 import type { YamlValue } from '../runtime/options/yaml-file.ts';
+import type { Troubled } from '../runtime/troubles.ts';
 import type { IndexList } from '../table/table.ts';
 import { keyFormatType, valueFormatType } from './format-options.ts';
 import {
@@ -126,7 +127,7 @@ export type TableSettings = {
 export type TableList = readonly [TableSettings, ...TableSettings[]];
 
 /** Tells a running node which tables to serve. */
-export interface TableSource {
+export interface TableSource extends Troubled {
   /**
    * Calls `change` with each new list of tables. `change` may refuse the list with a `FatalError`. The tables then stay as they are, and the source
    * logs why.

@@ -6,6 +6,7 @@ import { FatalError } from '../runtime/errors.ts';
 import { WatchedFiles } from '../runtime/file-watch.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
+import { type Trouble, trouble } from '../runtime/troubles.ts';
 import type { Credentials } from './access/access.ts';
 
 export interface ServerTlsOptions {
@@ -23,6 +24,7 @@ const handshakeTimeoutMs = 10_000;
 /** The certificate for all ports of the node. When its files change, new connections get the new certificate. */
 export class ServerTls implements Service {
   readonly name = 'TLS';
+  troubles: readonly Trouble[] = [];
   readonly #options: ServerTlsOptions;
   readonly #files: WatchedFiles;
   readonly #servers: Server[] = [];
@@ -46,12 +48,16 @@ export class ServerTls implements Service {
 
   async run(): Promise<void> {
     const { clock, logger } = this.#options;
-    const keep = ({ message }: Error) =>
-      logger.error(`the TLS files have changed but cannot be used, so the previous certificate stays: ${message}`);
+    const keep = ({ message }: Error): void => {
+      const problem = 'the TLS files have changed but cannot be used, so the previous certificate stays';
+      this.troubles = [trouble('certificate_ignored', problem)];
+      logger.error(`${problem}: ${message}`);
+    };
     this.#files.watch(clock, {
       changed: () => {
         try {
           for (const server of this.#servers) server.setSecureContext(this.#context());
+          this.troubles = [];
           logger.info('new connections get the new TLS certificate');
         } catch (error) {
           keep(error as Error);

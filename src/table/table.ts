@@ -6,6 +6,7 @@ import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import { getOrAdd } from '../runtime/maps.ts';
+import { type Trouble, trouble } from '../runtime/troubles.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
@@ -36,6 +37,7 @@ import { watchStoredKeys } from './read/stored-keys.ts';
 import { ValueRoom } from './read/value-room.ts';
 import type { RecordWindow } from './records/record-window.ts';
 import type { Replica, ReplicaStatus } from './replica/replica.ts';
+import { emptiness } from './replica/skipped.ts';
 import { Samples } from './samples.ts';
 import type { Shard } from './shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
@@ -300,6 +302,22 @@ export class Table implements Service {
     const building = this.columns?.isPreparing ? 'the node is building columns' : undefined;
     const reason = status.ready ? (this.keys.finder?.whyNotReady ?? building) : undefined;
     return reason === undefined ? status : { ...status, ready: false, reason };
+  }
+
+  /** Lists the troubles of all parts of the table. Each gets the table's name, unless it concerns the whole node. */
+  get troubles(): Trouble[] {
+    const { ready, reason = 'the table is not ready', skipped } = this.status();
+    const { values, tombstones } = this.store.size;
+    const { orphan } = this;
+    const reading = this.replica.troubles;
+    const all = [
+      ...(ready || reading.length > 0 ? reading : [trouble('catching_up', reason)]),
+      // With SHARD, one node cannot tell whether the whole table is empty.
+      ...(ready && values + tombstones === 0 && this.shard === undefined ? emptiness(skipped) : []),
+      ...(ready && orphan !== undefined ? [trouble('shard_missing', `no node serves partition ${orphan}`)] : []),
+      ...(this.indexes?.troubles ?? []),
+    ];
+    return all.map((each) => (each.code === 'kafka_unreachable' ? each : { ...each, table: this.name }));
   }
 
   /**

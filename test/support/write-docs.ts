@@ -5,6 +5,7 @@ import { errorTable } from '../../src/runtime/errors.ts';
 import { issuersSchema } from '../../src/runtime/logins/settings.ts';
 import type { Option } from '../../src/runtime/options/option-types.ts';
 import { prefixed } from '../../src/runtime/options/variable-names.ts';
+import { troubleTable } from '../../src/runtime/troubles.ts';
 import { openApi } from '../../src/server/http/openapi.ts';
 import { options } from '../../src/server/options.ts';
 import { commandGroups } from '../../src/server/redis/commands.ts';
@@ -95,8 +96,12 @@ async function operationsPage(): Promise<string> {
   );
   const text = readFileSync(pageUrl('docs/OPERATIONS.md'), 'utf8');
   const withMetrics = withGenerated(text, 'Metrics', await metricsTable());
+  const troubles = Object.entries(troubleTable).map(
+    ([code, { severity, title, advice }]) => `| \`${code}\` | ${severity} | ${title} | ${advice} |`,
+  );
+  const troubleRows = ['| code | severity | meaning | what to do |', '|---|---|---|---|', ...troubles];
   return withGenerated(
-    withMetrics,
+    withGenerated(withMetrics, 'Troubles', troubleRows.join('\n')),
     'Errors',
     ['| code | status | title | what to do |', '|---|---|---|---|', ...errors].join('\n'),
   );

@@ -1,6 +1,7 @@
 import { pause, unlessAborted } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { LogReader, PartitionEnds, ReadFrom, ReadHandler, TopicDescription } from '../log.ts';
 import { applyingHandler } from './applying-handler.ts';
 import { type CatchUpProgress, progressText } from './catch-up.ts';
@@ -59,6 +60,7 @@ export interface FollowerStatus {
   readonly hiddenOffsets?: number;
 }
 
+const kafkaIsSilent = 'Kafka does not respond to the node, so its writes fail and its reads may be out of date';
 const lookEveryMs = 2_000;
 const reportEveryMs = 5_000;
 const inspectEveryMs = 60_000;
@@ -177,6 +179,20 @@ export class Follower implements Service {
     if (lineage.hasCaughtUp)
       return { ...common, state: 'serving', reason: this.#whyUnreadable ?? this.#openTransactions.reason };
     return { ...common, state: 'catching-up', reason: 'the node is reading the topic', progress: lineage.progress };
+  }
+
+  /** Lists what keeps memory from following the topic. The caller judges whether reading is too slow. */
+  get troubles(): Trouble[] {
+    const { logAnswers, lacksTopic, whyNoTopic } = this.#finder;
+    if (this.#refusal !== undefined) return [trouble(lacksTopic ? 'topic_missing' : 'topic_unusable', this.#refusal)];
+    if (logAnswers && whyNoTopic !== undefined)
+      return [trouble('topic_missing', `the topic is not available: ${whyNoTopic}`)];
+    const [unreadable, hidden] = [this.#whyUnreadable, this.#openTransactions.reason];
+    return [
+      ...(logAnswers ? [] : [trouble('kafka_unreachable', kafkaIsSilent)]),
+      ...(unreadable === undefined ? [] : [trouble('records_unreadable', unreadable)]),
+      ...(hidden === undefined ? [] : [trouble('transaction_open', hidden)]),
+    ];
   }
 
   async #follow(): Promise<void> {
@@ -350,6 +366,7 @@ export class Follower implements Service {
     } catch (error) {
       this.#finder.logAnswers = false;
       const topic = await log.describe().catch(() => lineage.topic);
+      this.#finder.lacksTopic = topic === undefined;
       if (topic === undefined && recreates) return deleted(lineage.topic);
       if (topic === undefined) this.#refuse(deleted(lineage.topic));
       else this.#finder.unavailable('Kafka', `${reasonOf(error)}; reads continue from memory`);
@@ -403,6 +420,7 @@ export class Follower implements Service {
     const { log } = this.#options;
     const landmarks = lineage.landmarks?.latest ?? [];
     const topic = await log.describe();
+    this.#finder.lacksTopic = topic === undefined;
     const known = lineage.known(positions);
     const witnessOffsets = await log.firstOffsetsSince(known.witnesses.map((witness) => witness?.timestampMs));
     const found = { description: topic, ends: await this.#finder.confirmed(ends, positions), witnessOffsets };

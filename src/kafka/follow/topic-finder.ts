@@ -35,6 +35,8 @@ const waitMs = 200;
 export class TopicFinder {
   /** Whether Kafka answered the latest request about the topic. */
   logAnswers = false;
+  /** Whether Kafka said, when it was last asked, that the topic does not exist. */
+  lacksTopic = false;
   readonly #options: TopicFinderOptions;
   readonly #signal: AbortSignal;
   /** The current outage, which has been logged already. */
@@ -74,6 +76,7 @@ export class TopicFinder {
         const found = await unlessAborted(this.#describeWithEnds(), signal);
         if (signal.aborted) break;
         this.logAnswers = true;
+        this.lacksTopic = found === undefined;
         // If the topic was created or deleted after `whyWait` was asked, its answer is out of date, so ask again.
         if (whyWait !== undefined && exists !== (found !== undefined)) continue;
         if (found !== undefined) {

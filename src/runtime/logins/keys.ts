@@ -5,6 +5,7 @@ import { WatchedFiles } from '../file-watch.ts';
 import { sendWithin } from '../http-request.ts';
 import type { Logger } from '../logger.ts';
 import { SharedWork } from '../promises.ts';
+import { type Trouble, trouble } from '../troubles.ts';
 import { type IssuerSettings, maySupplyKeys } from './settings.ts';
 
 export type PublicKey = Readonly<JsonWebKey & { kid?: string }>;
@@ -24,6 +25,7 @@ export class IssuerKeys {
   hasFailed = false;
   /** The issuer's token endpoint, from which the console gets its tokens. Some providers have it on another host than the issuer. */
   tokenUrl = '';
+  troubles: readonly Trouble[] = [];
   readonly #settings: IssuerSettings;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -58,6 +60,7 @@ export class IssuerKeys {
     const changed = (): void => {
       try {
         this.all = keysIn(file.texts[0]!);
+        this.troubles = [];
       } catch (error) {
         failed(error);
       }
@@ -96,6 +99,7 @@ export class IssuerKeys {
         this.all = keysOfSet(await this.#get(await this.#discover()));
         if (this.hasFailed) this.#logger.info(`the keys of issuer "${this.#settings.name}" can be read again`);
         this.hasFailed = false;
+        this.troubles = [];
       } catch (error) {
         if (!this.hasFailed) this.#complain(error);
         this.hasFailed = true;
@@ -123,7 +127,9 @@ export class IssuerKeys {
 
   #complain(error: unknown): void {
     const effect = this.all.size === 0 ? 'its tokens cannot log in' : 'the known ones stay';
-    this.#logger.error(`cannot read the keys of issuer "${this.#settings.name}", so ${effect}: ${rootMessage(error)}`);
+    const problem = `cannot read the keys of issuer "${this.#settings.name}", so ${effect}`;
+    this.troubles = [trouble('issuer_keys_unavailable', `the node ${problem}`)];
+    this.#logger.error(`${problem}: ${rootMessage(error)}`);
   }
 }
 

@@ -3,6 +3,7 @@ import type { Clock } from '../clock.ts';
 import { BitacoraError } from '../errors.ts';
 import type { Logger } from '../logger.ts';
 import { getOrAdd } from '../maps.ts';
+import { type Trouble, troublesOf } from '../troubles.ts';
 import { entryOfLogin, warningsOf } from './entry.ts';
 import { IssuerKeys } from './keys.ts';
 import type { IssuerSettings } from './settings.ts';
@@ -21,7 +22,7 @@ export interface Token {
 }
 
 export interface LoginsOptions {
-  readonly list: Pick<AccessList, 'run' | 'stop' | 'find' | 'jwtLines'>;
+  readonly list: Pick<AccessList, 'run' | 'stop' | 'find' | 'jwtLines' | 'troubles'>;
   readonly issuers?: readonly IssuerSettings[] | undefined;
   /** Returns the names of the node's tables and views. */
   readonly names?: () => readonly string[];
@@ -72,6 +73,10 @@ export class Logins {
 
   get issuers(): readonly Issuer[] {
     return this.#issuers;
+  }
+
+  get troubles(): Trouble[] {
+    return troublesOf([this.#options.list, ...this.#issuers.map(({ keys }) => keys)]);
   }
 
   async run(): Promise<void> {

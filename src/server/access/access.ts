@@ -62,6 +62,7 @@ export class Access implements Service {
             stop: async () => {},
             find: (key) => (key === options.only.key ? options.only : undefined),
             jwtLines: [],
+            troubles: [],
           };
     this.#limits = new UserLimits(options);
     this.logins = new Logins({ ...options, list });

@@ -56,6 +56,15 @@ const decoded = {
   'unavailable?': object({ fields: { type: 'array', items: string }, advice: string }),
 };
 const problem = { status: integer, code: choice(...Object.keys(errorTable)), detail: string };
+const troubles = listOf(
+  object({
+    code: { ...string, description: 'One of the codes in docs/OPERATIONS.md. Later versions may add codes.' },
+    severity: choice('error', 'warning'),
+    'table?': string,
+    problem: string,
+    advice: string,
+  }),
+);
 const position = { type: 'string', description: 'As in the header Bitacora-Position.' };
 const recordHeaders = {
   type: 'array',
@@ -265,7 +274,8 @@ export const schemas = {
     memory: object({ usedBytes: long, maxBytes: long }),
     peers: object({ known: integer, reachable: integer }),
   }),
-  Tables: open({ tables: listOf(tableStatus) }),
+  Troubles: object({ troubles }),
+  Tables: open({ tables: listOf(tableStatus), 'troubles?': troubles }),
   Cluster: object({
     members: listOf(
       open({

@@ -6,6 +6,7 @@ import type { ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Issuer } from '../../runtime/logins/verify.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import type { Trouble } from '../../runtime/troubles.ts';
 import type { SqlService } from '../../sql/service.ts';
 import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
@@ -23,9 +24,11 @@ export interface NodeIdentity {
 
 export type { NodeFacts } from '../../cluster/node-facts.ts';
 
-/** The facts about this node that `/health/node` shows. */
+/** The facts about this node that the pages under `/health` show. */
 export interface OwnFacts extends Pick<NodeFacts, 'version' | 'settings' | 'maxMessageBytes'> {
   readonly memory: Pick<MemoryBudget, 'usedBytes' | 'bytesMax'>;
+  /** Lists the troubles of the whole node. Without it, only those of the tables count. */
+  troubles?(): readonly Trouble[];
 }
 
 /** The parts of the node that handlers need besides the request. */

@@ -5,6 +5,7 @@ import { typeListOf } from '../../formats/query/types/types.ts';
 import { retentionEffect } from '../../kafka/follow/retention.ts';
 import { knowsOf, seesStatus } from '../../runtime/access.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
+import { type Trouble, troublesOf } from '../../runtime/troubles.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Ownership, Table } from '../../table/table.ts';
@@ -79,6 +80,17 @@ export const pages = {
     showNode,
     { schema: 'NodeFacts' },
   ),
+  // This page needs no login for the same reason. It is no part of /health/ready, which every other node polls.
+  ...page(
+    '/health/troubles',
+    'troubles',
+    'nothing',
+    'What is wrong with the node, and what to do about it.',
+    (api, response) => {
+      sendJson(response, { troubles: troublesIn(api) });
+    },
+    { schema: 'Troubles' },
+  ),
   ...page('/metrics', 'metrics', 'status', 'Metrics in Prometheus’ text format.', showMetrics, {
     mediaType: 'text/plain',
   }),
@@ -127,6 +139,10 @@ export const pages = {
     ),
   ),
 };
+
+function troublesIn({ facts, tables }: ApiContext): readonly Trouble[] {
+  return facts.troubles?.() ?? troublesOf(tables.all);
+}
 
 function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiContext, response: ServerResponse): void {
   const { state, ready, reason, partitions, lagMs, logAnswers, splitKeys } = tables.status();
@@ -232,7 +248,8 @@ const withoutStatus = Object.fromEntries(
   ),
 );
 
-async function showTables({ tables, mode }: ApiContext, response: ServerResponse, client: ClientTables): Promise<void> {
+async function showTables(api: ApiContext, response: ServerResponse, client: ClientTables): Promise<void> {
+  const { tables, mode } = api;
   const pace = paced();
   const { entry } = client.client ?? {};
   const known = tables.all.filter(({ name }) => knowsOf(entry, name));
@@ -286,7 +303,14 @@ async function showTables({ tables, mode }: ApiContext, response: ServerResponse
   // Describe the views one at a time and not in parallel, because each runs a query.
   for (const [view, table] of viewed) described.push(await viewJson(view, table));
   const head = (mode ? `"mode":"${mode}",` : '') + (seesStatus(entry) ? '' : '"status":false,');
-  sendJson(response, `{${head}"tables":[${described}]}`);
+  const troubles = seesStatus(entry) ? troublesIn(api).filter((each) => maySee(client, each)) : [];
+  const tail = troubles.length === 0 ? '' : `,"troubles":${JSON.stringify(troubles)}`;
+  sendJson(response, `{${head}"tables":[${described}]${tail}}`);
+}
+
+/** Whether a client with the right `status` sees the trouble. An empty table is a fact about rows, so the client must be able to read all of them. */
+function maySee(client: ClientTables, { code, table }: Trouble): boolean {
+  return code !== 'table_empty' || !client.named(table, 'login').rights.shown.isPrivate;
 }
 
 /** Returns the description of a view in `/tables`, which looks like that of a read-only table. It reveals nothing about rows or fields that the view hides. */

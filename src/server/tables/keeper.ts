@@ -3,6 +3,7 @@ import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { type Trouble, trouble, troublesOf } from '../../runtime/troubles.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 import type { TableList, TableSettings, TableSource } from '../table-settings.ts';
@@ -112,6 +113,14 @@ export class TableKeeper implements Service {
   /** The tables in the latest configuration. */
   get list(): TableList {
     return this.#list;
+  }
+
+  /** Lists the troubles of all tables, and of the file that configures them. */
+  get troubles(): Trouble[] {
+    const all = troublesOf([...this.#slots.values(), this.#options.source]);
+    if (this.#whyUninformed === undefined || all.some(({ code }) => code === 'kafka_unreachable')) return all;
+    const advice = 'Check the brokers that lead that topic, and the node’s rights to it.';
+    return [trouble('writes_fail', `no table takes writes. ${this.#whyUninformed}`, advice), ...all];
   }
 
   async run(): Promise<void> {

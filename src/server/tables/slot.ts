@@ -2,6 +2,7 @@ import type { Standing } from '../../cluster/cluster.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { TableSettings } from '../table-settings.ts';
 import type { SwapStatus } from '../tables.ts';
 import { abandonedAfterMs, Handover, type HandoverOptions, missingTopic } from './handover.ts';
@@ -43,6 +44,9 @@ export interface SlotHost {
   publish(): void;
 }
 
+/** A swap that has stopped writes for this long counts as a trouble, unless this node is still reading the new topic. */
+const longStopMs = 60_000;
+
 /**
  * Holds the topics that are loaded under one table name, each as a `Reading`. There is normally one, and several during a swap.
  * See docs/adr/0026-swaps.md.
@@ -66,6 +70,8 @@ export class Slot {
   readonly #outgoing = new Map<Reading, number>();
   #others: readonly Standing[] = [];
   #loggedFailure: string | undefined;
+  /** When the table last began to refuse writes because of a swap. */
+  #stoppedAtMs = 0;
 
   constructor(host: SlotHost, settings: TableSettings, occasion: 'start' | 'added') {
     this.name = settings.name;
@@ -239,6 +245,20 @@ export class Slot {
     return { topic, state: 'waiting', reason, nodes };
   }
 
+  /** Lists the troubles of the served topic and of the swap. A swap that is under way is no trouble, unless it waits for long. */
+  get troubles(): Trouble[] {
+    const { table, settings } = this.serving;
+    const { topic, state, reason } = this.status ?? {};
+    const { whyNoWrites } = this;
+    const withOwn = (own: Trouble): Trouble[] => [...table.troubles, { ...own, table: this.name }];
+    if (state === 'failed')
+      return withOwn(trouble('swap_failed', `the table cannot switch to topic "${topic}": ${reason}`));
+    const isLong = this.#host.clock.monotonicMs() - this.#stoppedAtMs > longStopMs;
+    if (whyNoWrites === undefined || settings.readOnly || state === 'reading' || !isLong) return table.troubles;
+    const wait = this.#incoming === undefined ? '' : ` The swap waits: ${reason}`;
+    return withOwn(trouble('writes_stopped', `the table takes no writes. ${whyNoWrites}${wait}`));
+  }
+
   get #dissenter(): Standing | undefined {
     return this.#others.find(({ topic, next }) => next !== undefined || topic !== this.serving.table.topic);
   }
@@ -269,6 +289,7 @@ export class Slot {
     this.#others = this.#host.standings(name);
     const why = this.#findWhyNoWrites();
     if (why === this.whyNoWrites) return;
+    if (this.whyNoWrites === undefined) this.#stoppedAtMs = this.#host.clock.monotonicMs();
     this.whyNoWrites = why;
     this.refusal = why === undefined ? undefined : new BitacoraError('swap_in_progress', `${why} Nothing was written.`);
     const { logger } = this.#host;

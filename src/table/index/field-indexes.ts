@@ -3,6 +3,7 @@ import { DocumentReader, type NoDocument } from '../../formats/query/documents.t
 import { type RowFormat, ShownRow } from '../../formats/query/shown-row.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Listener } from '../../store/listeners.ts';
@@ -94,6 +95,17 @@ export class FieldIndexes implements Listener, Indexes {
       reason: failure,
       bytes,
     }));
+  }
+
+  /** Reports the indexes that were given up. It names no fields, because troubles need no login. */
+  get troubles(): Trouble[] {
+    const lost = this.all.filter(({ failure }) => failure !== undefined);
+    if (lost.length === 0) return [];
+    const problem =
+      `the node has given up ${lost.length} of the table's ${this.all.length} index(es), so queries are slower, ` +
+      'and includes that need such an index fail. /tables says which, and why';
+    const lacksRoom = lost.some(({ retryBytes }) => retryBytes !== undefined);
+    return [trouble('index_lost', problem, lacksRoom ? undefined : 'Fix the reason, and restart the node.')];
   }
 
   /** Sets the list of indexes, and keeps those that exist already. Throws `parameter_invalid`. */

@@ -1,6 +1,7 @@
 import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { Store } from '../../store/store.ts';
 import { Allowance } from './allowance.ts';
@@ -9,6 +10,8 @@ import { Allowance } from './allowance.ts';
 const defaultShare = 0.75;
 /** Writes are refused when rows alone take this share of the budget. Caches and index builds have the same limit. */
 const writableShare = 0.9;
+/** The node warns when rows take this share of the budget. */
+const lowShare = 0.8;
 /**
  * By default, tables of records may together take `recordsShare` of the budget. They also drop their oldest rows if all tables together exceed
  * `withRecordsShare`.
@@ -67,6 +70,8 @@ export class MemoryBudget {
   freeShare = 1;
   /** Called when a store has grown. It may `remove` other stores to make room. It returns false if the node has to stop serving the table that has grown. */
   makeRoom: ((store: Counted) => boolean) | undefined;
+  /** The size of the latest value that `requireRoom` has refused. */
+  #refusedBytes = 0;
   readonly #stores = new Set<Counted>();
   readonly #guests = new Set<Counted>();
   /** Maps the store of each table of records to a callback that starts to drop its oldest records if it exceeds its share. */
@@ -194,8 +199,20 @@ export class MemoryBudget {
     const usedBytes = this.#rowBytes();
     const bytesMax = Math.floor(this.bytesMax * writableShare);
     if (usedBytes + valueBytes <= bytesMax) return;
+    this.#refusedBytes = valueBytes;
     const detail = `Keys and values take ${mebibytes(usedBytes)}, and new values are taken up to ${mebibytes(bytesMax)}, which is 90% of MEMORY_MAX. Delete some, or raise MEMORY_MAX.`;
     throw new BitacoraError('memory_full', detail);
+  }
+
+  /** Memory counts as full before the last byte is taken: as soon as it is low and a value has been refused that still does not fit. */
+  get troubles(): Trouble[] {
+    const { bytesMax } = this;
+    const usedBytes = this.#rowBytes();
+    if (usedBytes < bytesMax * lowShare) return [];
+    const used = `keys and values take ${Math.floor((100 * usedBytes) / bytesMax)}% of MEMORY_MAX (${mebibytes(bytesMax)})`;
+    return usedBytes + this.#refusedBytes >= Math.floor(bytesMax * writableShare)
+      ? [trouble('memory_full', `${used}, so the node refuses new values`)]
+      : [trouble('memory_low', `${used}. From 90% on, the node refuses new values`)];
   }
 
   /**

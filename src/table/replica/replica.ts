@@ -9,6 +9,7 @@ import { pause } from '../../runtime/clock.ts';
 import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import { deferred } from '../../runtime/promises.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { Share } from '../../store/share.ts';
 import type { ExpiredValues } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
@@ -126,6 +127,8 @@ export class Replica implements Service {
   readonly unavailable = new UnavailableColumns();
   readonly #stopping = new AbortController();
   #hasFailed = false;
+  /** Why the table was given up, unless it was merely closed. */
+  #failure: Trouble | undefined;
   #schemaDelay: string | undefined;
   /** Whether a schema that was used to decode records has changed since memory was last empty. */
   #isOutdated = false;
@@ -389,6 +392,14 @@ export class Replica implements Service {
     };
   }
 
+  /** Lists why memory is not equal to the topic, and what is wrong with the snapshots. */
+  get troubles(): Trouble[] {
+    if (this.#hasFailed) return this.#failure === undefined ? [] : [this.#failure];
+    if (this.delay !== undefined) return [trouble('table_waits', `the table waits: ${this.delay}`)];
+    const schema = this.#schemaDelay === undefined ? [] : [trouble('schema_unavailable', this.#schemaDelay)];
+    return [...this.#follower.troubles, ...schema];
+  }
+
   #logLosses({ topic }: Lineage): void {
     for (const each of [this.#skipped, this.unavailable]) each.log(this.#options.logger, topic.topic);
   }
@@ -492,6 +503,7 @@ export class Replica implements Service {
     if (this.#hasFailed) return;
     const failure = storeFailure(error);
     this.#options.logger.debug({ err: error }, 'the store failed');
+    this.#failure = trouble('table_failed', failure.message);
     this.#giveUp(failure.message);
     this.#options.onFatal(failure);
   }
@@ -507,6 +519,7 @@ export class Replica implements Service {
     const { offsetsDone, offsetsTotal } = lineage.progress;
     const excess = memory.excess(store, lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
     this.#options.logger.error(`${excess}; raise MEMORY_MAX or make the topic smaller, then restart the node`);
+    this.#failure = trouble('table_too_large', excess);
     this.#giveUp(excess);
     this.#options.onMemoryFull?.();
   }

@@ -1,4 +1,5 @@
 import type { Logger } from '../../runtime/logger.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { ApplyCounters } from './apply.ts';
@@ -42,6 +43,14 @@ export interface Skipped extends SkippedCounts {
   /** The counts as text, such as "1,707 records without a key". */
   readonly summary: string;
   readonly advice: string;
+}
+
+/** Returns the trouble of a table without rows, if records that may have held data were skipped. */
+export function emptiness(skipped: Skipped | undefined): Trouble[] {
+  if (skipped === undefined) return [];
+  const { withoutKey = 0, truncations = 0, keyTooLong = 0, headersTooLong = 0, summary, advice } = skipped;
+  if (withoutKey - truncations + keyTooLong + headersTooLong === 0) return [];
+  return [trouble('table_empty', `the table is empty, and the node has skipped ${summary}`, advice)];
 }
 
 const names = Object.keys(reasons) as Reason[];
