@@ -5,6 +5,7 @@ import { bestOf, valuesAmong } from './copies.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
 import { copyOf, pairOf, stateOf } from './entry-results.ts';
+import { ExpiryTimes } from './expiry-times.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
@@ -76,6 +77,7 @@ export class ArenaStore implements Store {
   readonly listeners = new Listeners();
   guard: DropGuard | undefined;
   readonly rows: Rows | undefined;
+  readonly expiries: ExpiryTimes;
   readonly #sizes: ArenaSizes;
   #hash: KeyHash;
   readonly #entries: Entries;
@@ -105,6 +107,7 @@ export class ArenaStore implements Store {
     this.#sizes = sizes;
     this.#hash = hash;
     this.#entries = new Entries(sizes.chunkBytes, ordered, share);
+    this.expiries = new ExpiryTimes(this.#entries);
     this.#table = new KeyTable(this.#entries, sizes.segmentSlots, share);
     this.#table.show();
     this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
@@ -138,7 +141,7 @@ export class ArenaStore implements Store {
       liveBytes: usedBytes - deadBytes,
       deadBytes,
       unusedBytes: capacityBytes - usedBytes,
-      indexBytes: this.listeners.with.bytes.reduce((sum, { bytes }) => sum + bytes, orderBytes),
+      indexBytes: this.listeners.with.bytes.reduce((sum, { bytes }) => sum + bytes, orderBytes + this.expiries.bytes),
     };
   }
 
@@ -285,6 +288,7 @@ export class ArenaStore implements Store {
 
   #clear(): void {
     this.#entries.clear();
+    this.expiries.clear();
     this.#table.clear();
     this.#compactor.clear();
     this.#index?.clear();
@@ -344,7 +348,7 @@ export class ArenaStore implements Store {
       this.#keyBytes = totals.keyBytes;
       this.#valueBytes = totals.valueBytes;
     };
-    return new StoreRestore(this.#entries, table, totals, () => this.#changing(finish));
+    return new StoreRestore(this.#entries, table, this.expiries, totals, () => this.#changing(finish));
   }
 
   get isOrdered(): boolean {
@@ -452,6 +456,7 @@ export class ArenaStore implements Store {
     const chunk = entries.arena.chunkOf(reference);
     const position = entries.arena.positionOf(reference);
     writeEntry(chunk, position, record, this.#sourceOf(buffer), isTombstone, droppableAtMs, id);
+    if (!isTombstone && droppableAtMs !== undefined) this.expiries.add(reference, droppableAtMs);
     if (isBeaten) toggleBeaten(chunk, position);
     else if (oldReference === 0 && this.#isIndexed) this.#index?.add(id, buffer, keyStart, keyEnd);
     this.#keyBytes += keyEnd - keyStart;
@@ -558,13 +563,15 @@ export class ArenaStore implements Store {
     this.#compactor.owe(this.#discardEntry(reference));
   }
 
-  #relocate(reference: number, { chunk, keyStart, keyEnd, bytes, id, isBeaten }: EntryCursor): void {
+  #relocate(reference: number, entry: EntryCursor): void {
+    const { chunk, keyStart, keyEnd, bytes, id, isBeaten, isTombstone, droppableAtMs } = entry;
     const { arena } = this.#entries;
     const moved = arena.reserve(bytes);
     copyBytes(arena.chunkOf(moved), arena.positionOf(moved), chunk.view, arena.positionOf(reference), bytes);
     const hash = this.#hash(chunk.bytes, keyStart, keyEnd);
     this.#table.move(isBeaten ? hash ^ 1 : hash, reference, moved);
     if (this.#entries.hasIds) this.#entries.moveId(id, moved);
+    if (!isTombstone && droppableAtMs !== Number.POSITIVE_INFINITY) this.expiries.move(reference, moved, droppableAtMs);
     this.#release(reference, bytes);
   }
 }

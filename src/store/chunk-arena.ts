@@ -58,6 +58,8 @@ export function copyBytes(to: Memory, toStart: number, from: DataView, fromStart
  */
 export class ChunkArena {
   readonly chunkBytes: number;
+  /** Called when all entries of a chunk are dead, and the chunk has been freed. */
+  onFreed: ((chunk: Chunk) => void) | undefined;
   readonly #shift: number;
   readonly #mask: number;
   readonly #chunksMax: number;
@@ -238,6 +240,7 @@ export class ChunkArena {
     this.#share?.tell({ chunk: number, memory: undefined });
     this.#freeNumbers.push(number);
     chunk.isFree = true;
+    this.onFreed?.(chunk);
     this.#spare(chunk);
   }
 }

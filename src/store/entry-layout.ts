@@ -147,6 +147,19 @@ export function isBeatenAt(bytes: Buffer, position: number): boolean {
   return (bytes[position]! & beatenBit) !== 0;
 }
 
+/**
+ * Returns when an entry's value expires, without decoding the rest. Returns infinity for a tombstone, for a value that
+ * never expires, and if `bytes` ends too early.
+ */
+export function readExpiry(bytes: Buffer, position: number, hasId: boolean): number {
+  if ((bytes[position]! & traitsBit) === 0) return Number.POSITIVE_INFINITY;
+  const traitsAt = idPosition(bytes, position) + (hasId ? idBytes : 0);
+  const traits = bytes[traitsAt] ?? 0;
+  const at = traitsAt + 1 + ((traits & wideTimestamp) === 0 ? timestampBytes : 8);
+  const expires = (traits & (tombstone | droppable)) === droppable && at + 8 <= bytes.length;
+  return expires ? bytes.readDoubleLE(at) : Number.POSITIVE_INFINITY;
+}
+
 function idPosition(bytes: Buffer, position: number): number {
   let at = position;
   for (let varints = 0; varints < 4 && at < bytes.length; at += 1) if (bytes[at]! < 0x80) varints += 1;

@@ -11,7 +11,7 @@ export interface Listener {
   rowChanging?(id: number): void;
   /** The row with this id has changed. If `isNew` is true, the key is new and no `rowChanging` came before. */
   rowChanged?(id: number, isNew: boolean): void;
-  /** Called when the store's periodic search for expired values finds that this key's value has expired. */
+  /** Called soon after this key's value has expired, unless a record has replaced the value by then. */
   expired?(key: Buffer, id: number): void;
   /**
    * Called when any row may have changed without an event of its own, for example because a changed schema decodes the stored bytes differently. The listener

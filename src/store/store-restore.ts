@@ -1,6 +1,7 @@
 import { granuleBytes } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
-import { isBeatenAt, readId } from './entry-layout.ts';
+import { isBeatenAt, readExpiry, readId } from './entry-layout.ts';
+import type { ExpiryTimes } from './expiry-times.ts';
 import { IdSet } from './id-set.ts';
 import type { KeyTable } from './key-table.ts';
 import { slotBytes } from './store-dump.ts';
@@ -41,6 +42,7 @@ export interface BlockPlace {
 export class StoreRestore {
   readonly #entries: Entries;
   readonly #table: KeyTable;
+  readonly #expiries: ExpiryTimes;
   readonly #presizing: Generator<void, void>;
   readonly #onFinish: () => void;
   /**
@@ -54,9 +56,10 @@ export class StoreRestore {
   #lastHash = 0;
   #entriesOfHash = 0;
 
-  constructor(entries: Entries, table: KeyTable, totals: DumpTotals, onFinish: () => void) {
+  constructor(entries: Entries, table: KeyTable, expiries: ExpiryTimes, totals: DumpTotals, onFinish: () => void) {
     this.#entries = entries;
     this.#table = table;
+    this.#expiries = expiries;
     this.#presizing = table.presize(totals.entries);
     this.#onFinish = onFinish;
     this.#entriesOfHashMax = keysOfHashMax + totals.beaten;
@@ -99,6 +102,7 @@ export class StoreRestore {
       last = granule;
       if (!this.#isNextHash(view.getUint32(at, true))) return false;
       this.#table.add(view.getInt32(at, true), reference + granule);
+      this.#expiries.add(reference + granule, readExpiry(bytes, granule * granuleBytes, this.#entries.hasIds));
       // The dump has numbered its entries from 0, in order. `addId` counts in the same way, so it gives each entry the id that it has in the dump.
       if (isNumbered) this.#entries.addId(reference + granule, true);
     }

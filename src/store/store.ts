@@ -1,5 +1,6 @@
 import type { Memory } from './chunk-arena.ts';
 import type { Copy } from './copies.ts';
+import type { ExpiryTimes } from './expiry-times.ts';
 import type { Listeners } from './listeners.ts';
 import type { RecordView, StoredValue } from './record-types.ts';
 import type { Rows } from './rows.ts';
@@ -49,6 +50,9 @@ export interface Store {
   keysWithHash(hash: number, nowMs: number): HashedKey[];
 
   readonly listeners: Listeners;
+
+  /** Finds the values that have expired since it was last asked. It reports a value once, with rare repeats. */
+  readonly expiries: Pick<ExpiryTimes, 'nextMs' | 'report'>;
 
   /**
    * Decides which tombstones and expired values `sweep` may drop. It is set if the store has only some partitions (`SHARD`). Another node may then hold an
