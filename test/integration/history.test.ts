@@ -127,7 +127,7 @@ describe('the history of a key', function () {
     expect(versions.map(({ author }) => author).join()).to.equal(Array(8).fill('app,ana').join());
   });
 
-  it('takes the header bitacora-author for its own only with RECORD_AUTHOR', async () => {
+  it('takes the header bitacora-author for its own only with RECORD_AUTHOR, and never keeps it in a change', async () => {
     const [query, eve] = [{ key: 'k' }, [{ name: 'bitacora-author', value: 'eve' }]];
     const change = async () => {
       await cluster.doors(0, 'ana').ok('PATCH', '/rpc', { query: { ...query, ttlMs: 600_000 } });
@@ -138,7 +138,9 @@ describe('the history of a key', function () {
     };
     await start(1, {});
     await cluster.doors(0).ok('PUT', '/rpc', { query: { ...query, value: 1, headers: JSON.stringify(eve) } });
-    expect(await change()).to.deep.equal([eve, 'eve']);
+    expect((await historyAt(cluster.doors(0), query)).versions[0]!.author).to.equal('eve');
+    expect(await change()).to.deep.equal([[], undefined]);
+    await cluster.doors(0).ok('PUT', '/rpc', { query: { ...query, value: 1, headers: JSON.stringify(eve) } });
     await cluster.stop();
     cluster.set({ RECORD_AUTHOR: 'true' });
     await cluster.start([0]);

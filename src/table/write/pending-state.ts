@@ -155,7 +155,9 @@ export class PendingState implements Transaction {
     const before = this.#headersOf(write.key);
     if (before === undefined) throw new Error('it has not declared that it keeps headers');
     if (before instanceof BitacoraError) throw before;
-    return before.length === 0 ? write : { ...write, headers: keptHeaders(before, this.#options, write.headers) };
+    if (before.length === 0) return write;
+    // The previous author has not made this change, so even a node that records no authors leaves that header out.
+    return { ...write, headers: keptHeaders(before, { recordsAuthors: true }, write.headers) };
   }
 
   #headersOf(key: Buffer): HeaderList | BitacoraError | undefined {
