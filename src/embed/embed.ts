@@ -1,6 +1,7 @@
 export type { Aggregate, Aggregates, Every, Group, Where } from '../formats/query/javascript.ts';
 export { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
 export type { Entry } from './decoded-values.ts';
+export { JsonNumber, type NumberOptions } from './json-numbers.ts';
 export { Kafka, type KafkaOptions, type LogLines } from './kafka.ts';
 export { kafkaSettings } from './kafka-settings.ts';
 export type { LiveCountOptions, LiveEntries, LiveFindOptions, LiveGroupOptions, LiveGroups } from './live.ts';

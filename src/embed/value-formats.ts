@@ -12,13 +12,13 @@ import {
   SchemaFiles,
   tableFormat,
 } from '../formats/formats.ts';
-import { parseExactly } from '../formats/query/javascript.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Write } from '../table/api/table-api.ts';
 import { decodedJson } from './decoded-json.ts';
+import { type JsonText, jsonOf, jsonTextOf, type NumberOptions } from './json-numbers.ts';
 
 /** How values, or keys, of the type `T` are written as bytes. */
 export interface Format<T> {
@@ -43,16 +43,15 @@ export function keysByValue<T>(format: Format<T>): KeysByValue<T> | undefined {
   return byValue.get(format)?.() as KeysByValue<T> | undefined;
 }
 
-const encodedByTable = new WeakSet<object>();
+const encodedByTable = new WeakMap<object, JsonText['stringify']>();
 
 /**
  * Encodes a value for a write. With a schema registry, it returns JSON for the table to encode, because the table chooses the record's type and headers
  * from its existing values.
  */
 export async function givenValue<T>(format: Format<T>, value: T): Promise<Write['value']> {
-  return encodedByTable.has(format)
-    ? { text: Buffer.from(jsonOf(value)), form: 'json' }
-    : asBuffer(await format.encode(value));
+  const text = encodedByTable.get(format)?.(value);
+  return text === undefined ? asBuffer(await format.encode(value)) : { text: Buffer.from(text), form: 'json' };
 }
 
 const queried = new WeakMap<object, StoredFormat>();
@@ -139,10 +138,11 @@ export const string: Format<string> = {
 
 queried.set(bytes, plain.value).set(string, plain.value);
 
-/** Returns the JSON format. It does not check that a value is a `T`. A number that JavaScript would round is decoded as a string with all its digits. */
-export function json<T>(): Format<T> {
-  const encode = (value: T): Buffer => Buffer.from(jsonOf(value));
-  const format: Format<T> = { encode, decode: (buffer) => parseExactly(string.decode(buffer)) as T };
+/** Returns the JSON format. It does not check that a value is a `T`. */
+export function json<T>(options?: NumberOptions): Format<T> {
+  const { parse, stringify } = jsonTextOf(options);
+  const encode = (value: T): Buffer => Buffer.from(stringify(value));
+  const format: Format<T> = { encode, decode: (buffer) => parse(string.decode(buffer)) as T };
   byValue.set(format, () => ({
     format: tableFormat({ topic: '', key: 'json', value: 'auto', registry: undefined }),
     textOf: encode,
@@ -167,22 +167,23 @@ export function avro<T>(schema: object | string): Format<T> {
 
 type Members = Partial<Record<FormatPlace['part'], unknown>> & { readonly decodeError?: string };
 
-export type RegistryOptions = RegistryConnection;
+export type RegistryOptions = RegistryConnection & NumberOptions;
 
 /** Avro, Protobuf or JSON with schemas of a schema registry. docs/FORMATS.md says with which schema a value is written. */
 export function registry<T>(connection: RegistryOptions): FormatOf<T> {
   const fault = faultOf(connection, (setting) => `\`${setting}\``);
   if (fault !== undefined) throw new TypeError(`registry(): ${fault}`);
+  const { parse, stringify } = jsonTextOf(connection);
   return ({ topic, part, logger }) => {
     const schemas = new SchemaRegistry(connection, { clock: systemClock, logger });
     const table = tableFormat({ topic, key: 'auto', value: 'auto', [part]: 'registry', registry: schemas });
     const format = table[part];
     const typed: Format<T> = {
-      encode: (value) => format.bytesOf(Buffer.from(jsonOf(value)), 'json'),
+      encode: (value) => format.bytesOf(Buffer.from(stringify(value)), 'json'),
       prepare: (buffer, contentType) => format.prepare!(buffer.toString('latin1'), contentType),
       decode: (buffer, contentType) => {
         const latin1 = buffer.toString('latin1');
-        const members = parseExactly(`{${format.members(latin1, contentType)}}`) as Members;
+        const members = parse(`{${format.members(latin1, contentType)}}`) as Members;
         const { decodeError } = members;
         if (decodeError !== undefined && format.lacksSchema?.(latin1, contentType)) {
           throw new BitacoraError('schema_unavailable', decodeError);
@@ -191,7 +192,7 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
         return members[part] as T;
       },
     };
-    encodedByTable.add(typed);
+    encodedByTable.set(typed, stringify);
     byValue.set(typed, () => ({ format: table, textOf: keyText }));
     queried.set(typed, format);
     return typed;
@@ -204,9 +205,10 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
  */
 export function formatNamed<T>(
   name: EncodingName | FileFormatName,
-  options: { readonly schemaPath?: string } = {},
+  options: { readonly schemaPath?: string } & NumberOptions = {},
 ): FormatOf<T> {
   const { schemaPath } = options;
+  const { parse, stringify } = jsonTextOf(options);
   if (isFileFormatName(name) ? typeof schemaPath !== 'string' : !isEncodingName(name)) {
     const names = `${encodingNames.join(', ')}, or avro/NAME or protobuf/NAME with { schemaPath }`;
     throw new TypeError(`formatNamed(): the name must be one of ${names}`);
@@ -218,9 +220,9 @@ export function formatNamed<T>(
     const format = table[part];
     const typed: Format<T> = {
       encode: (value) =>
-        part === 'key' ? format.bytesOf(keyText(value), 'text') : format.bytesOf(Buffer.from(jsonOf(value)), 'json'),
+        part === 'key' ? format.bytesOf(keyText(value), 'text') : format.bytesOf(Buffer.from(stringify(value)), 'json'),
       decode: (buffer) => {
-        const members = parseExactly(`{${format.members(buffer.toString('latin1'))}}`) as Members;
+        const members = parse(`{${format.members(buffer.toString('latin1'))}}`) as Members;
         if ('keyEncoding' in members) throw new Error(`it is not a key of the format ${name}`);
         if (members.decodeError !== undefined) throw new Error(members.decodeError);
         return members[part] as T;
@@ -244,17 +246,6 @@ export function asBuffer(bytes: Uint8Array): Buffer {
     throw new TypeError(`\`encode\` of a format must return a Buffer or Uint8Array, not ${kindOf(bytes)}`);
   }
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
-/** Works like `JSON.stringify`, but throws for undefined, NaN and infinite numbers. */
-function jsonOf(value: unknown): string {
-  const text = JSON.stringify(value);
-  if (text === undefined) throw new TypeError(`there is no JSON for ${String(value)}`);
-  if (!text.includes('null')) return text;
-  return JSON.stringify(value, (name, member: unknown) => {
-    if (typeof member !== 'number' || Number.isFinite(member)) return member;
-    throw new TypeError(`there is no JSON for ${member}${name === '' ? '' : ` in ${JSON.stringify(name)}`}`);
-  });
 }
 
 function kindOf(value: unknown): string {

@@ -141,11 +141,15 @@ export function compact(json: string): string {
   });
 }
 
+/** `JSON.parse` loses no digits unless a number has an exponent or more than 15 digits. */
+export function mayLoseDigits(json: string): boolean {
+  return /\d[\d.]{15}|\d[eE][-+\d]/.test(json);
+}
+
 /** Like `JSON.parse`, but the numbers for which `isText` returns true become strings. */
 export function parseNumbersAsText(json: string, isText: (number: string) => boolean): unknown {
   const value: unknown = JSON.parse(json);
-  // `JSON.parse` has lost no digits unless a number has an exponent or more than 15 digits.
-  if (!/\d[\d.]{15}|\d[eE][-+\d]/.test(json)) return value;
+  if (!mayLoseDigits(json)) return value;
   const quoted = replaceTokens(json, (token) => (/^[-\d]/.test(token) && isText(token) ? `"${token}"` : token));
   return quoted.length === json.length ? value : JSON.parse(quoted);
 }

@@ -153,12 +153,17 @@ export function warnOfOption(method: string, options: unknown, name: string, adv
   process.emitWarning(text, { code: 'BITACORA_UNKNOWN_OPTION' });
 }
 
-/**
- * Works like `JSON.parse`, but returns a number as a string if a double would lose any of its digits. The rule is stricter for integers: `String(number)` must
- * give the same value. So 2^64 becomes a string although a double holds it exactly, because JavaScript prints it as 18446744073709552000.
- */
+/** Works like `JSON.parse`, but returns a number as a string if a double would lose any of its digits. */
 export function parseExactly(text: string): unknown {
-  return parseNumbersAsText(text, (number) => (/^-?\d+$/.test(number) ? isRounded(number) : !fitsFloat(number, 64)));
+  return parseNumbersAsText(text, losesDigits);
+}
+
+/**
+ * Whether a double would lose any digit of a number. The rule is stricter for integers: `String(number)` must give the
+ * same value. So 2^64 counts although a double holds it exactly, because JavaScript prints it as 18446744073709552000.
+ */
+export function losesDigits(number: string): boolean {
+  return /^-?\d+$/.test(number) ? isRounded(number) : !fitsFloat(number, 64);
 }
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
