@@ -3,6 +3,7 @@ import { attempt } from '../formats/codec.ts';
 import { NamedView } from '../formats/query/named-view.ts';
 import { AccessList } from '../runtime/access.ts';
 import { systemClock } from '../runtime/clock.ts';
+import { FatalError } from '../runtime/errors.ts';
 import { loggerTo } from '../runtime/logger.ts';
 import { warningsOf } from '../runtime/logins/entry.ts';
 import { mayHaveSecret } from '../runtime/options/as-typed.ts';
@@ -16,6 +17,7 @@ import { ownSettings } from '../server/table-list.ts';
 import { namesIn, type TableSettings, tableOptions } from '../server/table-settings.ts';
 import { command, configFileArgument } from './command.ts';
 import { textTable } from './output.ts';
+import { withCredentials } from './start-command.ts';
 
 interface Row {
   readonly name: string;
@@ -30,10 +32,16 @@ export const configCommand = command({
   path: ['config', 'check'],
   summary: 'check the options of a node, and show where each value comes from',
   takes: configFileArgument,
-  flags: { ...options, all: { help: 'Show defaults too.' }, json: { help: 'Print JSON.' } },
+  flags: {
+    ...options,
+    all: { help: 'Show defaults too.' },
+    strict: { help: 'Fail if a file that the options name cannot be read here.' },
+    json: { help: 'Print JSON.' },
+  },
   unlistedFlags: options,
   notes: [
-    'Takes the same flags, variables and file as "bitacora start", and checks each value and whether they fit together. It checks ACCESS_FILE too, if it can read that file; without issuers, a mistake there is only a warning. It connects to nothing, and does not read the certificates of the API. Secrets are hidden.',
+    'Takes the same flags, variables and file as "bitacora start", and makes the same checks, but opens no port and connects to nothing. Secrets are hidden.',
+    'ACCESS_FILE, the certificates of the API and the keys of issuers may exist only on the node’s machine. If one of them cannot be read here, that is a warning, unless you add --strict.',
     'Exit code 0 means that the options are valid, 1 that they are not.',
   ],
   examples: ['bitacora config check bitacora.yaml'],
@@ -42,6 +50,9 @@ export const configCommand = command({
       throw new UsageError('name the file once: as an argument or with --config-file');
     }
     const config = nodeConfig(flags, file);
+    const { unchecked, warnings } = await rehearse(config, environment);
+    const gaps = unchecked.map((option) => `${option} was not checked, because it is no readable file here.`);
+    if (flags.strict && gaps.length > 0) throw new FatalError(gaps.join(' '));
     const isShown = ({ value, source }: Row): boolean => value !== '' && (flags.all || source !== byDefault);
     const sourceOf = (name: string): string => sourceText(sources.get(name));
     const nodeRows = Object.entries<Option>(options)
@@ -80,7 +91,7 @@ export const configCommand = command({
         return { name, url: shown(url), audience: shown(audience), keys: shown(keysFile) };
       }),
       unused: unusedIn(file),
-      warnings: [...views.flatMap(({ table, view }) => indexWarning(table, view) ?? []), ...accessWarnings(config)],
+      warnings: [...views.flatMap(({ table, view }) => indexWarning(table, view) ?? []), ...gaps, ...warnings],
     };
     if (flags.json) return output.json(report);
     const cells = ({ name, value, source }: Row): string[] => [name, value, source];
@@ -98,7 +109,7 @@ export const configCommand = command({
       ...(issuerRows.length > 0 ? [textTable(['ISSUER', 'URL', 'AUDIENCE', 'KEYS'], issuerRows)] : []),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
       ...report.warnings,
-      `The options are valid. Requests that name no table go to "${config.tables[0].name}".`,
+      `The options are valid${gaps.length > 0 ? ' as far as they were checked' : ''}. Requests that name no table go to "${config.tables[0].name}".`,
     ];
     await output.line(parts.join('\n\n'));
   },
@@ -117,24 +128,34 @@ function indexWarning({ name, indexes }: TableSettings, view: NamedView): string
 }
 
 /**
- * Checks the access file and returns warnings about it. A mistake in the file throws a `FatalError` if JWT issuers are configured. Without issuers it is only a
- * warning, because earlier releases accepted such a configuration. A missing file is a warning too, because this command may run on another machine than the
- * node.
+ * Builds a node as `bitacora start` does, without running it, and so throws the `FatalError` that the start would. It leaves out the files that cannot be
+ * read, because this command may run on another machine than the node, and returns the names of their options.
  */
-function accessWarnings({ accessFile: path, issuers = [], tables }: Config): string[] {
-  if (path === undefined) return [];
-  // Only a regular file is read, because reading a pipe would consume the content that is meant for the node.
-  if (!attempt(() => statSync(path).isFile() && readFileSync(path)))
-    return ['ACCESS_FILE was not checked, because it is no readable file here.'];
-  try {
-    const { jwtLines } = new AccessList({ path, clock: systemClock, logger: loggerTo() });
-    return warningsOf(jwtLines, issuers, namesIn(tables));
-  } catch (error) {
-    // If no JWT issuers are configured, a mistake in the access file is only a warning. Earlier releases did not check the file, so users may run this
-    // command with a mere template of it, and that must keep working.
-    if (issuers.length > 0) throw error;
-    return [`A node would not start with this file: ${(error as Error).message}`];
-  }
+async function rehearse(
+  config: Config,
+  environment: NodeJS.ProcessEnv,
+): Promise<{ unchecked: string[]; warnings: string[] }> {
+  const unchecked: string[] = [];
+  const isThere = (option: string, path: string | undefined): boolean => {
+    // Only a regular file is read, because reading a pipe would consume the content that is meant for the node.
+    if (path === undefined || attempt(() => statSync(path).isFile() && readFileSync(path))) return true;
+    unchecked.push(option);
+    return false;
+  };
+  const { tls, issuers = [], tables } = config;
+  const path = isThere('ACCESS_FILE', config.accessFile) ? config.accessFile : undefined;
+  const hasTls = [
+    isThere('API_TLS_CERT_FILE', tls?.certFile),
+    isThere('API_TLS_KEY_FILE', tls?.keyFile),
+    isThere('API_TLS_CLIENT_CA_FILE', tls?.clientCaFile),
+  ].every(Boolean);
+  const withKeys = issuers.filter(({ name, keysFile }) => isThere(`keysFile of issuer "${name}"`, keysFile));
+  const [clock, logger] = [systemClock, loggerTo()];
+  const checked = { ...config, accessFile: path, tls: hasTls ? tls : undefined, issuers: withKeys };
+  const { createNode } = await import('../server/node.ts');
+  createNode(withCredentials(checked, environment, logger), logger, () => {});
+  const jwtLines = path === undefined ? [] : new AccessList({ path, clock, logger }).jwtLines;
+  return { unchecked, warnings: warningsOf(jwtLines, issuers, namesIn(tables)) };
 }
 
 /**

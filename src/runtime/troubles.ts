@@ -96,7 +96,7 @@ export const troubleTable = {
     severity: 'error',
     title: 'Kafka refuses the writes of a table',
     advice:
-      'Check the node’s rights to the topic, its min.insync.replicas, and the brokers. "bitacora doctor" checks all three.',
+      'Check the node’s rights to the topic, its min.insync.replicas, and the brokers, as "bitacora doctor" does. The trouble ends when a write succeeds, or a minute after the last refusal.',
   },
   writes_stopped: {
     severity: 'error',
@@ -138,6 +138,11 @@ export const troubleTable = {
     severity: 'error',
     title: 'The files of the API’s certificate have changed but cannot be used',
     advice: 'Correct API_TLS_CERT_FILE and API_TLS_KEY_FILE. The node’s log says what is wrong with them.',
+  },
+  credentials_ignored: {
+    severity: 'error',
+    title: 'The files with the login to Kafka or to the schema registry have changed but cannot be used',
+    advice: 'Correct the files. The node’s log and "bitacora config check" say what is wrong with them.',
   },
   issuer_keys_unavailable: {
     severity: 'error',

@@ -8,6 +8,7 @@ import { membersSuffix } from '../runtime/access.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { canonicalHostPort, isLoopback } from '../runtime/host-port.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
+import type { Troubled } from '../runtime/troubles.ts';
 import { Shard } from '../table/shard.ts';
 import { type ConfigFile, issuersOf } from './config-file.ts';
 import { ConfigWatch } from './config-watch.ts';
@@ -43,6 +44,8 @@ export type Config = Omit<
   /** The JWT issuers as they were when the node started. */
   readonly issuers?: ConfigFile['issuers'] | undefined;
   readonly kafka: KafkaConnection;
+  /** The credentials for Kafka and the registry that follow their files. */
+  readonly renewed?: readonly Troubled[];
   /** The connection to the schema registry, or undefined if none is configured. */
   readonly schemaRegistry: RegistryConnection | undefined;
   /** The files of BITACORA_SCHEMA_PATH as they were at the start. */
@@ -124,7 +127,12 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
       `API_PORT is ${apiPort}, so AVRO_PORT would be ${avroPort}, which does not exist: set AVRO_PORT`,
     );
   }
-  if (avroPort === apiPort) throw new FatalError(`API_PORT and AVRO_PORT are both ${avroPort}: choose different ports`);
+  checkPorts({
+    API_PORT: apiPort,
+    AVRO_PORT: avroPort,
+    REDIS_PORT: values.redisPort,
+    BITACORA_SQL_PORT: values.sqlPort,
+  });
   const isWildcard = apiHost === '0.0.0.0' || apiHost === '::';
   const nodename = values.nodename ?? (isWildcard ? hostname() : apiHost);
   const inUrl = nodename.includes(':') ? `[${nodename}]` : nodename;
@@ -166,6 +174,15 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
 
 export function topicsOf([first, ...others]: TableList): Config['topics'] {
   return [first.topic, ...others.map(({ topic }) => topic)];
+}
+
+function checkPorts(ports: Readonly<Record<string, number | undefined>>): void {
+  const names = Object.keys(ports);
+  for (const [name, port] of Object.entries(ports)) {
+    const first = names.find((each) => ports[each] === port);
+    // Port 0 stands for any free port.
+    if (port && first !== name) throw new FatalError(`${first} and ${name} are both ${port}: choose different ports`);
+  }
 }
 
 function checkTopicNames(tables: TableList, file: ConfigFile | undefined): void {

@@ -129,7 +129,7 @@ export function createNode(
   const troubles = (): Trouble[] =>
     isStopping
       ? [trouble('shutting_down', 'the node is shutting down')]
-      : troublesOf([keeper, memory, cluster, access?.logins, tls]);
+      : troublesOf([keeper, memory, cluster, access?.logins, tls, ...(config.renewed ?? [])]);
   registerTroubles(metrics, troubles);
   const http = new HttpServer({
     tables,

@@ -1,11 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../clock.ts';
+import { type Trouble, type Troubled, trouble } from '../troubles.ts';
 import { type FileContents, recordingReads } from './option-files.ts';
 
 export interface RenewalLog {
   error(line: string): void;
   info(line: string): void;
+  /** Is called with each renewed value, so that a node can list its troubles. */
+  register?(part: Troubled): void;
 }
 
 const checkEveryMs = 1_000;
@@ -29,6 +32,17 @@ export class Renewed<T> {
     this.#make = make;
     this.#log = log;
     this.#value = recordingReads(this.#files, () => make(undefined));
+    log.register?.(this);
+  }
+
+  get troubles(): Trouble[] {
+    // Look whether the files were corrected. Without `watch`, only the next connection would.
+    if (this.#fault !== undefined) this.#check();
+    return this.#fault === undefined ? [] : [trouble('credentials_ignored', this.#ignored)];
+  }
+
+  get #ignored(): string {
+    return `the ${this.#name} have changed but cannot be used, so the previous ones stay`;
   }
 
   /**
@@ -72,7 +86,7 @@ export class Renewed<T> {
       const { message } = error as Error;
       if (message === this.#fault) return;
       this.#fault = message;
-      this.#log.error(`the ${this.#name} have changed but cannot be used, so the previous ones stay: ${message}`);
+      this.#log.error(`${this.#ignored}: ${message}`);
     }
   }
 }

@@ -277,12 +277,33 @@ describe('CONFIG_FILE', () => {
     expect(wrong.notes.join()).to.match(/line 1: .*put a separator/);
   });
 
-  it('passes "config check" with a template for its access file, as in earlier releases, if it has no issuers', async () => {
-    writeFileSync(path, 'accessFile: access.txt\ntables: { t: }');
-    writeFileSync(join(folder, 'access.txt'), 'app HASH_OF_APP read');
+  it('fails "config check" whenever the start would refuse it or a file that it names', async () => {
+    const wrong = join(folder, 'wrong.txt');
+    writeFileSync(wrong, 'app HASH_OF_APP read');
+    writeFileSync(join(folder, 'access.txt'), '');
+    const issuers = 'issuers: { a: { url: https://a.test, audience: x, keysFile: wrong.txt } }';
+    const mistakes = {
+      'accessFile: wrong.txt': /ACCESS_FILE .*line 1/,
+      'apiTlsCertFile: wrong.txt\napiTlsKeyFile: wrong.txt': /API_TLS_KEY_FILE cannot be used/,
+      [`accessFile: access.txt\n${issuers}`]: /keysFile of issuer "a" cannot be used/,
+      'kafkaSslCertFile: wrong.txt\nkafkaSslKeyFile: wrong.txt': /KAFKA_SSL_CERT_FILE/,
+      'redisPort: 8082': /API_PORT and REDIS_PORT are both 8082/,
+      'redisPort: 5000\nsqlPort: 5000': /REDIS_PORT and BITACORA_SQL_PORT are both 5000/,
+    };
+    for (const [text, complaint] of Object.entries(mistakes)) {
+      writeFileSync(path, text);
+      const { code, stdout, notes } = await run(['config', 'check', path]);
+      expect({ code, stdout }, text).to.deep.equal({ code: 1, stdout: '' });
+      expect(notes.join()).to.match(complaint);
+    }
+  });
+
+  it('is not called valid by "config check" if a file is missing, and then fails with --strict', async () => {
+    writeFileSync(path, 'apiTlsCertFile: gone.pem\napiTlsKeyFile: gone.key');
     const { code, stdout } = await run(['config', 'check', path]);
     expect(code).to.equal(0);
-    expect(stdout).to.match(/A node would not start.*line 1/);
+    expect(stdout).to.include('API_TLS_KEY_FILE was not checked').and.include('valid as far as they were checked');
+    expect(await run(['config', 'check', path, '--strict'])).to.include({ code: 1, stdout: '' });
   });
 
   it('has its views listed by "config check", which warns if no index leads to a claim', async () => {
