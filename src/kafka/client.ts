@@ -307,6 +307,10 @@ class KafkaTopic implements Log {
     return this.#admin.fingerprintAt(partition, offset);
   }
 
+  whyWritesFail(): string | undefined {
+    return [...this.#writers.values()].map(({ whyFailing }) => whyFailing).find((why) => why !== undefined);
+  }
+
   quotaError(): Throttled | undefined {
     return this.#brokers.throttles.current();
   }

@@ -120,6 +120,9 @@ export interface Log extends Service {
    */
   quotaError?(): Throttled | undefined;
 
+  /** Returns why this client's writes to the topic fail, as text for users, or undefined if they do not. */
+  whyWritesFail?(): string | undefined;
+
   /** Returns the topic whose name is this topic's name followed by `suffix`. The caller runs and stops it. */
   beside(suffix: string): Log;
 

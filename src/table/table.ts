@@ -306,11 +306,14 @@ export class Table implements Service {
 
   /** Lists the troubles of all parts of the table. Each gets the table's name, unless it concerns the whole node. */
   get troubles(): Trouble[] {
-    const { ready, reason = 'the table is not ready', skipped } = this.status();
+    const { ready, reason = 'the table is not ready', logAnswers, skipped } = this.status();
     const { values, tombstones } = this.store.size;
     const { orphan } = this;
     const reading = this.replica.troubles;
+    // While Kafka does not respond, that explains why writes fail.
+    const whyWritesFail = logAnswers ? this.#parts.log.whyWritesFail?.() : undefined;
     const all = [
+      ...(whyWritesFail === undefined ? [] : [trouble('writes_fail', whyWritesFail)]),
       ...(ready || reading.length > 0 ? reading : [trouble('catching_up', reason)]),
       // With SHARD, one node cannot tell whether the whole table is empty.
       ...(ready && values + tombstones === 0 && this.shard === undefined ? emptiness(skipped) : []),

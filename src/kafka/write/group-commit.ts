@@ -38,6 +38,8 @@ export interface GroupCommitStats {
 
 /** Once sending has been failing for this long, new writes are refused at once instead of waiting for their timeout. */
 const downAfterMs = 1_000;
+/** A refusal by Kafka counts as a trouble for this long, because only the next write could show that it has ended. */
+const refusalLastsMs = 60_000;
 /** The pause before the next attempt when none of the waiting writes can go into a batch yet. */
 const recheckMs = 20;
 /** The fraction of the write timeout that is reserved for Kafka's answer. A write waits for a throttle only if at least this much time remains afterwards. */
@@ -74,6 +76,8 @@ export class GroupCommit {
   #pumping: Promise<void> | undefined;
   #failingSinceMs: number | undefined;
   #lastError: unknown;
+  /** The latest refusal by Kafka that has made writes fail, unless a batch was appended since. */
+  #refusal: { readonly error: BitacoraError; readonly atMs: number } | undefined;
   /** The throttle whose end the queue waits for. */
   #throttled: Throttled | undefined;
 
@@ -89,6 +93,19 @@ export class GroupCommit {
 
   get stats(): GroupCommitStats {
     return { appended: this.#appended, batches: this.#batches, ...this.#writes.failed };
+  }
+
+  /** Why writes to the partition fail, as text for users. It is undefined if nothing suggests that they do. */
+  get whyFailing(): string | undefined {
+    const refusal = this.#refusal;
+    if (refusal !== undefined && this.#options.clock.monotonicMs() - refusal.atMs < refusalLastsMs)
+      return refusal.error.detail;
+    return this.#isDown() ? 'The leader of a partition does not take writes' : undefined;
+  }
+
+  #noteRefusal(error: unknown): void {
+    if (error instanceof BitacoraError && error.code === 'log_rejected')
+      this.#refusal = { error, atMs: this.#options.clock.monotonicMs() };
   }
 
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
@@ -204,6 +221,7 @@ export class GroupCommit {
     const known = error instanceof BitacoraError ? error : undefined;
     if (known === undefined || known.code === 'log_unavailable') return this.#failed(error);
     this.#recovered();
+    this.#noteRefusal(known);
     this.#writes.rejectQueued(known, (write) => write.composer === composer);
   }
 
@@ -230,7 +248,10 @@ export class GroupCommit {
     this.#recovered();
     if (outcome.retry === 'split' && writing.length > 1) {
       this.#splitSizes.unshift(Math.ceil(taken.length / 2), Math.floor(taken.length / 2));
-    } else for (const write of writing) writes.settle(write, outcome.error);
+    } else {
+      this.#noteRefusal(outcome.error);
+      for (const write of writing) writes.settle(write, outcome.error);
+    }
     writes.putBack(taken);
   }
 
@@ -257,6 +278,7 @@ export class GroupCommit {
     const { taken } = writes;
     this.#recovered();
     if (appended !== undefined) {
+      this.#refusal = undefined;
       this.#batches += 1;
       this.#appended += batch.records.length;
     }
@@ -294,7 +316,10 @@ export class GroupCommit {
     const { clock } = this.#options;
     this.#lastError = error;
     this.#failingSinceMs ??= clock.monotonicMs();
-    if (this.#isDown()) this.#writes.rejectQueued(this.#unavailable());
+    if (this.#isDown()) {
+      this.#noteRefusal(error);
+      this.#writes.rejectQueued(this.#unavailable());
+    }
     const isAwaited = this.queued > 0 || this.#writes.taken.some(({ state }) => state === 'sent');
     if (isAwaited) await pause(clock, this.#backoff.nextMs(), this.#stopping.signal);
   }
