@@ -124,3 +124,17 @@ tests:
         eval_time: 2h
         exp_samples:
           - { labels: 'ALERTS{alertname="BitacoraSnapshotsFail", alertstate="firing", severity="warning", instance="a", table="t"}', value: 1 }
+
+  - name: one node ignores its access file and has lost an index, and another reads its topic for a few minutes
+    interval: 1m
+    input_series:
+      - { series: 'bitacora_troubles{instance="a", code="access_file_ignored"}', values: '1x20' }
+      - { series: 'bitacora_troubles{instance="a", code="index_lost", table="t"}', values: '1x20' }
+      - { series: 'bitacora_troubles{instance="b", code="catching_up", table="t"}', values: '1x5 stale' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="BitacoraTrouble", alertstate="firing"}', eval_time: 9m }
+      - expr: 'ALERTS{alertname="BitacoraTrouble", alertstate="firing"}'
+        eval_time: 11m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BitacoraTrouble", alertstate="firing", severity="warning", instance="a", code="access_file_ignored"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BitacoraTrouble", alertstate="firing", severity="warning", instance="a", code="index_lost", table="t"}', value: 1 }

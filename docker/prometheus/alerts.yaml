@@ -11,6 +11,16 @@ groups:
           description: All nodes are down, or Prometheus can't reach them or log in. Start the nodes, and check the targets of Prometheus.
           runbook: docs/PRODUCTION.md#monitoring
 
+      # This alert covers the node's whole list of troubles. Some alerts below fire for the same causes, with a severity of their own.
+      - alert: BitacoraTrouble
+        expr: bitacora_troubles > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} has the trouble {{ $labels.code }}{{ with $labels.table }} in table {{ . }}{{ end }}
+          description: Run "bitacora status", or open the node's console. Both say what is wrong, and what to do.
+          runbook: docs/OPERATIONS.md#troubles
+
       - alert: BitacoraNodeNotReady
         expr: min by (instance, table) (bitacora_ready) == 0
         for: 10m

@@ -9,6 +9,7 @@ import { splitKeyNames } from './doctor-keys.ts';
 import { type Examination, faultsOf, notesOf, topicsOf } from './doctor-report.ts';
 import { clusterRightsFaults, rightsFaults } from './doctor-rights.ts';
 import type { Findings, Problem } from './findings.ts';
+import { nodeWarnings } from './status-nodes.ts';
 import { failWith, nodeNotes, noteText, problemsOf, problemsText } from './status-report.ts';
 import { fromNode, patienceMs, survey } from './survey.ts';
 import { withBrokers } from './with-brokers.ts';
@@ -48,7 +49,7 @@ export const doctorCommand = kafkaCommand({
       ]),
     );
     const faults = faultsOf(findings, { ...examination, readOnly: flags.readOnly });
-    const problems = [...problemsOf(findings), ...rights.flat(), ...faults];
+    const problems = [...problemsOf(findings), ...rights.flat(), ...nodeWarnings(findings.nodes), ...faults];
     const notes = [...nodeNotes(findings), ...notesOf(examination)];
     if (flags.json) await output.json({ problems, ...(notes.length > 0 && { notes }) });
     else await output.line([problemsText(findings, problems), ...notes.map(noteText)].join('\n\n'));

@@ -5,8 +5,9 @@ import type { TopicDescription } from '../kafka/log.ts';
 import type { PartitionerName } from '../kafka/partitioner.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
-import { count, duration, hasAllHeartbeats } from './status-report.ts';
+import { hasAllHeartbeats } from './status-report.ts';
 import { type Swap, swapsOf } from './status-swaps.ts';
+import { count, duration } from './status-words.ts';
 
 /** The facts that `bitacora doctor` collects in addition to the findings of `bitacora status`. */
 export interface Examination {
@@ -49,6 +50,9 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   const withoutFacts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
   const clusters = clustersOf(facts);
+  // A node that lists its troubles judges its memory itself.
+  const memory = (id: string, each: NodeFacts, level: 'full' | 'filling'): Problem[] =>
+    findings.nodes.some((node) => node.id === id && node.troubles !== undefined) ? [] : memoryFaults(id, each, level);
   const settingFaults = [...topics].flatMap(([topic, description]) =>
     faultsOfTopic(topic, description, facts, readOnly || isOnlyRead(topic, findings)),
   );
@@ -57,7 +61,7 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
   return [
     ...absence(findings),
     ...settings('fails'),
-    ...clusters.flatMap((nodes) => nodes.flatMap(([id, each]) => memoryFaults(id, each, 'full'))),
+    ...clusters.flatMap((nodes) => nodes.flatMap(([id, each]) => memory(id, each, 'full'))),
     ...[...topics].flatMap(([topic, description]) => {
       const owners = ownersOf(topic, facts, findings);
       const unused = typeof description === 'object' ? unusedPartitions(description, owners) : [];
@@ -68,7 +72,7 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
     ...clusters.flatMap((nodes) => differences(nodes, swapsOf(findings.nodes))),
     ...clockFaults(findings, facts),
     ...clusters.flatMap((nodes) =>
-      nodes.flatMap(([id, each]) => [...memoryFaults(id, each, 'filling'), ...peerFaults(id, each, nodes.length)]),
+      nodes.flatMap(([id, each]) => [...memory(id, each, 'filling'), ...peerFaults(id, each, nodes.length)]),
     ),
     ...[...topics.keys()].flatMap((topic) => oldRecordFaults(topic, ownersOf(topic, facts, findings))),
     ...settings('risks'),

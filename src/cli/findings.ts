@@ -1,5 +1,6 @@
 import type { Health } from '../cluster/health.ts';
 import type { ClusterState, ControllerState } from '../kafka/cluster-state.ts';
+import type { Trouble } from '../runtime/troubles.ts';
 
 export interface NodeState {
   /** The node's id, as `host:port`. */
@@ -17,6 +18,13 @@ export interface NodeState {
   readonly firstTopic?: string | undefined;
   /** The node's tables. They are absent if the node does not list them. */
   readonly served?: readonly NodeTable[];
+  /** The node's troubles, or the reason why it has not listed them. They are absent for a node of 0.3.0 or older. */
+  readonly troubles?: readonly NodeTrouble[] | string;
+}
+
+/** A trouble as a node has reported it. A newer node may have codes that this version does not know. */
+export interface NodeTrouble extends Omit<Trouble, 'code'> {
+  readonly code: string;
 }
 
 export interface Findings {
@@ -36,6 +44,10 @@ export interface Findings {
 export interface Problem {
   readonly problem: string;
   readonly advice: string;
+  /** The code of the trouble, if a node has reported the problem. `node` and `table` then say where it is. */
+  readonly code?: string;
+  readonly node?: string;
+  readonly table?: string;
 }
 
 /** One table at one node. */
@@ -48,6 +60,8 @@ export interface NodeTable {
   readonly skipped?: NodeSkipped;
   /** Whether the node has read its partitions and found no key. It is absent if the node does not report this. */
   readonly isEmpty?: boolean;
+  /** Whether an open transaction blocks one of the table's partitions. */
+  readonly isBlocked?: boolean;
 }
 
 /** A node's report on the records that it has left out of a table. */

@@ -3,7 +3,7 @@ import { oneOf } from '../runtime/options/option-types.ts';
 import { command } from './command.ts';
 import { escaped, printableJson } from './escapes.ts';
 import { askNode, nodeFlags } from './node-request.ts';
-import { count } from './status-report.ts';
+import { count } from './status-words.ts';
 
 interface HomesJson {
   readonly partitioner: string;

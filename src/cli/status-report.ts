@@ -6,8 +6,10 @@ import type { Findings, NodeState, Problem } from './findings.ts';
 import { wrap } from './help.ts';
 import { isInternal } from './kafka/topics.ts';
 import { textTable } from './output.ts';
+import { nodeProblems, nodeWarnings } from './status-nodes.ts';
 import { skippedIn } from './status-skipped.ts';
 import { swapProblems, swapsOf, swapText } from './status-swaps.ts';
+import { count } from './status-words.ts';
 
 const columns = 80;
 const namedMax = 6;
@@ -28,7 +30,7 @@ export function problemsOf({ kafka, isLoginRefused, loginAdvice, controllers, no
     ...kafka.brokers.flatMap((broker) => brokerProblem(broker, kafka.partitions)),
     ...nodeProblems(nodes),
     ...skippedIn(nodes).problems,
-    ...swapProblems(swapsOf(nodes)),
+    ...swapProblems(swapsOf(nodes.filter(({ troubles }) => typeof troubles !== 'object'))),
     ...controllerProblems(controllers),
   ];
 }
@@ -116,51 +118,6 @@ function controllerProblems(controllers: readonly ControllerState[] | undefined)
   return silent.map(({ id }) => ({ problem: `Controller ${id} does not respond.`, advice: `Restart it. ${rest}` }));
 }
 
-const advices: Readonly<Record<string, string>> = {
-  connecting: 'Check the node’s BROKER_LIST, and whether it can reach Kafka. It keeps trying.',
-  degraded: 'Check whether the node can reach Kafka. It serves its last snapshot, and keeps trying.',
-  'catching-up': 'Wait while it reads the topic.',
-  draining: 'It is shutting down. Start it again if nobody meant to stop it.',
-};
-
-function nodeProblems(nodes: readonly NodeState[]): Problem[] {
-  const working = nodes.filter(({ health }) => typeof health === 'object' && health.ready);
-  return nodes.flatMap(({ id, health, heardMs, firstTopic }) => {
-    if (typeof health === 'string') {
-      const hasOthers = working.some(
-        (other) =>
-          firstTopic === undefined ||
-          other.firstTopic === firstTopic ||
-          (other.health as Health).tables.has(firstTopic),
-      );
-      const others = hasOthers ? ' Clients can use the other nodes.' : '';
-      const heard = heardMs === undefined ? '' : ` Its last heartbeat was ${duration(heardMs)} ago.`;
-      const cure = heardMs === undefined ? 'Restart it, or correct the address: it needs the API_PORT.' : 'Restart it.';
-      return [{ problem: `Node ${id} ${health}.${heard}`, advice: cure + others }];
-    }
-    const { node, ready, state, reason, logAnswers } = health;
-    if (node !== id) {
-      const advice = `Set NODENAME and API_PORT of node ${id} so that they lead to it.`;
-      return [{ problem: `At the address of node ${id}, node ${node} responds.`, advice }];
-    }
-    if (!ready) {
-      const problem = `Node ${id} is not ready: ${reason ?? state}.`;
-      return [{ problem, advice: advices[state] ?? 'Fix the reason. The node continues by itself.' }];
-    }
-    if (!logAnswers) {
-      const problem = `Kafka does not respond to node ${id}, so its writes fail and its reads may be out of date.`;
-      return [{ problem, advice: 'Check the brokers, and whether the node can reach them. It keeps trying.' }];
-    }
-    if (reason === undefined) return [];
-    if (reason.includes('SHARD=')) {
-      const advice = 'Set SHARD with the same total on all nodes, and restart them.';
-      return [{ problem: `Nodes do not work together: ${reason}.`, advice }];
-    }
-    const advice = 'If its producer is gone, abort it with "bitacora transactions abort".';
-    return [{ problem: `Reads at node ${id} lack writes: ${reason}.`, advice }];
-  });
-}
-
 /** Throws a `FatalError` if there are problems, which ends the command with exit code 1. */
 export function failWith(problems: readonly Problem[]): void {
   if (problems.length > 0) throw new FatalError(`found ${count(problems.length, 'problem')}`);
@@ -171,11 +128,17 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
   const { kafka, controllers = [], nodes } = findings;
   return [
     problemsText(findings, problems),
-    ...nodeNotes(findings).map(noteText),
+    ...statusNotes(findings).map(noteText),
     ...(typeof kafka === 'string' ? [] : kafkaTables(kafka, controllers, nodes)),
     ...(nodes.length === 0 ? [] : [nodeTable(nodes)]),
     ...swapsOf(nodes).map(swapText),
   ].join('\n\n');
+}
+
+/** Returns the notes of `status`. They include the nodes' warnings, which `doctor` counts as problems instead. */
+export function statusNotes(findings: Findings): readonly string[] {
+  const warnings = nodeWarnings(findings.nodes).map(({ problem, advice }) => `${problem} ${advice}`);
+  return [...warnings, ...nodeNotes(findings)];
 }
 
 /** Returns the remarks on the nodes that are not problems. `status` and `doctor` both print them. */
@@ -305,15 +268,6 @@ function ranges(numbers: readonly number[]): string {
 
 function unique(ids: readonly number[]): number[] {
   return [...new Set(ids)].sort((a, b) => a - b);
-}
-
-export function count(number: number, thing: string): string {
-  return `${number} ${thing}${number === 1 ? '' : 's'}`;
-}
-
-export function duration(ms: number): string {
-  const seconds = Math.round(ms / 1_000);
-  return seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
 }
 
 function shorten(text: string): string {

@@ -23,16 +23,20 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
 /**
  * Reports the records that nodes have skipped, with one message for each topic. The message goes into `problems` only if the table is empty because of the
  * skipped records. Otherwise it goes into `notes`: the user cannot remove the records from the topic, so a problem would never go away.
+ * A node with the whole table reports that problem itself, as the trouble `table_empty`, unless it runs 0.3.0 or older.
  */
 export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Problem[]; readonly notes: string[] } {
-  const all = nodes.flatMap(({ id, served = [] }) => served.map((table) => ({ id, ...table })));
+  const all = nodes.flatMap(({ id, served = [], troubles }) => {
+    const listed = typeof troubles === 'object' ? troubles.filter(({ code }) => code === 'table_empty') : [];
+    return served.map((each) => ({ id, ...each, isListed: listed.some(({ table }) => table === each.table) }));
+  });
   const problems: Problem[] = [];
   const notes: string[] = [];
   for (const topic of new Set(all.map((each) => each.topic))) {
     const serving = all.filter((each) => each.topic === topic);
     // Report the node that has skipped the most rows. The counts may differ, because with SHARD each node reads different partitions.
     const [worst] = serving.filter(({ skipped }) => skipped).sort((a, b) => b.skipped!.lost - a.skipped!.lost);
-    if (worst === undefined) continue;
+    if (worst === undefined || worst.isListed) continue;
     const { summary, advice, lost } = worst.skipped!;
     const what = `has skipped ${summary} in topic "${topic}".`;
     if (lost > 0 && serving.every(({ isEmpty }) => isEmpty ?? true)) {

@@ -41,7 +41,11 @@ export function parseTables(text: string): NodeTable[] {
   return Object.entries(tables).flatMap(([table, { topic = table, skipped: said, empty }]): NodeTable[] => {
     if (!isName(table) || !isName(topic)) return [];
     const skipped = parseSkipped(said);
-    const served = { table, topic, ...(skipped && { skipped }), ...(typeof empty === 'boolean' && { isEmpty: empty }) };
+    const isBlocked = page.partitions?.some((each) => each.table === table && each.blocked !== undefined);
+    const served = {
+      ...{ table, topic, ...(skipped && { skipped }), ...(isBlocked && { isBlocked }) },
+      ...(typeof empty === 'boolean' && { isEmpty: empty }),
+    };
     const swap = page.swaps?.find((each) => each.table === table) ?? {};
     if (!isName(swap.topic) || !isName(swap.state)) return [served];
     const why = typeof swap.reason === 'string' && { reason: swap.reason.slice(0, reasonLengthMax) };
@@ -73,7 +77,7 @@ export function swapsOf(nodes: readonly NodeState[]): Swap[] {
     });
 }
 
-/** Returns a problem for each node at which a swap has failed. A swap that is still under way is not a problem. */
+/** Returns a problem for each node at which a swap has failed. Only nodes without a list of troubles need this. */
 export function swapProblems(swaps: readonly Swap[]): Problem[] {
   return swaps.flatMap(({ table, topic, nodes }) =>
     nodes

@@ -11,6 +11,7 @@ import { canonicalHostPort } from '../runtime/host-port.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
 import type { Findings, NodeState } from './findings.ts';
 import { diagnosisOf } from './login-fault.ts';
+import { askTroubles } from './status-nodes.ts';
 import { askTables } from './status-swaps.ts';
 import { withBrokers } from './with-brokers.ts';
 
@@ -48,8 +49,14 @@ export async function survey(
     const ids = [...new Set([...named, ...(members.length > 0 ? members : heard.keys())])].sort();
     const nodes = ids.map(async (id): Promise<NodeState> => {
       const health = await fromNode(id, (http) => askHealth(http, patienceMs));
-      const served = typeof health === 'object' && (await fromNode(id, (http) => askTables(http, patienceMs)));
-      return { id, health, heardMs: undefined, ...heard.get(id), ...(typeof served === 'object' && { served }) };
+      const node = { id, health, heardMs: undefined, ...heard.get(id) };
+      if (typeof health === 'string') return node;
+      const [served, listed] = await Promise.all([
+        fromNode(id, (http) => askTables(http, patienceMs)),
+        fromNode(id, (http) => askTroubles(http, patienceMs)),
+      ]);
+      const troubles = typeof listed === 'string' ? { troubles: listed } : listed;
+      return { ...node, ...(typeof served === 'object' && { served }), ...troubles };
     });
     return {
       kafka,

@@ -13,7 +13,8 @@ import { pause } from './dom.js';
  *   rights?: { name: string } & Partial<Record<import('./rights.js').Right, string[]>>, rows?: 'records', completeSince?: string, hiddenOffsets?: number,
  *   indexes?: { fields: string[], state: string, reason?: string, bytes?: number }[], columns?: { field: string, complete: boolean, bytes: number }[],
  *   types?: Record<string, string>, timeFields?: string[], dateFields?: string[], keep?: 'rows', keepFields?: string[], relations?: Record<string, import('./related.js').Relation>,
- *   view?: true, fields?: string[], hasClaims?: true, topic?: string, swap?: Swap, skipped?: { summary: string, advice: string } }} Table
+ *   view?: true, fields?: string[], hasClaims?: true, topic?: string, swap?: Swap, skipped?: { summary: string, advice: string }, troubles?: Trouble[] }} Table
+ * @typedef {{ code: string, severity: string, table?: string, problem: string, advice: string }} Trouble
  * @typedef {{ topic: string, state: string, reason?: string, progress?: Table['progress'],
  *   nodes: { id: string, topic?: string, switched: boolean }[] }} Swap
  * @typedef {{ id: string, url: string, self: boolean, state: string, ready: boolean, lagMs?: number, lastSeen?: number, shard?: string,

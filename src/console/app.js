@@ -23,7 +23,7 @@ const withoutRights = 'You are logged in, but have no right to any table. Ask wh
 
 /** The state of one login. */
 export class Session {
-  /** `members` is empty for a JWT without the right `status`. @type {{ tables: import('./api.js').Table[], members: import('./api.js').Member[] } | undefined} */
+  /** `members` is empty for a JWT without the right `status`. @type {{ tables: import('./api.js').Table[], members: import('./api.js').Member[], troubles: import('./api.js').Trouble[] } | undefined} */
   status;
   /** The name of the page in the URL. */
   name = '';
@@ -327,7 +327,7 @@ async function poll() {
   const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
   const askedAtMs = performance.now();
   try {
-    const { tables, mode, status: seesStatus = true } = await json('/tables', options);
+    const { tables, troubles = [], mode, status: seesStatus = true } = await json('/tables', options);
     const [{ members }, metrics] = await Promise.all([
       seesStatus ? json('/cluster', options) : { members: [] },
       seesStatus && session.name === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
@@ -335,7 +335,9 @@ async function poll() {
     await enterMode(mode);
     if (session !== app.session) return;
     const [sourceBefore, tableBefore] = [shownSource(), shownTable()];
-    session.status = { tables, members };
+    session.status = { tables, members, troubles };
+    for (const each of session.status.tables)
+      each.troubles = session.status.troubles.filter(({ table }) => table === each.table);
     for (const { table } of tables) session.seen.add(table);
     if (app.explore) app.explore.observe(tables, askedAtMs);
     else if (!isFirst && session.page instanceof KeysPage && shownSource() !== sourceBefore) {
@@ -363,6 +365,7 @@ async function poll() {
     if (needsLogin() && app.explore?.borrowToken()) return;
     // The poll failed, so stop showing the tables and nodes as healthy.
     for (const each of [...(session.status?.tables ?? []), ...(session.status?.members ?? [])]) each.state = 'outdated';
+    if (session.status !== undefined) session.status.troubles = [];
   }
   const lacksPage = !hasOverview() && session.shown === '' && session.name !== 'sql';
   if ((isFirst || lacksPage) && session.status !== undefined) open();

@@ -311,10 +311,11 @@ function obstacleView(at) {
       button('Try again', () => reopen(at, {})),
     );
   }
-  if (/no longer exists/.test(reason))
+  const has = (/** @type {string} */ wanted) => table?.troubles?.some(({ code }) => code === wanted);
+  if (has('topic_missing'))
     return view('This topic was deleted', 'Kafka no longer has a topic of this name.', again('Try again'));
   const sentence = `${reason.charAt(0).toUpperCase()}${reason.slice(1)}.`;
-  if (!/MEMORY_MAX/.test(reason)) return view('This topic cannot be shown', sentence, again('Try again'));
+  if (!has('table_too_large')) return view('This topic cannot be shown', sentence, again('Try again'));
   return view(
     'This topic is too large for memory',
     `${sentence} Show the newest records that fit, or run “bitacora explore” with a larger --memory-max.`,

@@ -35,10 +35,10 @@ export function stateOf(of) {
 }
 
 /**
- * @param {{ tables: Table[], members: Member[] }} status
+ * @param {{ tables: Table[], members: Member[], troubles: import('./api.js').Trouble[] }} status
  * @param {{ traffic: import('./charts.js').Traffic, queries: import('./slow-queries.js').Queries, render: () => void }} page
  */
-export function overview({ tables: all, members }, { traffic, queries, render }) {
+export function overview({ tables: all, members, troubles }, { traffic, queries, render }) {
   const tables = all.filter(({ view }) => !view);
   const views = all.flatMap(({ table, fields }) =>
     fields ? [[h('a', { href: `#/keys/${table}` }, table), fields.join(', ')]] : [],
@@ -50,6 +50,7 @@ export function overview({ tables: all, members }, { traffic, queries, render })
   const command = h('code', 'API_PORT=8083 npm start');
   return [
     h('h1.hidden', 'Overview'),
+    troubles.length > 0 && h('section', { id: 'Troubles' }, h('h2', 'Troubles'), troubles.map(troubleNotice)),
     failureNotice(queries),
     h('section', { id: 'traffic', 'aria-label': 'Traffic of this node' }, charts(traffic)),
     section(
@@ -119,6 +120,16 @@ export function overview({ tables: all, members }, { traffic, queries, render })
     ),
     members.length === 1 && h('p.hint', 'This is the only node. To start another one on this machine: ', command),
   ];
+}
+
+/** @param {import('./api.js').Trouble} trouble */
+function troubleNotice({ code, severity, table, problem, advice }) {
+  return h(
+    'div',
+    { class: `problem ${severity}` },
+    h('p', h('strong', table !== undefined && `Table ${table}: `, problem), ' ', h('code.muted', code)),
+    h('p', advice),
+  );
 }
 
 /** @type {Record<string, [string, string]>} */

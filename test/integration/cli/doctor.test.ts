@@ -149,7 +149,7 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
       const response = await node.fetch(`/rpc?key=${i}`, { method: 'PUT', body: Buffer.alloc(100_000) });
       expect(response.status).to.equal(200);
     }
-    await only(/has used 8\d% of its memory/, /^Set MEMORY_MAX=\d+ on all nodes/);
+    await only(/\(memory_low\): .* take 8\d% of MEMORY_MAX/, /MEMORY_MAX/);
   });
 
   it('finds a clock that is wrong: here that of its own machine', async () => {

@@ -1,8 +1,11 @@
 import { expect } from 'chai';
 import type { Findings, NodeState } from '../../../src/cli/findings.ts';
+import { parseTroubles } from '../../../src/cli/status-nodes.ts';
 import { problemsOf, reportText } from '../../../src/cli/status-report.ts';
+import { parseTables } from '../../../src/cli/status-swaps.ts';
 import type { Health } from '../../../src/cluster/health.ts';
 import type { BrokerState, PartitionState } from '../../../src/kafka/cluster-state.ts';
+import { troubleTable } from '../../../src/runtime/troubles.ts';
 
 const brokers = [1, 2, 3].map((id): BrokerState => ({ id, address: `kafka${id}:19092`, state: 'responding' }));
 const controllers = [101, 102, 103].map((id) => ({ id, isLeader: id === 102, behind: 0, isSilent: false }));
@@ -113,20 +116,47 @@ node2:8082  ready       0`);
     expect(problems({ controllers: undefined })).to.deep.equal([]);
   });
 
-  it('passes on why a node is not ready, and what its reads lack', () => {
+  it('passes on the reason of a node without a list of troubles, and advises an abort only if a partition is blocked', () => {
+    const page = { tables: { prices: {} }, partitions: [{ table: 'prices', partition: 0, blocked: 2 }] };
     const nodes = [
       node('a:1', { ready: false, state: 'catching-up', reason: 'it has read 40% of the topic' }),
-      node('b:1', { reason: 'an open transaction hides what was written' }),
+      {
+        ...node('b:1', { reason: 'an open transaction hides what was written' }),
+        served: parseTables(JSON.stringify(page)),
+      },
       node('c:1', { node: 'd:1' }),
-      node('e:1', { reason: 'node f:1 has SHARD=0/3 and this one no SHARD, so they ignore each other' }),
+      node('e:1', { reason: 'large: the topic does not fit into memory' }),
     ];
     expect(problems({ nodes })).to.deep.equal([
-      'Node a:1 is not ready: it has read 40% of the topic. → Wait while it reads the topic.',
-      'Reads at node b:1 lack writes: an open transaction hides what was written. → ' +
-        'If its producer is gone, abort it with "bitacora transactions abort".',
+      `Node a:1 is not ready: it has read 40% of the topic. → ${troubleTable.catching_up.advice}`,
+      `Node b:1 reports: an open transaction hides what was written. → ${troubleTable.transaction_open.advice}`,
       'At the address of node c:1, node d:1 responds. → Set NODENAME and API_PORT of node c:1 so that they lead to it.',
-      'Nodes do not work together: node f:1 has SHARD=0/3 and this one no SHARD, so they ignore each other. → ' +
-        'Set SHARD with the same total on all nodes, and restart them.',
+      'Node e:1 reports: large: the topic does not fit into memory. → Fix the reason. The node’s log says more.',
+    ]);
+  });
+
+  it('shows the troubles that a node lists, also those of a later version, and a warning as a note', () => {
+    const listed = [
+      { code: 'disk_melts', severity: 'fatal', table: 'prices', problem: 'It is \u001b[2Jhot.', advice: 'Cool it.' },
+      { code: 'memory_low', severity: 'warning', problem: 'It is low.', advice: 'Add some.' },
+    ];
+    const troubles = parseTroubles(JSON.stringify({ troubles: listed }))!;
+    const nodes = [{ ...node('a:1', { reason: 'the list says this already' }), troubles }];
+    expect(
+      report({ ...well, nodes })
+        .split('\n\n')
+        .slice(0, 2),
+    ).to.deep.equal([
+      ' ✗ Node a:1, table "prices" (disk_melts): It is \\u001b[2Jhot.\n → Cool it.',
+      'Note: Node a:1 (memory_low): It is low. Add some.',
+    ]);
+    for (const text of ['<html>', 'null', '{}', '{"troubles":[null]}', '{"troubles":[{"code":1}]}'])
+      expect(parseTroubles(text), text).to.equal(undefined);
+  });
+
+  it('does not call a node well that fails to list its troubles', () => {
+    expect(problems({ nodes: [{ ...node('a:1'), troubles: 'does not respond' }] })).to.deep.equal([
+      'Node a:1 does not list its troubles: it does not respond. → Run this command again.',
     ]);
   });
 

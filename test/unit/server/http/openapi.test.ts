@@ -255,6 +255,7 @@ describe('/openapi.json', () => {
       Liveness: '/health/live',
       Readiness: '/health/ready',
       NodeFacts: '/health/node',
+      Troubles: '/health/troubles',
       Tables: '/tables',
     };
     for (const [name, path] of Object.entries({ ...pages, Cluster: '/cluster', SlowQueries: '/queries/slow' })) {
