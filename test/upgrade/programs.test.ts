@@ -158,8 +158,8 @@ for (const commit of releases) {
       ['old', 'new', true],
       ['new', 'old', false],
     ] as const;
-    // In the short form, each release has one cluster without SHARD and the latest also one with it.
-    const inShortForm = clusters.slice(0, commit === releases.at(-1) ? 2 : 1);
+    // In the short form, each release has one cluster without SHARD, and the two latest also one with it.
+    const inShortForm = clusters.slice(0, releases.slice(-2).includes(commit) ? 2 : 1);
     for (const [first, second, isSharded] of isShortForm ? inShortForm : clusters) {
       it(`a cluster whose first node is ${first} and whose second is ${second}${isSharded ? ', with SHARD' : ''}`, async () => {
         const clients: Redis[] = [];
@@ -195,13 +195,13 @@ for (const commit of releases) {
           expect(node.output).not.to.contain('cannot be reached');
         }
         if (!isSharded) return;
-        // The old node would take a relative constant for an object, and find nothing.
+        // A node before 0.3.0 would take a relative constant for an object, and find nothing.
         const asked = nodes[first === 'new' ? 0 : 1]!;
         const ask = async (query: object) =>
           (await asked.fetch('/rpc/query', { method: 'POST', body: JSON.stringify(query) })).json();
-        expect(await ask({ where: { ts: { $lt: { $now: '0s' } } } }))
-          .to.have.property('detail')
-          .that.includes('too old');
+        const answer = await ask({ where: { ts: { $lt: { $now: '0s' } } } });
+        if (releases.indexOf(commit) >= releases.indexOf('72cf484d')) expect(answer).to.have.property('entries');
+        else expect(answer).to.have.property('detail').that.includes('too old');
       });
     }
   });

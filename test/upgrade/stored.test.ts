@@ -7,6 +7,9 @@ import { errorTable } from '../../src/runtime/errors.ts';
 import { outputOf } from '../support/cli-process.ts';
 import { isShortForm } from '../support/counts.ts';
 import { EventStream } from '../support/event-stream.ts';
+import { TestIssuer } from '../support/issuer.ts';
+import { kafkajsClient } from '../support/kafka/client.ts';
+import { batchEpochs } from '../support/kafka/epochs.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
@@ -370,22 +373,24 @@ for (const commit of releases) {
       }
     });
 
-    itSince('5d5a4538', 'the way back: the broker, the snapshot and the owners of this version', async () => {
-      const ports = { API_PORT: String(await freePort()), BROKER_PORT: String(await freePort()) };
-      const environment = { ...ports, SNAPSHOT_INTERVAL_MS: '600000', VALUE_FORMAT: 'json', INDEXES: 'price' };
-      const newer = await start(current, environment);
-      for (let i = 0; i < 20; i += 1) await put(newer, `row-${i}`, { price: 19 - i });
-      await createKey(newer, 'first');
-      const cheapKeys = await cheapKeysOf(newer);
-      const entries = await entriesOf(newer);
-      await newer.stop();
+    if (releases.indexOf(commit) >= releases.indexOf('5d5a4538')) {
+      it('the way back: the broker, the snapshot and the owners of this version', async () => {
+        const ports = { API_PORT: String(await freePort()), BROKER_PORT: String(await freePort()) };
+        const environment = { ...ports, SNAPSHOT_INTERVAL_MS: '600000', VALUE_FORMAT: 'json', INDEXES: 'price' };
+        const newer = await start(current, environment);
+        for (let i = 0; i < 20; i += 1) await put(newer, `row-${i}`, { price: 19 - i });
+        await createKey(newer, 'first');
+        const cheapKeys = await cheapKeysOf(newer);
+        const entries = await entriesOf(newer);
+        await newer.stop();
 
-      const older = await start(old, environment);
-      expect((await older.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 21 });
-      expect(await entriesOf(older)).to.deep.equal(entries);
-      expect(await cheapKeysOf(older)).to.deep.equal(cheapKeys);
-      await createKey(older, 'second');
-    });
+        const older = await start(old, environment);
+        expect((await older.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 21 });
+        expect(await entriesOf(older)).to.deep.equal(entries);
+        expect(await cheapKeysOf(older)).to.deep.equal(cheapKeys);
+        await createKey(older, 'second');
+      });
+    }
 
     itSince('5d5a4538', 'a snapshot of a table that keeps only rows', async () => {
       const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
@@ -400,6 +405,115 @@ for (const commit of releases) {
       const after = await start(current, environment);
       expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 1 });
       expect(await entriesOf(after)).to.deep.equal(entries);
+    });
+
+    itSince('72cf484d', 'an index of version 3, which is not built again', async () => {
+      const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
+      const environment = { ...onKafka(), ...own, VALUE_FORMAT: 'json', INDEXES: 'price' };
+      const before = await start(old, environment);
+      for (let i = 0; i < 20; i += 1) await put(before, `row-${i}`, { price: 19 - i });
+      const cheapKeys = await cheapKeysOf(before);
+      await before.stop();
+
+      const after = await start(current, environment);
+      expect(await cheapKeysOf(after)).to.deep.equal(cheapKeys);
+      await after.stop();
+      // A node that has built an index writes a snapshot when it stops, even if no row has changed.
+      expect(after.output).to.contain('resumed from the snapshot').and.not.to.contain('wrote a snapshot');
+    });
+
+    const change = (after: object) => ({ before: null, after, source: { connector: 'postgresql' }, op: 'u' });
+    for (const { marker, settings, written, kept } of [
+      {
+        marker: '(paths 3)',
+        settings: { VALUE_FORMAT: 'json', KEEP_FIELDS: 'items.price' },
+        written: { items: ['secret', { price: 9, cost: 1 }] },
+        kept: { items: [null, { price: 9 }] },
+      },
+      {
+        marker: '(columns 2)',
+        settings: { VALUE_FORMAT: 'debezium' },
+        written: change({ price: 9, title: '__debezium_unavailable_value' }),
+        kept: { price: 9, title: '__debezium_unavailable_value' },
+      },
+    ]) {
+      itSince('72cf484d', `a snapshot of kept rows with the marker ${marker}`, async () => {
+        const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
+        const environment = { ...onKafka(), ...own, KEEP: 'rows', ...settings };
+        await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
+        await produceRaw(kafka, topic, [{ key: '1', value: JSON.stringify(written) }]);
+        const before = await start(old, environment);
+        const entries = await entriesOf(before);
+        expect(entries[0]).to.deep.include({ value: kept });
+        await before.stop();
+        const [name] = await readdir(join(folder, 'snapshots'));
+        expect(await readFile(join(folder, 'snapshots', name!), 'latin1')).to.include(marker);
+
+        const after = await start(current, environment);
+        expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot', keys: 1 });
+        expect(await entriesOf(after)).to.deep.equal(entries);
+      });
+    }
+
+    itSince('72cf484d', 'a snapshot with a record that an expiry has wrongly deleted', async () => {
+      const environment = { ...onKafka(), KAFKA_PARTITIONS: '1', API_PORT: String(await freePort()) };
+      const owner = await start(old, environment);
+      await owner.fetch('/rpc?key=a&value=brief&ttlMs=1', { method: 'PUT' });
+      const { headers } = await until(async () =>
+        (await rawRecords(kafka, topic)).find((record) => 'bitacora-ends' in record.headers),
+      );
+      await owner.end();
+      // The copy stands for a tombstone that arrives just after another producer's record.
+      const producer = kafkajsClient(kafka).producer({ idempotent: true, createPartitioner: () => () => 0 });
+      await producer.connect();
+      try {
+        await producer.send({ topic, messages: [{ key: 'a', value: 'newer' }] });
+        // Nodes heed the header only if its third word is the id of the tombstone's producer.
+        const words = String(headers['bitacora-ends']).split(' ');
+        words[2] = String((await batchEpochs(kafka, topic)).at(-1)!.producerId);
+        const copy = { key: 'a', value: null, headers: { ...headers, 'bitacora-ends': words.join(' ') } };
+        await producer.send({ topic, messages: [copy] });
+      } finally {
+        await producer.disconnect();
+      }
+      const withSnapshots = { ...environment, SNAPSHOT_INTERVAL_MS: '600000' };
+      const reader = await start(old, { ...withSnapshots, READ_ONLY: 'true' });
+      expect(await entriesOf(reader)).to.deep.equal([]);
+      await reader.stop();
+
+      const after = await start(current, withSnapshots);
+      expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot' });
+      const restored = await until(async () => (await entriesOf(after))[0]);
+      expect(restored).to.include({ key: 'a', value: 'newer' });
+    });
+
+    itSince('72cf484d', 'files with an issuer, a view, types, a limit and the rights sql and status', async () => {
+      const issuer = await TestIssuer.start();
+      try {
+        const files = { CONFIG_FILE: join(folder, 'bitacora.yaml'), ACCESS_FILE: join(folder, 'access.txt') };
+        const tables = `tables: { orders: { topic: ${topic}, valueFormat: json, types: { price: number } } }\n`;
+        const views = 'views: { mine: { table: orders, where: { user: { $claim: sub } }, fields: [price] } }\n';
+        await writeFile(files.CONFIG_FILE, `clusterName: ${topic}\n${issuer.yaml()}${tables}${views}`);
+        await writeFile(files.ACCESS_FILE, 'users jwt:acme/sub read:mine sql status limit:live=5\n');
+        await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
+        const rows = ['ana', 'ben'].map((user) => ({ key: user, value: JSON.stringify({ user, price: '7' }) }));
+        await produceRaw(kafka, topic, rows);
+        const foundBy = async (build: Build) => {
+          const node = await start(build, { BROKER_LIST: kafka.brokerList, ...files });
+          node.token = issuer.token();
+          const init = { method: 'POST', body: JSON.stringify({ where: { price: { $gt: 5 } } }) };
+          const response = await node.fetch('/rpc/query?table=mine&consistency=linearizable', init);
+          const { entries } = (await response.json()) as { entries: unknown[] };
+          await node.stop();
+          return entries;
+        };
+        const entries = await foundBy(old);
+        expect(entries).to.have.length(1);
+        expect(entries[0]).to.deep.include({ key: 'ana', value: { price: '7' } });
+        expect(await foundBy(current)).to.deep.equal(entries);
+      } finally {
+        await issuer.stop();
+      }
     });
   });
 }
