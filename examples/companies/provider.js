@@ -1,5 +1,5 @@
 // Stands in for your identity provider, such as Keycloak. It asks for no password, so never use it for real.
-import { generateKeyPairSync, randomUUID } from 'node:crypto';
+import { createPrivateKey, generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import Provider from 'oidc-provider';
 
@@ -12,7 +12,11 @@ const daySeconds = 24 * 60 * 60;
 
 /** `clients` has the origin of each client, by its id. */
 export async function startProvider(issuer, clients) {
-  const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  // The key is read from PEM text, because Node.js 20 can hang while it exports a generated key object as a JWK.
+  const privateKeyEncoding = { type: 'pkcs8', format: 'pem' };
+  const privateKey = createPrivateKey(
+    generateKeyPairSync('rsa', { modulusLength: 2048, privateKeyEncoding }).privateKey,
+  );
   const provider = new Provider(issuer, {
     // A client in a browser has no secret. It proves itself with PKCE.
     clients: Object.entries(clients).map(([id, origin]) => ({

@@ -1,9 +1,10 @@
-import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
+import { type KeyObject, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { IssuerSettings } from '../../src/runtime/logins/settings.ts';
+import { keyPair } from './key-pair.ts';
 
 export interface SigningKey {
   readonly kid: string;
@@ -12,7 +13,7 @@ export interface SigningKey {
 }
 
 export function signingKey(kid: string): SigningKey {
-  return { kid, ...generateKeyPairSync('ec', { namedCurve: 'P-256' }) };
+  return { kid, ...keyPair('ec') };
 }
 
 /** Returns the part of a JWT that its signature covers. */

@@ -1,8 +1,8 @@
-import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import Provider, { type KoaContextWithOIDC } from 'oidc-provider';
+import { keyPair } from './key-pair.ts';
 
 export const resource = 'https://bitacora.example/';
 
@@ -25,7 +25,7 @@ export class OidcProvider {
 
   /** Access tokens are JWTs with the user's claims if the client asks for `resource`, and opaque otherwise. */
   serve(redirectUris: string[], users: Readonly<Record<string, Record<string, unknown>>>): void {
-    const key = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ format: 'jwk' });
+    const key = keyPair('ec').privateKey.export({ format: 'jwk' });
     const provider = new Provider(this.url, {
       clients: [
         {

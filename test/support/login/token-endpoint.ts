@@ -1,8 +1,9 @@
-import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
+import { randomUUID, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { keyPair } from '../key-pair.ts';
 
 export interface TokenRequest {
   readonly path: string;
@@ -21,7 +22,7 @@ export class TokenEndpoint {
   answer: ((response: ServerResponse, request: TokenRequest) => void) | undefined;
   readonly requests: TokenRequest[] = [];
   readonly issued: string[] = [];
-  readonly #keys = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  readonly #keys = keyPair('rsa');
   readonly #server: Server = createServer((request, response) => void this.#serve(request, response).catch(() => {}));
   #port = 0;
 

@@ -1,4 +1,4 @@
-import { createHmac, generateKeyPairSync, sign } from 'node:crypto';
+import { createHmac, sign } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { AccessList, type Entry, entryLine, type JwtLine, parseAccessFile } from '../../../src/runtime/access.ts';
@@ -11,6 +11,7 @@ import { headersOf } from '../../../src/table/protocol/records.ts';
 import { AccessFile } from '../../support/access-file.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { signingKey, TestIssuer, unsignedJwt } from '../../support/issuer.ts';
+import { keyPair } from '../../support/key-pair.ts';
 import { keepingLogger } from '../../support/replica-rig.ts';
 import { until } from '../../support/until.ts';
 
@@ -116,7 +117,7 @@ describe('logins by JWT', () => {
   });
 
   it('take a signature by Ed25519, under both names of the algorithm', async () => {
-    issuer.keys = [{ kid: 'edwards', ...generateKeyPairSync('ed25519') }];
+    issuer.keys = [{ kid: 'edwards', ...keyPair('ed25519') }];
     await start();
     for (const alg of ['EdDSA', 'Ed25519']) {
       expect(await outcomeOf(issuer.token({}, undefined, { alg }))).to.equal('acme/ana');
@@ -273,7 +274,7 @@ describe('logins by JWT', () => {
     writeFileSync(keysFile, '{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}');
     await until(() => lines.join().includes('so the known ones stay'), passing);
     expect(logins.find(token)).not.to.equal(undefined);
-    const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
+    const rsa = keyPair('rsa');
     writeFileSync(keysFile, rsa.publicKey.export({ type: 'spki', format: 'pem' }));
     await until(() => ends.length > 0, passing);
     const unsigned = unsignedJwt({ alg: 'RS256', kid: 'any' }, issuer.claims());
