@@ -13,6 +13,9 @@ import { until } from './until.ts';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 export const installTimeoutMs = 600_000;
 
+/** npm 12 refuses a git URL without the flag that docs/QUICKSTART.md gives. */
+const flagsFor = (source: string): string[] => (source.startsWith('git+') ? ['--allow-git=all'] : []);
+
 /** A folder outside the checkout, in which a user installs the package. */
 export class Installation {
   readonly #folder: string;
@@ -62,7 +65,7 @@ export class Installation {
   /** Returns the path of the command. */
   async installGlobally(source: string): Promise<string> {
     const prefix = join(this.#folder, 'global');
-    await this.npm(this.#folder, 'install', '--global', '--prefix', prefix, source);
+    await this.npm(this.#folder, 'install', '--global', '--prefix', prefix, ...flagsFor(source), source);
     return join(prefix, 'bin/bitacora');
   }
 
@@ -71,7 +74,7 @@ export class Installation {
     const project = join(this.#folder, 'project');
     await mkdir(project);
     await writeFile(join(project, 'package.json'), '{}');
-    await this.npm(project, 'install', source);
+    await this.npm(project, 'install', ...flagsFor(source), source);
     return join(project, 'node_modules/.bin/bitacora');
   }
 
