@@ -2,13 +2,13 @@ import { expect } from 'chai';
 import { type ArenaSizes, ArenaStore } from '../../../src/store/arena-store.ts';
 import { type KeyHash, keyHash } from '../../../src/store/key-hash.ts';
 import type { KeyRange, KeyState, ScanPage, StoredValue } from '../../../src/store/store.ts';
-import { testCount } from '../../support/counts.ts';
+import { runCount, testCount } from '../../support/counts.ts';
 import { PlainStore } from '../../support/plain-store.ts';
 import { scanAll } from '../../support/scan-all.ts';
+import { testSeed } from '../../support/seeds.ts';
 import { type SeenValue, StoreModel } from '../../support/store-model.ts';
 
-/** The nightly run takes millions. */
-const stepsOfAll = Number(process.env.STORE_STEPS ?? testCount(150_000));
+const stepsOfAll = runCount(testCount(150_000));
 const retentionMs = 500;
 const seeded = keyHash([0x5eed, 0x5eed]);
 
@@ -331,7 +331,7 @@ describe('arena store against a Map', () => {
     it(`${tried.name}: holds and scans the same after any steps, compaction, growth and sweeps among them`, function () {
       const steps = Math.floor(stepsOfAll * tried.part);
       this.timeout(Math.max(600_000, steps));
-      const trial = new Trial(tried, 1);
+      const trial = new Trial(tried, testSeed);
       const checks = 12;
       for (let round = 1; round <= checks; round += 1) {
         const roundEnd = (steps / checks) * round;

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
 import { Share } from '../../../src/store/share.ts';
-import { testCount } from '../../support/counts.ts';
+import { runCount, testCount } from '../../support/counts.ts';
 import { DumpedStore } from '../../support/dumped-store.ts';
 import { PairRecord, pairsAt, phaseAt, randomNumbers } from '../../support/torture/pairs.ts';
 import type { Fault, ReaderTask, Seen } from '../../support/torture/reader.ts';
@@ -12,7 +12,7 @@ import { typeScriptLoader } from '../../support/typescript/flags.ts';
 
 const readers = 2;
 const pairsMax = 60_000;
-const reads = Number(process.env.SHARED_READS ?? testCount(10_000_000));
+const reads = runCount(testCount(10_000_000));
 
 /** Threads cannot load TypeScript by themselves. */
 const readerUrl = new URL('../../support/torture/reader.ts', import.meta.url).href;
