@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { FolderInUseError, FolderLock } from '../../../src/broker/folder-lock.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
+import { onPosixOnly } from '../../support/posix.ts';
 
 const dayMs = 86_400_000;
 
@@ -57,7 +58,8 @@ describe('the lock of a data folder on imitated systems', () => {
     ['darwin', 'ps', '   23:50:00', '01-00:10:00'],
     ['win32', 'powershell.exe', '85800\r', '87000\r'],
   ] as const) {
-    it(`is taken on ${system} only if the process with its id began after the last touch`, async () => {
+    it(`is taken on ${system} only if the process with its id began after the last touch`, async function () {
+      onPosixOnly(this);
       Object.defineProperty(process, 'platform', { value: system });
       await leaveLock(dayMs);
       await install(program, older);
@@ -67,7 +69,8 @@ describe('the lock of a data folder on imitated systems', () => {
     });
   }
 
-  it('is taken without an answer of ps only if it is older than the boot', async () => {
+  it('is taken without an answer of ps only if it is older than the boot', async function () {
+    onPosixOnly(this);
     await install('ps', 'unknown option');
     await leaveLock(1_000);
     expect(await isTaken()).to.equal(false);

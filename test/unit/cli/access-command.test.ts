@@ -6,6 +6,7 @@ import { dispatch } from '../../../src/cli/dispatch.ts';
 import { Output } from '../../../src/cli/output.ts';
 import { hashOf, parseAccessFile } from '../../../src/runtime/access.ts';
 import { AccessFile } from '../../support/access-file.ts';
+import { isPosix } from '../../support/posix.ts';
 
 describe('access add', () => {
   let file: AccessFile;
@@ -34,7 +35,7 @@ describe('access add', () => {
     const entry = parseAccessFile(readFileSync(path, 'utf8')).get(hashOf(token));
     expect(entry).to.deep.include({ name: 'shop' });
     expect(entry!.grants).to.have.length(2);
-    expect(statSync(path).mode & 0o777).to.equal(0o600);
+    if (isPosix) expect(statSync(path).mode & 0o777).to.equal(0o600);
     expect(readFileSync(path, 'utf8')).not.to.include(token);
   });
 

@@ -6,6 +6,7 @@ import { expect } from 'chai';
 import type { RawAnswer } from '../../../src/cluster/peer-answer.ts';
 import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer-http.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
+import { onPosixOnly } from '../../support/posix.ts';
 import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
 import { until } from '../../support/until.ts';
 
@@ -340,6 +341,10 @@ describe('requests to a peer', () => {
     let child: ChildProcess;
     let port: number;
     const fillers: Socket[] = [];
+
+    before(function () {
+      onPosixOnly(this);
+    });
 
     // A process that listens and is stopped: the kernel takes connections for it until the queue is full.
     beforeEach(async () => {

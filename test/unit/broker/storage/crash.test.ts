@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { testCount } from '../../../support/counts.ts';
+import { onPosixOnly } from '../../../support/posix.ts';
 import { typeScriptFlags } from '../../../support/typescript/flags.ts';
 import { append, compacted, LogRig, recordsOf } from './log-rig.ts';
 
@@ -80,6 +81,7 @@ describe('partition log of a process that ends badly', () => {
   });
 
   it('refuses what does not fit on the disk, leaves nothing of it, and goes on', async function () {
+    onPosixOnly(this);
     this.timeout(60_000);
     const folder = await rig.folder();
     // The shell's limit on the size of files stands in for a full disk: the write in question ends half-way, the next one fails.

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, readlink, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -120,12 +121,13 @@ describe('topics on disk', () => {
   it('are not made where the file system takes their folder for that of another', async () => {
     await create('lower');
     append('lower');
-    // As where LOWER-0 and lower-0 are one name.
-    await symlink('lower-0', join(folder, 'LOWER-0'));
+    // On macOS and Windows, LOWER-0 and lower-0 are usually one name. Elsewhere, a link imitates that.
+    const needsLink = !existsSync(join(folder, 'LOWER-0'));
+    if (needsLink) await symlink('lower-0', join(folder, 'LOWER-0'));
     const refusal = await errorOf(create('LOWER', 2));
     expect(refusal).to.include({ error: 'INVALID_TOPIC_EXCEPTION' });
     expect(refusal!.message).to.include('lower');
-    await rm(join(folder, 'LOWER-0'));
+    if (needsLink) await rm(join(folder, 'LOWER-0'));
     expect(await folders()).to.deep.equal(['lower-0']);
     append('lower');
     await topics.close();

@@ -5,6 +5,7 @@ import { kafkaSettings } from '../../../../src/embed/embed.ts';
 import type { TlsSettings } from '../../../../src/kafka/options.ts';
 import { Certificates } from '../../../support/certificates.ts';
 import { orSkip } from '../../../support/kafka/kafka.ts';
+import { onPosixOnly } from '../../../support/posix.ts';
 
 describe('credentials for Kafka whose files change', function () {
   this.timeout(60_000);
@@ -80,7 +81,7 @@ describe('credentials for Kafka whose files change', function () {
   });
 
   it('read a pipe only once', async function () {
-    if (process.platform === 'win32') this.skip();
+    onPosixOnly(this);
     const pipe = files.path('pipe');
     execFileSync('mkfifo', [pipe]);
     // A second read gets another password, so that it fails the test instead of blocking it.

@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { FailingDisk } from '../../../support/failing-disk.ts';
+import { onPosixOnly } from '../../../support/posix.ts';
 import { SnapshotRig } from '../../../support/snapshot-rig.ts';
 import { typeScriptFlags } from '../../../support/typescript/flags.ts';
 
@@ -92,6 +93,7 @@ describe('writer of snapshots', () => {
   });
 
   it('leaves the old snapshot when the disk is full', async function () {
+    onPosixOnly(this);
     this.timeout(60_000);
     await rig.write('old');
     // The shell's limit on the size of files stands in for a full disk.

@@ -6,6 +6,7 @@ import { SnapshotReader } from '../../../../src/store/snapshot/snapshot-reader.t
 import { testCount } from '../../../support/counts.ts';
 import { storeDigest } from '../../../support/digest.ts';
 import { PlainStore } from '../../../support/plain-store.ts';
+import { isPosix } from '../../../support/posix.ts';
 import { keyCount, nodeSizes, reach, SnapshotRig, subject } from '../../../support/snapshot-rig.ts';
 
 const never = new AbortController().signal;
@@ -39,7 +40,7 @@ describe('snapshot file', () => {
         const { bytes, keys } = await file.write(subject, reach, never);
         expect(keys).to.equal(store.size.values);
         expect((await stat(own.path)).size).to.equal(bytes);
-        expect((await stat(own.path)).mode & 0o777).to.equal(0o600);
+        if (isPosix) expect((await stat(own.path)).mode & 0o777).to.equal(0o600);
         const other = own.empty();
         for (let round = 0; round < 2; round += 1) {
           const snapshot = (await other.file.open())!;
