@@ -1,6 +1,6 @@
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
-import type { Log } from '../../kafka/log.ts';
+import type { Log, TopicDescription } from '../../kafka/log.ts';
 import { systemClock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import { Kafka, type KafkaOptions } from '../kafka.ts';
@@ -9,6 +9,7 @@ import { openTable, type TopicTable } from '../topic-table.ts';
 import { formatOf } from '../value-formats.ts';
 import type { GroupMember } from './group-member.ts';
 import type { Plan } from './plan.ts';
+import { SavedPositions } from './saved-positions.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
 
@@ -66,6 +67,8 @@ export class RunningStream extends Openable {
   readonly #running = new Map<string, Running>();
   readonly #counts: Counts = { records: 0, failures: 0, deadLetters: 0 };
   #table: TopicTable<unknown> | undefined;
+  /** Only a stream with `to` saves its positions. A stream with a table refuses to start without them. */
+  #saved: SavedPositions | undefined;
   #member: GroupMember | undefined;
   #tidying: NodeJS.Timeout | undefined;
   #finish: () => void = () => {};
@@ -132,8 +135,11 @@ export class RunningStream extends Openable {
     const topic = table === undefined ? target : `${this.name}-repartition`;
     const route = { topic, partitions: 0 };
     const changedFormat = source.changedFormat && bound(topic, source.changedFormat);
-    if (table === undefined) route.partitions = await this.#partitionsOf(target);
-    else {
+    if (table === undefined) {
+      const found = await this.#describe(target);
+      route.partitions = found.partitions;
+      this.#saved = await SavedPositions.open(this.#kafka, this.name, description, found);
+    } else {
       const kafka = this.#kafka;
       const results = bound(target, table.format);
       const found = await client.topic(target).describe();
@@ -146,7 +152,7 @@ export class RunningStream extends Openable {
       this.#tidying = setInterval(() => void this.#tidy(topic), tidyEveryMs).unref();
       // The internal topic that regroups records by key is created with the table's number of partitions, and never grows. So partitions that are
       // added to the table later stay empty.
-      route.partitions = await this.#create(topic, await this.#partitionsOf(target), maxMessageBytes);
+      route.partitions = await this.#create(topic, (await this.#describe(target)).partitions, maxMessageBytes);
       await this.#checkPosition(route, isNew);
       this.#stages.set(topic, {
         log: between,
@@ -199,9 +205,9 @@ export class RunningStream extends Openable {
     return `${this.name}-dead-letters`;
   }
 
-  async #partitionsOf(topic: string): Promise<number> {
+  async #describe(topic: string): Promise<TopicDescription> {
     const description = await this.#kafka.client.topic(topic).describe();
-    if (description !== undefined) return description.partitions;
+    if (description !== undefined) return description;
     throw missing(topic);
   }
 
@@ -209,7 +215,7 @@ export class RunningStream extends Openable {
   async #create(topic: string, partitions: number, maxMessageBytes: number): Promise<number> {
     const log = this.#kafka.client.topic(topic);
     if ((await log.describe()) === undefined) await log.create({ partitions, maxMessageBytes, isJournal: true });
-    return this.#partitionsOf(topic);
+    return (await this.#describe(topic)).partitions;
   }
 
   /**
@@ -271,6 +277,7 @@ export class RunningStream extends Openable {
       partition,
       log,
       writer: client.transactionalWriter(`${this.name}:${topic}:${partition}`, this.name),
+      saved: this.#saved,
       work: makeWork(partition),
       onError: this.#options.onError ?? 'stop',
       deadLetterTopic: this.#deadLetterTopic,

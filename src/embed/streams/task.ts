@@ -1,11 +1,12 @@
 import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
 import type { Log, ReadHandler, RecordSlices } from '../../kafka/log.ts';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
-import { isFenced, type TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
+import { isFenced, type PartitionRecords, type TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
 import { Backoff, type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
+import type { SavedPositions } from './saved-positions.ts';
 import { Outbox, type SourceRecord, type Work } from './work.ts';
 
 /**
@@ -30,6 +31,7 @@ export interface TaskOptions {
   readonly partition: number;
   readonly log: Log;
   readonly writer: TransactionalWriter;
+  readonly saved: SavedPositions | undefined;
   readonly work: Work;
   readonly onError: OnError;
   readonly deadLetterTopic: string;
@@ -171,8 +173,9 @@ export class Task {
 
   async #start(): Promise<number> {
     const { topic, partition, log, writer, logger } = this.#options;
-    const [committed] = await writer.positions(topic, [partition]);
+    const [ofGroup] = await writer.positions(topic, [partition]);
     const { earliest } = (await log.ends())[partition]!;
+    const committed = ofGroup ?? (await this.#savedPosition());
     if (committed === undefined) return earliest;
     const highWatermark = (await log.highWatermarks())[partition]!;
     if (committed > highWatermark) {
@@ -183,7 +186,29 @@ export class Task {
       const lost = earliest - committed;
       logger.error(`Kafka has removed ${lost} records of partition ${partition} of "${topic}" before they were read`);
     }
-    return Math.max(committed, earliest);
+    const position = Math.max(committed, earliest);
+    // Make the group and the saved copy agree now, because no further record may come. The group's offset may have been
+    // forgotten, reset by a user, or committed by a release that saves no positions.
+    if (this.#options.saved !== undefined) await this.#commitAt(position, []);
+    return position;
+  }
+
+  async #savedPosition(): Promise<number | undefined> {
+    const { topic, partition, log, saved, logger } = this.#options;
+    const position = await saved?.find(partition);
+    // Without topic ids, only its offsets show that the source was recreated.
+    if (position === undefined || position > (await log.highWatermarks())[partition]!) return undefined;
+    logger.warn(
+      `the consumer group has no offset for partition ${partition} of "${topic}", so the stream continues at offset ` +
+        `${position}, which topic "${saved!.topic}" has saved; to write everything again, reset the group's offsets`,
+    );
+    return position;
+  }
+
+  #commitAt(readUpTo: number, written: readonly PartitionRecords[]): Promise<void> {
+    const { topic, partition, writer, saved } = this.#options;
+    const all = saved === undefined ? written : [...written, saved.recordOf(partition, readUpTo)];
+    return writer.commit(all, { topic, partition, readUpTo });
   }
 
   readonly #handler: ReadHandler = {
@@ -257,7 +282,7 @@ export class Task {
   }
 
   async #commit(): Promise<void> {
-    const { topic, partition, writer, work, counts } = this.#options;
+    const { topic, partition, work, counts } = this.#options;
     try {
       do {
         const [count, deadLetters, readUpTo] = [this.#uncommitted, this.#deadLetters.size, this.position!];
@@ -267,7 +292,7 @@ export class Task {
         const written = await Promise.all([work.written(), this.#deadLetters.take()]).catch((error: unknown) => {
           throw recordError(error, `what follows from partition ${partition} of "${topic}" cannot be written`);
         });
-        await writer.commit(written.flat(), { topic, partition, readUpTo });
+        await this.#commitAt(readUpTo, written.flat());
         counts.records += count;
         counts.deadLetters += deadLetters;
         this.committed = readUpTo;

@@ -13,6 +13,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import {
   abortedTransaction,
   createTopic,
+  deleteTopic,
   freshTopicName,
   keepsOldRecords,
   produceRaw,
@@ -108,6 +109,65 @@ describe(`stream on ${kafkaName}`, function () {
       ['a', '["a","1"]', 1_700_000_000_000],
       ['a', '["a","2"]', 1_700_000_000_000],
     ]);
+  });
+
+  describe('whose consumer group has lost its offsets', () => {
+    const copying = () => stream(orders, string).to(target);
+    const produce = (value: string) => produceRaw(kafka, orders, [{ key: 'k', value, partition: 0 }]);
+    /** Runs the stream until it has copied a new record, and returns all its output. */
+    const outputAfter = async (value: string): Promise<string[]> => {
+      await produce(value);
+      const started = await run(copying());
+      const output = await until(async () => {
+        const values = (await rawRecords(kafka, target)).map((record) => String(record.value));
+        return values.includes(value) ? values : undefined;
+      });
+      await started.close();
+      return output;
+    };
+    const forgetOffsets = () => withAdmin(kafka, (admin) => admin.deleteGroups([copying().name]));
+
+    beforeEach(async () => {
+      await createTopic(kafka, target, { config: keepsOldRecords });
+      await outputAfter('first');
+    });
+
+    it('repeats no output, unless a user resets the offsets', async () => {
+      await forgetOffsets();
+      expect(await outputAfter('second')).to.deep.equal(['first', 'second']);
+      const start = { groupId: copying().name, topic: orders, partitions: [{ partition: 0, offset: '1' }] };
+      await withAdmin(kafka, (admin) => admin.setOffsets(start));
+      expect(await outputAfter('third')).to.deep.equal(['first', 'second', 'second', 'third']);
+    });
+
+    it('repeats no output of a release that saved no positions, after one run without new records', async () => {
+      const positions = `${copying().name}-positions`;
+      await produceRaw(kafka, positions, [{ key: '0', value: null }]);
+      const idle = await run(copying());
+      await until(async () => (await idle.status()).isReady);
+      await idle.close();
+      await forgetOffsets();
+      expect(await outputAfter('second')).to.deep.equal(['first', 'second']);
+    });
+
+    it('reads a recreated source from its beginning', async () => {
+      await forgetOffsets();
+      await deleteTopic(kafka, orders);
+      await eventually(() => createTopic(kafka, orders, { partitions: 3, config: keepsOldRecords }));
+      await produce('second');
+      expect(await outputAfter('third')).to.deep.equal(['first', 'second', 'third']);
+    });
+  });
+
+  it('runs with a warning if it cannot use the topic for its positions', async () => {
+    const copying = stream(orders, string).to(target);
+    for (const topic of [target, `${copying.name}-positions`]) await createTopic(kafka, topic);
+    await produceRaw(kafka, orders, [order('ana', 5)]);
+    const warnings: string[] = [];
+    await run(copying, { logger: { ...console, debug() {}, info() {}, warn: (line) => warnings.push(line) } });
+    await recordsOf(target, 1);
+    expect(warnings.join()).to.include(`cannot use topic "${copying.name}-positions"`);
+    expect(await rawRecords(kafka, `${copying.name}-positions`)).to.deep.equal([]);
   });
 
   it('looks up values in a table', async () => {

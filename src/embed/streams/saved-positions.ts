@@ -1,0 +1,123 @@
+import { unfit } from '../../kafka/follow/topic-guard.ts';
+import type { Log, RecordSlices, TopicDescription } from '../../kafka/log.ts';
+import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { recordAt } from '../../table/protocol/records.ts';
+import type { Kafka } from '../kafka.ts';
+
+/** The value of a record in the topic of positions. Its key is the number of the source's partition. */
+interface Saved {
+  readonly version: typeof version;
+  /** The ids of the stream's two topics. They are absent if Kafka has no topic ids. */
+  readonly sourceId: string | undefined;
+  readonly targetId: string | undefined;
+  /** The next offset to read. */
+  readonly position: number;
+}
+
+type TopicIds = Pick<Saved, 'sourceId' | 'targetId'>;
+
+const version = 1;
+const settings = { partitions: 1, maxMessageBytes: 64 * 1024, uncompactedBytesMax: 16 * 1024 * 1024 };
+
+/**
+ * A copy of a stream's positions in a compacted topic. Kafka forgets the offsets of a consumer group that has had no
+ * member for `offsets.retention.minutes`. Without this copy, the stream would then write all its output again.
+ */
+export class SavedPositions {
+  readonly topic: string;
+  readonly #log: Log;
+  readonly #ids: TopicIds;
+  readonly #logger: Logger;
+
+  private constructor({ client, logger }: Kafka, topic: string, ids: TopicIds) {
+    this.topic = topic;
+    this.#log = client.topic(topic);
+    this.#ids = ids;
+    this.#logger = logger;
+  }
+
+  /** Finds or creates the topic. If Kafka does not let the stream write to it, this logs a warning and returns undefined. */
+  static async open(
+    kafka: Kafka,
+    streamName: string,
+    source: TopicDescription,
+    target: TopicDescription,
+  ): Promise<SavedPositions | undefined> {
+    const ids = { sourceId: source.topicId, targetId: target.topicId };
+    const positions = new SavedPositions(kafka, `${streamName}-positions`, ids);
+    return positions.#prepare().then(
+      () => positions,
+      (error: unknown) => positions.#warnIfRefused(error),
+    );
+  }
+
+  /** Returns the record that saves a partition's position. The caller writes it in the transaction of the output. */
+  recordOf(partition: number, position: number): PartitionRecords {
+    const value = Buffer.from(JSON.stringify({ version, ...this.#ids, position } satisfies Saved));
+    const record = { key: Buffer.from(String(partition)), value, timestampMs: Date.now() };
+    return { topic: this.topic, partition: 0, records: [record] };
+  }
+
+  /** Returns a partition's saved position. Returns undefined if there is none, or if one of the two topics was recreated since. */
+  async find(partition: number): Promise<number | undefined> {
+    const text = await this.#lastValue(String(partition)).catch((error: unknown) => this.#warnIfRefused(error));
+    if (text === undefined) return undefined;
+    const saved = parse(text);
+    if (saved === undefined) {
+      const detail = `Topic "${this.topic}" has a position that this version cannot read. Use a newer version, or set the offsets of the stream's consumer group.`;
+      throw new BitacoraError('topic_unusable', detail);
+    }
+    const isRecreated = (['sourceId', 'targetId'] as const).some(
+      (name) => saved[name] !== undefined && saved[name] !== this.#ids[name],
+    );
+    return isRecreated ? undefined : saved.position;
+  }
+
+  async #prepare(): Promise<void> {
+    const log = this.#log;
+    const found = await log.describe();
+    if (found === undefined) await log.create(settings);
+    const whyUnfit = found && unfit(found);
+    if (whyUnfit !== undefined) throw new BitacoraError('log_rejected', whyUnfit);
+    // Try a write now, because a refusal during a transaction would stop the stream.
+    const probe = { partition: 0, key: Buffer.from('probe'), value: null, timestampMs: Date.now() };
+    await log.append(probe).finally(() => log.stop());
+  }
+
+  async #lastValue(key: string): Promise<string | undefined> {
+    let last: string | undefined;
+    const onRecords = async (slices: RecordSlices): Promise<void> => {
+      for (let i = 0; i < slices.count; i += 1) {
+        const record = recordAt(slices, i);
+        if (String(record.key) === key) last = record.value?.toString();
+      }
+    };
+    const { earliest, end } = (await this.#log.ends())[0]!;
+    for (let from = earliest; from < end; ) {
+      const stretch = await this.#log.readStretch({ partition: 0, from, to: end, onRecords });
+      if (stretch === undefined) throw new BitacoraError('log_unavailable', `Topic "${this.topic}" has changed.`);
+      from = stretch.next;
+    }
+    return last;
+  }
+
+  /** Rethrows any error but a refusal by Kafka. Earlier releases needed no right to this topic, so a stream runs without one. */
+  #warnIfRefused(error: unknown): undefined {
+    if (!(error instanceof BitacoraError) || error.code !== 'log_rejected') throw error;
+    this.#logger.warn(
+      `the stream cannot use topic "${this.topic}", so it writes everything again if Kafka forgets its offsets ` +
+        `(offsets.retention.minutes); let it create, read and write that topic: ${error.detail}`,
+    );
+  }
+}
+
+function parse(text: string): Saved | undefined {
+  try {
+    const saved = JSON.parse(text) as Saved;
+    return saved.version === version && Number.isSafeInteger(saved.position) ? saved : undefined;
+  } catch {
+    return undefined;
+  }
+}
