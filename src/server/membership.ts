@@ -51,16 +51,27 @@ export function membershipOf(
   const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
   const names = [...new Set([...former, defaultClusterName])];
   return new DeferredMembership(async ({ id }, members, signal) => {
-    const found = await findClusters({ kafka, names, id, secret, clock, logger }, signal);
+    const stopped = new Set<string>();
+    const onStopped = (name: string): void => void stopped.add(name);
+    const found = await findClusters({ kafka, names, id, secret, onStopped, clock, logger }, signal);
     if (found === undefined) return undefined;
     const [name = defaultClusterName, ...others] = found;
     const cure = `add the line "clusterName: ${name}" to the configuration file of all its nodes`;
+    const formerName = [...stopped].find((each) => each !== defaultClusterName);
     if (others.length > 0) {
       logger.warn(
         `this node fits several clusters (${found.join(', ')}), and joins "${name}"; if that is right, ${cure}`,
       );
     } else if (name !== defaultClusterName) {
-      logger.warn(`this node joins the cluster in topic "${name}${membersSuffix}"; to keep that for good, ${cure}`);
+      logger.warn(
+        `this node joins the cluster in topic "${name}${membersSuffix}"; the name changes to "${defaultClusterName}" once all nodes have stopped; to prevent that, ${cure}`,
+      );
+    } else if (formerName !== undefined) {
+      logger.warn(
+        `all nodes of the cluster "${formerName}" have stopped, so this node takes the cluster name "${name}", which ` +
+          `other clusters on this Kafka may have too; to keep the old name, add the line "clusterName: ${formerName}" ` +
+          'to the configuration file of all nodes, and restart them together',
+      );
     }
     return named(name, members);
   });

@@ -79,6 +79,19 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     ]);
   });
 
+  it('changes with a warning after all nodes have stopped, and stays with the line that the warning names', async () => {
+    const old = await start({ KAFKA_TOPIC: 'g' });
+    await old.until(async () => (await clusterNames()).includes('g'));
+    await old.stop();
+    const renamed = await withFile({ tables: { g: {} } });
+    await renamed.until(async () => (await clusterNames()).includes('bitacora'));
+    expect(renamed.output).to.match(/takes the cluster name \\"bitacora.*clusterName: g\b/);
+    await renamed.stop();
+    const named = await withFile({ clusterName: 'g', tables: { g: {} } });
+    await named.until(async () => (await clusterNames()).includes('g'));
+    expect(named.output).not.to.include('takes the cluster name');
+  });
+
   it('is CLUSTER_NAME, whatever the tables are', async () => {
     const named = await start({ KAFKA_TOPIC: 'e,f', CLUSTER_NAME: 'shop' });
     await meet(named, await withFile({ clusterName: 'shop', tables: { f: {}, e: {} } }));

@@ -3,6 +3,7 @@ import { asLogError } from '../../../kafka/connection/client-error.ts';
 import { membersSuffix } from '../../../runtime/access.ts';
 import { Backoff, type Clock, pause, unlessAborted } from '../../../runtime/clock.ts';
 import { rootMessage } from '../../../runtime/errors.ts';
+import { canonicalHostPort } from '../../../runtime/host-port.ts';
 import type { Logger } from '../../../runtime/logger.ts';
 import { topicName } from '../../../table/peers.ts';
 import { parseHeartbeat } from './heartbeat.ts';
@@ -16,6 +17,8 @@ export interface ClusterSearch {
   readonly id: string;
   /** CLUSTER_SECRET. If it is set, only heartbeats that are signed with it count. */
   readonly secret: string | undefined;
+  /** Is called with the name of each cluster whose nodes have all stopped. It may be called twice for a name. */
+  readonly onStopped?: (name: string) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -83,7 +86,7 @@ async function sightings(search: ClusterSearch, names: readonly string[], signal
   return found;
 }
 
-async function sight({ kafka, id, secret }: ClusterSearch, name: string): Promise<Sighting | undefined> {
+async function sight({ kafka, id, secret, onStopped }: ClusterSearch, name: string): Promise<Sighting | undefined> {
   const topic = await kafka.compactedTopic(name + membersSuffix);
   if (topic === undefined) return undefined;
   const { description, values, deletedMs } = topic;
@@ -92,6 +95,10 @@ async function sight({ kafka, id, secret }: ClusterSearch, name: string): Promis
   for (const [key, { value, offset }] of values) {
     if (typeof parseHeartbeat(key, value, offset, signing) === 'object') latest = Math.max(latest, offset);
   }
-  if (latest < 0) return undefined;
+  if (latest < 0) {
+    // A node that stops leaves a tombstone under its id.
+    if ([...deletedMs.keys()].some((key) => canonicalHostPort(key) !== undefined)) onStopped?.(name);
+    return undefined;
+  }
   return { name, offset: latest, ownMs: values.get(id)?.timestampMs ?? deletedMs.get(id) ?? 0 };
 }
