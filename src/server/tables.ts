@@ -66,6 +66,8 @@ export class Tables implements ClientTables {
   #byTopic: ReadonlyMap<string, Table> = new Map();
   /** Maps the name of each view to its table. */
   #byView: ReadonlyMap<string, Table> = new Map();
+  /** Whether `whyNotComplete` has found all tables complete at some time. */
+  #wasComplete = false;
 
   constructor(tables: readonly Table[], changes = unchanging) {
     this.changes = changes;
@@ -140,6 +142,25 @@ export class Tables implements ClientTables {
       'none';
     const detail = `There is no table ${JSON.stringify(name.slice(0, 200))} here. This node serves: ${known}.`;
     throw new BitacoraError('table_unknown', detail);
+  }
+
+  /**
+   * Returns why a ready node cannot serve every kind of request yet, or undefined if it can. Once all tables have been
+   * complete, only the sorting of keys still counts. A topic that becomes unusable or a new index concerns all nodes at
+   * once, and must not take them all out of service.
+   */
+  whyNotComplete(): string | undefined {
+    for (const table of this.all.filter((each) => !this.changes.isLate(each))) {
+      const { ready, reason = 'the table is not ready' } = table.status();
+      const { keepsOrder, isOrdered } = table.store;
+      if (ready && keepsOrder && !isOrdered) return `${table.name}: the node is sorting the keys`;
+      if (this.#wasComplete) continue;
+      if (!ready) return `${table.name}: ${reason}`;
+      if (table.indexes?.status.some(({ state }) => state === 'building'))
+        return `${table.name}: the node is building the indexes`;
+    }
+    this.#wasComplete = true;
+    return undefined;
   }
 
   /**

@@ -6,7 +6,7 @@ import { connect } from '../../src/client/client.ts';
 import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
-import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
+import { createTopic, deleteTopic, freshTopicName } from '../support/kafka/topics.ts';
 
 describe('a node with several tables', function () {
   this.timeout(60_000);
@@ -81,5 +81,18 @@ describe('a node with several tables', function () {
     );
     expect(await get(`table=${prices}&key=k`)).to.include({ value: 'second' });
     expect(await get('key=k')).to.include({ status: 503 });
+  });
+
+  it('is strictly ready only once all tables are usable, and stays so if a topic goes later', async () => {
+    const strict = () => node.fetch('/health/ready?strict=true');
+    const refused = await strict();
+    expect([refused.status, (await node.fetch('/health/ready')).status]).to.deep.equal([503, 200]);
+    expect(((await refused.json()) as { reason: string }).reason).to.match(new RegExp(`^${events}: .*cleanup.policy`));
+    await node.stop();
+    await start(`${profiles},${prices}`);
+    await node.until(async () => (await strict()).ok);
+    await deleteTopic(kafka, prices);
+    await node.until(async () => (await node.tables())[1]!.state === 'refused');
+    expect((await strict()).status).to.equal(200);
   });
 });

@@ -99,6 +99,17 @@ describe('the Helm chart', function () {
     expect(JSON.stringify(all.objects)).to.include('{"name":"VALUE_BYTES_MAX","value":"16777216"}');
   });
 
+  it('asks for strict readiness only with strictReadiness', async () => {
+    for (const [values, path] of [
+      [{}, '/health/ready'],
+      [{ strictReadiness: true }, '/health/ready?strict=true'],
+    ] as const) {
+      const { objects } = await render({ brokers: 'kafka:9092', ...values });
+      const set = objects.find(({ kind }) => kind === 'StatefulSet');
+      expect(set).to.nested.include({ 'spec.template.spec.containers[0].readinessProbe.httpGet.path': path });
+    }
+  });
+
   it('gives the pods their account, place, Redis port and SQL port', async () => {
     const annotations = { 'eks.amazonaws.com/role-arn': 'arn:aws:iam::123456789012:role/db' };
     const tolerations = [{ key: 'memory', operator: 'Exists', effect: 'NoSchedule' }];

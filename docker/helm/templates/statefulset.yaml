@@ -180,7 +180,7 @@ spec:
             {{- end }}
           readinessProbe:
             httpGet:
-              path: /health/ready
+              path: /health/ready{{ if .Values.strictReadiness }}?strict=true{{ end }}
               port: http
               scheme: {{ ternary "HTTPS" "HTTP" (ne .Values.tlsSecret "") }}
             periodSeconds: 5

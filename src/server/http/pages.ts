@@ -13,10 +13,10 @@ import { namedTopic } from '../other-topic.ts';
 import type { ClientTables, Need } from '../tables.ts';
 import { ConsoleQuery, consoleFiles, consolePath, showConsole } from './console-files.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from './operation.ts';
-import { Query } from './parameters.ts';
+import { Query, strict } from './parameters.ts';
 import { resourceMetadata, resourcePath } from './protected-resource.ts';
 
-type Show = (api: ApiContext, response: ServerResponse, client: ClientTables) => void | Promise<void>;
+type Show = (api: ApiContext, response: ServerResponse, client: ClientTables, values: unknown) => void | Promise<void>;
 
 function page(
   path: string,
@@ -27,8 +27,8 @@ function page(
   result: Partial<PageResult> = {},
   query: Query = new Query({}),
 ) {
-  const handle: Operation['handle'] = ({ api, tables, response }) =>
-    show(api, response.setHeader('Cache-Control', 'no-cache'), tables);
+  const handle: Operation['handle'] = ({ api, tables, response, values }) =>
+    show(api, response.setHeader('Cache-Control', 'no-cache'), tables, values);
   const returns = { mediaType: 'application/json', statuses: { 200: summary }, ...result };
   const operation: Operation = { id, summary, needs, query, returns, errors: [], handle };
   return { [path]: { GET: operation } };
@@ -64,11 +64,12 @@ export const pages = {
     'readiness',
     'nothing',
     'Whether the node has caught up with Kafka and keeps up.',
-    showReady,
+    (api, response, _client, values) => showReady(api, response, (values as { strict: boolean }).strict),
     {
       schema: 'Readiness',
       statuses: { 200: 'Ready.', 503: 'Not ready, and why.' },
     },
+    new Query({ strict }),
   ),
   // This page needs no login, because "bitacora doctor" must read it without a token. That command gets the addresses of nodes from Kafka. Such an address
   // could be forged, so sending a token there would be unsafe.
@@ -144,9 +145,11 @@ function troublesIn({ facts, tables }: ApiContext): readonly Trouble[] {
   return facts.troubles?.() ?? troublesOf(tables.all);
 }
 
-function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiContext, response: ServerResponse): void {
+function showReady(api: ApiContext, response: ServerResponse, isStrict: boolean): void {
+  const { tables, cluster, identity, mode, isShuttingDown } = api;
   const { state, ready, reason, partitions, lagMs, logAnswers, splitKeys } = tables.status();
-  const serves = ready && !isShuttingDown();
+  const whyNotComplete = isStrict && ready ? tables.whyNotComplete() : undefined;
+  const serves = ready && whyNotComplete === undefined && !isShuttingDown();
   const swaps = tables.all.flatMap(({ name }) => {
     const swap = tables.changes.swapOf(name);
     return swap === undefined ? [] : [{ table: name, topic: swap.topic, state: swap.state, reason: swap.reason }];
@@ -162,7 +165,7 @@ function showReady({ tables, cluster, identity, mode, isShuttingDown }: ApiConte
     node: identity.id,
     instance: identity.instance,
     state: isShuttingDown() ? 'draining' : state,
-    reason: isShuttingDown() ? 'the node is shutting down' : (reason ?? cluster.objection),
+    reason: isShuttingDown() ? 'the node is shutting down' : (whyNotComplete ?? reason ?? cluster.objection),
     lagMs: Math.round(lagMs),
     logAnswers,
     partitions,

@@ -49,6 +49,7 @@ export const headers: Parameter<HeaderList | undefined> = {
  */
 export const headersAlias = 'record';
 export const keepHeaders = flag('Keep the headers of the present value, except ids and those that `headers` replaces.');
+export const strict = flag('Also wait until every table is usable, has sorted its keys and has built its indexes.');
 const withHeaders = flag('Return the headers of the record too. Only for JSON.');
 export const consistency = choice(
   ['local', 'session', 'linearizable'],

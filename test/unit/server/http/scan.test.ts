@@ -215,6 +215,24 @@ describe('GET /rpc/scan', () => {
     expect(never.json().detail).to.include('ORDERED_INDEX=on');
   });
 
+  it('works as soon as the node is strictly ready, which also waits for indexes', async () => {
+    node = await startReadyNode({ orderedIndex: 'unfinished', indexes: [['a']] });
+    const strict = () => ask(node, 'GET', '/health/ready?strict=true');
+    expect((await ask(node, 'GET', '/health/ready')).status).to.equal(200);
+    expect((await strict()).json()).to.include({ status: 'not ready', reason: 'test: the node is sorting the keys' });
+    const { store, indexes } = node.table;
+    Object.defineProperty(indexes, 'status', { value: [{ state: 'building' }], configurable: true });
+    Reflect.deleteProperty(store, 'buildIndex');
+    await until(() => store.buildIndex());
+    expect((await strict()).json()).to.include({
+      status: 'not ready',
+      reason: 'test: the node is building the indexes',
+    });
+    Reflect.deleteProperty(indexes!, 'status');
+    await until(async () => (await strict()).status === 200);
+    expect((await scan()).status).to.equal(200);
+  });
+
   it('answers as it is described', async () => {
     await start();
     await put('text', 'a value', { 'Content-Type': 'text/plain' });
