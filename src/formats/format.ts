@@ -131,6 +131,8 @@ export type Encoded = Buffer | { readonly bytes: Buffer; readonly headers: IdHea
 export interface Likeness {
   /** The full name of a record or message, if the client has given one. */
   readonly name?: string | undefined;
+  /** The bytes under which the key is going to be written, if they are known. */
+  readonly key?: Buffer | undefined;
   /** The key's current value. */
   readonly stored: Bytes | undefined;
   /** A sample of the table's stored values. A write can copy their record type and framing, for example if its key has no value yet. */

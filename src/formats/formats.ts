@@ -210,7 +210,8 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
       return fixedFormat(part, part === 'key' && name === 'json' ? jsonKey : fixedFormats[name], misfit);
     // Only `auto` gets here without a registry, because the configuration refuses the format `registry` then.
     if (registry === undefined) return plain[part];
-    return new RegistryFormat({ part, subject, registry, isAuto: name === 'auto', misfit });
+    const hasKeys = (valuesAre ?? part) === 'key';
+    return new RegistryFormat({ part, hasKeys, subject, registry, isAuto: name === 'auto', misfit });
   };
   const [keyFormat, valueFormat] = [formatOf('key', key), formatOf('value', value)];
   const isDebezium = value === 'debezium';

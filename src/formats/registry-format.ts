@@ -26,6 +26,7 @@ import { type Answer, isAbsent, type Schema, type SchemaRegistry } from './regis
 import { RegistrySpellings } from './registry-spellings.ts';
 import { type Choice, type Target, written, writtenAsOne } from './registry-writer.ts';
 import { confluentHeaderIn, framed, framingBytesMax, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
+import { firstMessage, UnframedKeys } from './unframed-keys.ts';
 import { UsedSchemas } from './used-schemas.ts';
 
 /** The size limit for decoding. A larger value would block other requests for too long. */
@@ -40,11 +41,11 @@ const typeLengthMax = 1_000;
 const unframedByteMin = 2;
 /** The lowest first byte of a Protobuf message. If data begins with a lower byte, it begins with the message indexes of Confluent's framing. */
 const protobufTagMin = 8;
-/** The message indexes by which Confluent's framing selects the first message of a .proto file. */
-const firstMessage = Buffer.of(0);
 
 export interface RegistryFormatOptions {
   readonly part: Part;
+  /** Whether the bytes are the keys of records. A table of records decodes those as values, so `part` does not tell. */
+  readonly hasKeys?: boolean;
   /**
    * The subject whose latest schema is used for writes, and for bytes that name no schema. Requests by id include it, so that the registry knows the
    * context.
@@ -66,6 +67,7 @@ interface Candidate {
   readonly path: string;
   readonly name: SchemaName;
   readonly data: Buffer;
+  readonly isUnframedKey?: true;
   /** How the value is framed and encoded. It is set only if one of Apicurio's serializers has written the value. */
   readonly apicurio?: ApicurioManner & Pick<Target, 'framing'> & { readonly isInHeaders: boolean };
 }
@@ -98,19 +100,29 @@ export class RegistryFormat implements Format {
   };
   readonly #options: RegistryFormatOptions;
   readonly #latest: string;
+  readonly #unframed: UnframedKeys | undefined;
   readonly #jsonColumns = new WeakMap<Schema, ReadonlySet<string>>();
 
   constructor(options: RegistryFormatOptions) {
     this.#options = options;
     this.schemas = new UsedSchemas(options.registry);
-    this.spellings = options.part === 'key' ? new RegistrySpellings(options, this.schemas) : undefined;
-    this.#latest = latestOf(options.subject);
+    const { part, hasKeys = part === 'key', isAuto, subject, registry } = options;
+    const codecOf = (schema: Schema): Codec => this.#codecOf(schema);
+    this.#unframed = hasKeys && !isAuto ? new UnframedKeys(subject, registry, this.schemas, codecOf) : undefined;
+    this.spellings = part === 'key' ? new RegistrySpellings(options, this.schemas, this.#unframed) : undefined;
+    this.#latest = latestOf(subject);
   }
 
   prepare(latin1: string, contentType?: string): Promise<unknown> | undefined {
     if (this.#isPlain(latin1, contentType)) return undefined;
-    const answers = this.#candidates(latin1, contentType).map(({ path }) => this.#options.registry.find(path));
-    return answers.some((answer) => answer instanceof Promise) ? Promise.all(answers) : undefined;
+    const candidates = this.#candidates(latin1, contentType);
+    const answers = candidates.map(({ path }) => this.#options.registry.find(path));
+    if (!answers.some((answer) => answer instanceof Promise)) return undefined;
+    return Promise.all(answers).then(() => {
+      // The answers may show that a key needs an older version of its subject.
+      const { path } = (this.#unframed && this.#candidates(latin1, contentType).at(-1)) ?? candidates.at(-1)!;
+      return path === candidates.at(-1)!.path ? undefined : this.prepare(latin1, contentType);
+    });
   }
 
   lacksSchema(latin1: string, contentType?: string): boolean {
@@ -187,6 +199,8 @@ export class RegistryFormat implements Format {
   #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
     const beginning = value.toString('latin1', 0, typeBytesMax);
     const [given] = this.#candidates(beginning, contentType);
+    // Keys without framing may have several schemas, which no leading bytes tell apart.
+    if (given?.isUnframedKey) return undefined;
     const schema = given && this.schemas.known(given.path);
     if (schema === undefined || 'problem' in schema) return undefined;
     const { codec, candidate } = this.#readerOf(given!, schema);
@@ -250,27 +264,27 @@ export class RegistryFormat implements Format {
   }
 
   keyHeaders(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined {
-    return this.spellings?.hasUnframed ? likeness().then((each) => this.#keyHeadersLike(each)) : undefined;
+    return this.#unframed?.areInUse ? likeness().then((each) => this.#keyHeadersLike(each)) : undefined;
   }
 
   /**
-   * Returns the record headers to write with a key, for tables whose keys name their schema in a header. An existing key keeps its own headers. A new key
-   * is written with the subject's latest schema, so it gets the headers of another key that has this schema.
+   * Returns the record headers to write with a key, for tables whose keys name their schema in a header. An existing key keeps its own headers. A key
+   * without a value gets the headers of another key that has the same schema. For a new key, that is the subject's latest schema.
    */
-  async #keyHeadersLike({ stored, others }: Likeness): Promise<IdHeaders> {
+  async #keyHeadersLike({ key, stored, others }: Likeness): Promise<IdHeaders> {
     const { registry, subject } = this.#options;
     if (stored !== undefined) return idHeadersIn(stored.contentType, 'key');
     const types = new Set(others.map(({ contentType }) => contentType));
     if (types.size === 0 || [...types].some((type) => idHeadersIn(type, 'key').length === 0)) return [];
-    const latest = await registry.find(this.#latest);
+    const isUnframed = key !== undefined && this.#candidates(key.toString('latin1'), undefined)[0]!.isUnframedKey;
+    const own = await (isUnframed ? this.#unframed!.prepare(key) : registry.find(this.#latest));
     for (const type of types) {
       const fields = registry.apicurioId && apicurioFields(type, 'key');
       const name = fields ? apicurioName(fields) : framed(keySchemaIdIn(type) ?? Buffer.alloc(0))?.schema;
       const schema = name && (await registry.find(pathOf(name, subject)));
-      if (schema && 'codec' in schema && 'codec' in latest && schema.text === latest.text)
-        return idHeadersIn(type, 'key');
+      if (schema && 'codec' in schema && 'codec' in own && schema.text === own.text) return idHeadersIn(type, 'key');
     }
-    const detail = `The keys of this table name their schema in a header, and the node has found none with the latest schema of "${subject}". Send the key in base64 in a batch, with its headers.`;
+    const detail = `The keys of this table name their schema in a header, and the node has found none with this key's version of "${subject}". Send the key in base64 in a batch, with its headers.`;
     throw new BitacoraError('schema_unavailable', detail);
   }
 
@@ -494,7 +508,10 @@ export class RegistryFormat implements Format {
       const apicurio = name.apicurio && { framing: bytes.subarray(0, apicurioFramingBytes), isInHeaders: false };
       candidates.push({ path: pathOf(name, subject), name, data, ...(apicurio && { apicurio }) });
     }
-    if (!this.#options.isAuto && inHeader === undefined) candidates.push({ path: this.#latest, name: {}, data: bytes });
-    return candidates;
+    if (this.#options.isAuto || inHeader !== undefined) return candidates;
+    const isFramed = candidates.some(({ path }) => !isAbsent(registry.known(path)));
+    const version = isFramed ? undefined : this.#unframed?.versionOf(bytes);
+    const bare = { path: this.#latest, name: {}, data: bytes };
+    return [...candidates, version ? { ...bare, path: version.path, data: version.data, isUnframedKey: true } : bare];
   }
 }

@@ -1,10 +1,10 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import { apicurioCodec, apicurioFramingBytes, apicurioIdIn } from './apicurio.ts';
-import type { Codec } from './codec.ts';
-import { latestOf, pathOf } from './registry/paths.ts';
+import { pathOf } from './registry/paths.ts';
 import { isAbsent, type SchemaRegistry } from './registry.ts';
 import { framed } from './schema-id.ts';
-import type { Spelling, Spellings } from './spelling.ts';
+import { type Spelling, type Spellings, spellingOf } from './spelling.ts';
+import type { UnframedKeys } from './unframed-keys.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 
 export interface RegistrySpellingsOptions {
@@ -26,14 +26,17 @@ export class RegistrySpellings implements Spellings {
   readonly takesText: boolean;
   readonly #options: RegistrySpellingsOptions;
   readonly #schemas: UsedSchemas;
+  readonly #unframed: UnframedKeys | undefined;
   /**
-   * Caches the key decoder (`Spelling`) of each schema. The map's key is the *framing*: the magic byte and schema id with which a key begins, as a Latin-1
-   * string. The empty string stands for keys without such a prefix.
+   * Caches the key decoder (`Spelling`) of each schema. The map's key is the *framing*: the magic byte and schema id
+   * with which a key begins, as a Latin-1 string.
    */
   readonly #found = new Map<string, Spelling>();
   readonly #absent = new Set<string>();
 
-  constructor(options: RegistrySpellingsOptions, schemas: UsedSchemas) {
+  /** Without `unframed`, a key that has no framing is only bytes. */
+  constructor(options: RegistrySpellingsOptions, schemas: UsedSchemas, unframed: UnframedKeys | undefined) {
+    this.#unframed = unframed;
     this.#options = options;
     this.#schemas = schemas;
     this.takesText = options.isAuto;
@@ -44,25 +47,29 @@ export class RegistrySpellings implements Spellings {
     });
   }
 
-  /** Whether any key that does not begin with a schema id has been read with the subject's latest schema. */
-  get hasUnframed(): boolean {
-    return this.#found.has('');
-  }
-
   of(key: Buffer): Spelling | 'unknown' | undefined {
     const { isAuto, registry } = this.#options;
     if (isAuto && key[0]! > 1) return undefined;
     const framing = framingOf(key, registry.apicurioId !== undefined);
+    if (framing === '') return this.#withoutFraming(key);
     const spelling = this.#withFraming(framing);
     // If the registry lacks the id, treat the key as having no framing. It may only look framed, for example if its first field is the number 0.
     const isUnframed = spelling === undefined && !isAuto && isAbsent(this.#schemas.known(this.#pathOf(framing)));
-    return isUnframed ? this.#withFraming('') : spelling;
+    return isUnframed ? this.#withoutFraming(key) : spelling;
+  }
+
+  #withoutFraming(key: Buffer): Spelling | 'unknown' | undefined {
+    if (this.#unframed === undefined) return undefined;
+    const { path, schema } = this.#unframed.versionOf(key);
+    if (schema !== undefined) return this.#unframed.spellingOf(path, schema);
+    const answer = this.#schemas.known(path);
+    return 'problem' in answer && answer.isFinal ? undefined : 'unknown';
   }
 
   #withFraming(framing: string): Spelling | 'unknown' | undefined {
     const { isAuto } = this.#options;
     const found = this.#found.get(framing);
-    if (found !== undefined || (isAuto && framing === '')) return found;
+    if (found !== undefined) return found;
     const answer = this.#schemas.known(this.#pathOf(framing));
     if ('codec' in answer) {
       const codec = (this.#options.dialect !== undefined && answer.codec.forConnect?.()) || answer.codec;
@@ -79,16 +86,18 @@ export class RegistrySpellings implements Spellings {
   }
 
   async prepare(key: Buffer): Promise<void> {
-    const { isAuto, registry } = this.#options;
-    let answer = await registry.find(this.#pathOf(key.toString('latin1')));
-    if (!isAuto && isAbsent(answer)) answer = await registry.find(this.#pathOf(''));
-    if ('problem' in answer && !answer.isFinal) throw new BitacoraError('schema_unavailable', answer.problem);
+    const { registry } = this.#options;
+    const framing = framingOf(key, registry.apicurioId !== undefined);
+    let answer = framing === '' ? undefined : await registry.find(this.#pathOf(framing));
+    if (this.#unframed !== undefined && (answer === undefined || isAbsent(answer)))
+      answer = await this.#unframed.prepare(key);
+    if (answer !== undefined && 'problem' in answer && !answer.isFinal)
+      throw new BitacoraError('schema_unavailable', answer.problem);
   }
 
-  #pathOf(latin1: string): string {
+  #pathOf(framing: string): string {
     const { subject, registry } = this.#options;
-    const name = framed(Buffer.from(latin1, 'latin1'), registry.apicurioId)?.schema;
-    return name === undefined ? latestOf(subject) : pathOf(name, subject);
+    return pathOf(framed(Buffer.from(framing, 'latin1'), registry.apicurioId)!.schema, subject);
   }
 }
 
@@ -97,17 +106,4 @@ function framingOf(key: Buffer, isApicurio: boolean): string {
   const length =
     key[0] === 0 && key.length >= 5 && key.readInt32BE(1) > 0 ? 5 : key[0] === 1 && key.length >= 17 ? 17 : 0;
   return key.toString('latin1', 0, length);
-}
-
-export function spellingOf(codec: Codec, framingBytes: number): Spelling {
-  return {
-    read: (key) => codec.comparable?.(key.subarray(framingBytes)) ?? codec.read(key.subarray(framingBytes)),
-    write: (json, like, isStrict) => {
-      const name = codec.nameOf?.(like.subarray(framingBytes));
-      return Buffer.concat([
-        like.subarray(0, framingBytes),
-        codec.write(json, { name, key: isStrict ? 'strict' : 'loose' }),
-      ]);
-    },
-  };
 }

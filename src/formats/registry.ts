@@ -24,6 +24,8 @@ export interface RegistryOptions {
 /** A schema that is ready for use. */
 export interface Schema {
   readonly id: number | undefined;
+  /** The schema's version in its subject. It is set only if the schema was asked for by that subject. */
+  readonly subjectVersion: number | undefined;
   readonly type: string;
   readonly codec: Codec;
   /** A hash of everything that was fetched for the schema, including its id and its references. */
@@ -282,6 +284,7 @@ async function compile(bundle: Bundle): Promise<Answer> {
   try {
     return {
       id: bundle.id,
+      subjectVersion: bundle.subjectVersion,
       type: bundle.type,
       codec: await codecOf(bundle),
       digest: digestOf(bundle),

@@ -1,3 +1,5 @@
+import type { Codec } from './codec.ts';
+
 /** Describes how a format encodes keys. The same key value may have several spellings, for example one for each version of a schema. */
 export interface Spellings {
   /**
@@ -37,4 +39,18 @@ export interface Spelling {
   keeps?(json: string): boolean;
   /** Whether the spelling has no schema, and so accepts any value. */
   readonly takesAnything?: boolean;
+}
+
+/** Returns the spelling of keys that `codec` reads after a framing of `framingBytes`. */
+export function spellingOf(codec: Codec, framingBytes: number): Spelling {
+  return {
+    read: (key) => codec.comparable?.(key.subarray(framingBytes)) ?? codec.read(key.subarray(framingBytes)),
+    write: (json, like, isStrict) => {
+      const name = codec.nameOf?.(like.subarray(framingBytes));
+      return Buffer.concat([
+        like.subarray(0, framingBytes),
+        codec.write(json, { name, key: isStrict ? 'strict' : 'loose' }),
+      ]);
+    },
+  };
 }

@@ -3,8 +3,8 @@ import { attempt, jsonLengthMaxOf, type Part } from '../codec.ts';
 import { editWith } from '../edit.ts';
 import { type Bytes, type Form, type Format, jsonMember, type Likeness, type Misfit } from '../format.ts';
 import { decodedBytesMax } from '../registry-format.ts';
-import { spellingOf } from '../registry-spellings.ts';
 import { written } from '../registry-writer.ts';
+import { spellingOf } from '../spelling.ts';
 import type { FileType } from './schema-files.ts';
 
 /** Decodes bytes of this type to JSON. Throws an error with a reason for users. */

@@ -5,6 +5,8 @@ import { protobufCodec } from '../protobuf/codec.ts';
 /** A schema together with all the schemas that it refers to. */
 export interface Bundle {
   readonly id?: number;
+  /** The schema's version in its subject. It is set only if the schema was asked for by that subject. */
+  readonly subjectVersion?: number;
   readonly type: string;
   readonly schema: string;
   /** The schemas that this one refers to. Each comes after its own references. */

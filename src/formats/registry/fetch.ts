@@ -20,6 +20,7 @@ export class ForbiddenError extends BadResponseError {}
 interface Found {
   readonly id?: number;
   readonly subject?: unknown;
+  readonly version?: unknown;
   readonly schema: string;
   readonly schemaType?: string;
   readonly references?: readonly { readonly name: string; readonly subject: string; readonly version: number }[];
@@ -53,6 +54,7 @@ export async function fetchBundle(servers: RegistryServers, path: string, clock:
   const encrypts = encryptionOf(found);
   return {
     ...(id !== undefined && { id }),
+    ...(path.startsWith('subjects/') && Number.isInteger(found.version) && { subjectVersion: found.version as number }),
     ...{ type, schema, references },
     ...(context && { context }),
     ...(encrypts && { encrypts }),

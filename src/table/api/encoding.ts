@@ -124,9 +124,11 @@ async function encodeLikeStored(rights: Rights, write: Write, text: ValueText | 
  */
 async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefined> {
   const { table } = rights;
+  let bytes: Buffer | undefined;
   const look = async () => {
     const [row] = (await table.keys.rowsToRead([key], rights.view('write'), local)).rows;
     if (row!.isRefused || !rights.allow('write', row!.key)) return 'refused';
+    bytes = row!.key;
     if (row!.isAbsent) return undefined;
     return (table.shard === undefined ? table.recall(row!.key) : await table.read(row!.key))?.found;
   };
@@ -134,7 +136,7 @@ async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefine
   // If reading the key's current value failed, `found` is a `BitacoraError`. Treat that as no stored value, because the write itself will report the error.
   return found === 'refused'
     ? undefined
-    : { stored: found instanceof BitacoraError ? undefined : found, others: table.samples.values };
+    : { key: bytes, stored: found instanceof BitacoraError ? undefined : found, others: table.samples.values };
 }
 
 /** Builds the encoded write. It lists each member, because a spread is slow. */

@@ -160,6 +160,48 @@ describe("records of Apicurio 2's serializers", () => {
     expect(await node.get(encodeURIComponent('{"shop":"abc","id":0}'))).to.deep.include({ value: ana });
   });
 
+  describe('whose key names its schema in a header', () => {
+    const base = recordOf('avro-payload-globalId');
+    const keyed = (key: string, header: string) => ({ ...base, key, headers: { __key_schema_id: header } });
+    const keys = async (): Promise<string[]> =>
+      ((await node.send('GET', '/rpc/scan?order=key')).json().entries as { key: string }[]).map(({ key }) => key);
+
+    /** Registers the versions of the keys' subject, with ids like their numbers. A null stands for a deleted one. */
+    function versions(schemaType: string, ...all: (object | string | null)[]): void {
+      for (const [i, schema] of all.entries()) {
+        const subject = `subjects/${base.topic}-key/versions`;
+        for (const path of schema === null ? [] : [`schemas/ids/${i + 1}`, `${subject}/${i + 1}`, `${subject}/latest`])
+          server.answers[`apis/ccompat/v7/${path}`] = registered(schema, { id: i + 1, version: i + 1, schemaType });
+      }
+    }
+
+    it('are found and written with the version of the schema that each key has', async () => {
+      const wide = { ...keySchema, fields: [...keySchema.fields, { name: 'shop', type: 'string', default: '' }] };
+      versions('AVRO', keySchema, null, wide);
+      const [old, other, newer] = [keyed('54', '0000000001'), keyed('56', '0000000001'), keyed('020261', '0000000003')];
+      await start([newer, other, keyed('ff', '0000000001'), old]);
+      expect(await keys()).to.have.members(['{"id":42}', '{"id":43}', '{"id":1,"shop":"a"}', '/w==']);
+      expect(await node.written('PUT', '/rpc?key=42', ana)).to.deep.equal(old);
+      expect(await node.written('DELETE', '/rpc?key=42')).to.deep.equal({ ...old, value: null });
+      expect(await node.written('PUT', '/rpc?key={"id":42}', ana)).to.deep.equal(old);
+      expect(await node.written('PUT', '/rpc?key={"id":2}', ana)).to.deep.equal(keyed('0400', '0000000003'));
+    });
+
+    it('are decoded in Protobuf', async () => {
+      versions('PROTOBUF', 'syntax = "proto3"; message Key { int32 id = 1; message Inner {} }');
+      await start([keyed('082a', '000000000100'), keyed('1001', '000000000100')]);
+      expect(await keys()).to.deep.equal(['{"id":42}', 'EAE=']);
+      expect((await node.get('42')).value).to.deep.equal(ana);
+      expect(await node.written('PUT', '/rpc?key=43', ana)).to.deep.equal(keyed('082b', '000000000100'));
+    });
+
+    it('are not taken for the first of several messages', async () => {
+      versions('PROTOBUF', 'syntax = "proto3"; message Order { int32 cents = 1; } message Key { int32 id = 1; }');
+      await start([keyed('082a', '00000000010202')]);
+      expect(await keys()).to.deep.equal(['CCo=']);
+    });
+  });
+
   it("keep Confluent's header for the key, too", async () => {
     const record = { ...recordOf('avro-payload-globalId'), key: '54', headers: { __key_schema_id: '0000000001' } };
     server.answers['apis/ccompat/v7/schemas/ids/1'] = registered(keySchema);
