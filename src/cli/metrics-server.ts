@@ -13,6 +13,8 @@ export interface Health {
 export function metricsServer(metrics: Metrics, health?: () => Promise<Health>): Server {
   return createServer((request, response) => {
     response.setHeader('Cache-Control', 'no-cache');
+    // node:http drops the bytes that arrive behind a request with `Upgrade`, so no later request can be trusted.
+    if (request.headers.upgrade !== undefined) response.setHeader('Connection', 'close');
     const answer = async (): Promise<void> => {
       const isKnown = request.url === '/metrics' || (request.url === '/health' && health !== undefined);
       if (!isKnown) return void response.writeHead(404).end();

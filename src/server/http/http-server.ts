@@ -1,11 +1,10 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { Server as NetServer, type Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { limitConnections } from '../../runtime/descriptors.ts';
-import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
@@ -14,7 +13,6 @@ import { listen } from '../../runtime/port.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
 import type { SqlService } from '../../sql/service.ts';
 import { LiveResults, type TableApi } from '../../table/api/table-api.ts';
-import { keyBytesMax } from '../../table/table.ts';
 import type { Access } from '../access/access.ts';
 import { namedTopic, type TableNames } from '../other-topic.ts';
 import type { ClientTables, Tables } from '../tables.ts';
@@ -32,6 +30,7 @@ import {
 } from './body.ts';
 import { credentialsOf } from './credentials.ts';
 import { asksForLiveSocket, LiveSocket } from './live-socket.ts';
+import { checkFraming, checkTarget, closeAfter, headerBytesMax, headersMax, refuseMalformed } from './malformed.ts';
 import { mcpBodyLimit } from './mcp.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, Call, NodeIdentity, Operation, OwnFacts } from './operation.ts';
@@ -44,7 +43,7 @@ import { moreOf } from './read.ts';
 import { RequestBorder } from './request-border.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
-import { type FieldText, keepAliveTimeoutMs, noCache, ResponseWriter } from './response-writer.ts';
+import { type FieldText, keepAliveTimeoutMs, ResponseWriter } from './response-writer.ts';
 import { type Route, routes } from './routes.ts';
 import { sqlBodyLimit } from './sql.ts';
 import { StalledConnections } from './stalled-connections.ts';
@@ -87,11 +86,6 @@ export interface HttpServerOptions {
   readonly metrics: Metrics;
 }
 
-/** Limits the URL. It has room for the longest key with every byte percent-encoded, and for the other parameters. */
-const urlBytesMax = keyBytesMax * 3 + 16 * 1024;
-/** Limits the request line and all headers together. */
-const headerBytesMax = urlBytesMax + 16 * 1024;
-const headersMax = 1_000;
 const headersTimeoutMs = 10_000;
 const requestTimeoutMs = 60_000;
 const drainWithinMs = 10_000;
@@ -182,7 +176,7 @@ export class HttpServer implements Service {
         : tls.serve((more) => createTlsServer({ ...serverOptions, ...more }));
     // A client may finish sending and still wait for its responses. Without this option, which has no public name, node:http drops them.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
-    // node:http silently drops headers beyond this count, even If-Match or Content-Length. Allow one extra, so that `#handle` can detect too many and
+    // node:http silently drops headers beyond this count, even If-Match or Content-Length. Allow one extra, so that `checkFraming` can detect too many and
     // refuse the request.
     this.#server.maxHeadersCount = headersMax + 1;
     limitConnections(this.#server);
@@ -367,9 +361,7 @@ export class HttpServer implements Service {
     const count = () => this.#requests.count(label, request, response, clock.monotonicMs() - startedMs);
     let pending: void | Promise<void>;
     try {
-      if (request.rawHeaders.length > 2 * headersMax) {
-        throw new BitacoraError('headers_too_large', `A request may have up to ${headersMax} headers.`);
-      }
+      checkFraming(request, response);
       if (refusal !== undefined) throw refusal;
       pending = this.#serve(target, route, request, response);
     } catch (error) {
@@ -492,11 +484,7 @@ export class HttpServer implements Service {
       response.destroy();
       return;
     }
-    if (error instanceof BodyTooLargeError || known?.code === 'headers_too_large') {
-      // Close the connection, because the unread rest of the request would be mistaken for the next request.
-      response.setHeader('Connection', 'close');
-      response.once('finish', () => request.socket.destroySoon());
-    }
+    if (error instanceof BodyTooLargeError) closeAfter(response);
     const { status, fields, body } =
       known === undefined
         ? problemOf('internal', 'See the log of the node.')
@@ -558,43 +546,4 @@ function targetOf(request: IncomingMessage): Target {
 
 function operationOf(route: Route | undefined, method: string | undefined): Operation | undefined {
   return route?.[(method === 'HEAD' ? 'GET' : method) as keyof Route];
-}
-
-/** Throws if the request's target is invalid, or its Host header is missing. */
-function checkTarget(url: string, request: IncomingMessage): void {
-  if (url.length > urlBytesMax) {
-    throw new BitacoraError('uri_too_long', `The request target may have up to ${urlBytesMax} bytes.`);
-  }
-  if (!url.startsWith('/') && url !== '*') {
-    throw new BitacoraError('request_malformed', 'The request target must begin with a slash.');
-  }
-  if (url.includes('#')) {
-    throw new BitacoraError('request_malformed', 'A request target has no fragment; write "#" in a key as %23.');
-  }
-  if (request.headers.host === undefined && request.httpVersionMinor === 1) {
-    throw new BitacoraError('request_malformed', 'A request of HTTP/1.1 must have a Host header (RFC 9112, 3.2).');
-  }
-}
-
-/** Refuses a request that node:http could not parse or did not get in time. Such a request has no response object. */
-function refuseMalformed(error: NodeJS.ErrnoException, socket: Socket): void {
-  // If an earlier request is still in progress, the client would take the error for that request's response. node:http keeps the current response
-  // in `_httpMessage`, and checks it for the same reason.
-  const { _httpMessage: current } = socket as Socket & { _httpMessage?: ServerResponse | null };
-  const isResponding = current != null && (current.req.complete || current.headersSent);
-  // A socket that is still in its TLS handshake cannot carry an HTTP error response, so it is just closed.
-  const isSecuring = (socket as TLSSocket & { secureConnecting?: boolean }).secureConnecting === true;
-  if (error.code === 'ECONNRESET' || !socket.writable || isResponding || isSecuring) {
-    socket.destroy();
-    return;
-  }
-  const [code, detail]: [ErrorCode, string] =
-    error.code === 'HPE_HEADER_OVERFLOW'
-      ? ['headers_too_large', `The request line and headers may have up to ${headerBytesMax} bytes together.`]
-      : error.code === 'ERR_HTTP_REQUEST_TIMEOUT'
-        ? ['request_timeout', 'The request did not arrive in time.']
-        : ['request_malformed', 'The request is malformed HTTP/1.1.'];
-  const { status, fields, body } = problemOf(code, detail);
-  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n${fields}${noCache}`;
-  socket.end(`${head}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`, () => socket.destroy());
 }

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { refuseMalformed } from './malformed.ts';
 
 const blankLine = '\r\n\r\n';
 /**
@@ -7,6 +8,21 @@ const blankLine = '\r\n\r\n';
  * 50 ms with 64 KiB.
  */
 const pieceBytesMin = 8 * 1024;
+
+/** The parser that node:http keeps in a socket's undocumented field `parser`. */
+interface Parser {
+  /** Parses bytes, and returns how many of them it has taken. */
+  execute(bytes: Buffer): number | Error;
+  /** The last result of `execute`, which `executeAndRemember` stores. */
+  lastResult?: number | undefined;
+}
+
+/** Replaces a parser's `execute`, because node:http discards the result. */
+function executeAndRemember(this: Parser, bytes: Buffer): number | Error {
+  const result = (Object.getPrototypeOf(this) as Parser).execute.call(this, bytes);
+  this.lastResult = typeof result === 'number' ? result : undefined;
+  return result;
+}
 
 /**
  * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no byte of the next has arrived. Only then
@@ -17,18 +33,19 @@ const pieceBytesMin = 8 * 1024;
  */
 export class RequestBorder {
   readonly #socket: Socket;
+  readonly #parser: Parser;
   #isWhole = false;
   /** Whether the connection has received no byte yet, so that the next byte begins a request. */
   #isFresh = true;
   /** The request that node:http is reading. It is forgotten once it is complete, so that an idle connection does not keep its URL and headers in memory. */
   #last: IncomingMessage | undefined;
-  /** Whether the last request is complete and has an `Upgrade` header. */
-  #isAfterUpgrade = false;
   /** How many requests began in the bytes that were last passed to node:http. */
   #begun = 0;
 
   constructor(socket: Socket) {
     this.#socket = socket;
+    this.#parser = (socket as Socket & { parser: Parser }).parser;
+    this.#parser.execute = executeAndRemember;
   }
 
   /**
@@ -44,7 +61,6 @@ export class RequestBorder {
   /** Records that node:http has begun a request. Call it for each request of the connection. */
   saw(request: IncomingMessage): void {
     this.#last = request;
-    this.#isAfterUpgrade = false;
     this.#begun += 1;
   }
 
@@ -59,39 +75,50 @@ export class RequestBorder {
       // waiting. A request that was cut in the middle of its headers would time out during that pause.
       const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
       const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
-      this.#passPiece(bytes.subarray(at, end), parse);
-      if (this.#last?.complete) {
-        this.#isAfterUpgrade = this.#last.headers.upgrade !== undefined;
-        this.#last = undefined;
-      }
-      at = end;
-      if (at === bytes.length) return;
-      // Close the connection if input follows an upgrade request. node:http drops the rest of the bytes that it got with such a request, so the remaining
-      // input could begin inside a body and be mistaken for a request.
-      if (this.#isAfterUpgrade) socket.destroy();
+      at += this.#passPiece(bytes.subarray(at, end), parse);
       // If node:http has paused the connection because many requests are waiting, put the remaining bytes back until it resumes.
-      else if (socket.isPaused()) {
+      if (at < bytes.length && socket.isPaused()) {
         socket.unshift(bytes.subarray(at));
         return;
       }
     }
   }
 
-  #passPiece(bytes: Buffer, parse: (piece: Buffer) => void): void {
+  /**
+   * Returns how many bytes of the piece are dealt with. The parser stops at the end of a request with `Upgrade`, and
+   * node:http drops the rest of the piece. The caller must pass that rest again. Otherwise the next request would lose
+   * its head, and its body would run as a request.
+   */
+  #passPiece(piece: Buffer, parse: (piece: Buffer) => void): number {
     const wasWhole = this.#isWhole || this.#isFresh;
     this.#isFresh = false;
     // Clear `#isWhole` before parsing. node:http may respond during `parse`, and the connection must not appear to be between two requests then.
     this.#isWhole = false;
     this.#begun = 0;
-    parse(bytes);
-    if (this.#begun === 0) return;
+    parse(piece);
+    const taken = this.#parser.lastResult;
+    // Without a result, the parser has failed, and node:http has reported that.
+    if (taken === undefined) return piece.length;
+    const isComplete = this.#last?.complete === true;
+    if (taken !== piece.length && !isComplete) {
+      // From a request with `Upgrade` to the end of the next head, the parser reports no error. It only stops early.
+      refuseMalformed(new Error('The parser has stopped inside a request.'), this.#socket);
+      return piece.length;
+    }
+    if (this.#begun > 0) this.#isWhole = this.#endsWithRequest(piece.subarray(0, taken), wasWhole);
+    if (isComplete) this.#last = undefined;
+    return taken;
+  }
+
+  /** Whether the parsed bytes, in which a request began, surely end with the end of a request. */
+  #endsWithRequest(bytes: Buffer, wasWhole: boolean): boolean {
     const { headers } = this.#last!;
-    if (headers['transfer-encoding'] !== undefined) return;
+    if (headers['transfer-encoding'] !== undefined) return false;
     const bodyBytes = Number(headers['content-length'] ?? 0);
-    // Find out whether `bytes`, which node:http has just parsed, end exactly at the end of a request. That is so if the last request that began has no body,
-    // and `bytes` end in a blank line. That blank line must be the end of this request's headers, because further text would have begun another request.
+    // If the last request that began has no body, a blank line at the end must be the end of its headers, because
+    // further text would have begun another request.
     const endsWithHead = bodyBytes === 0 && bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
     const isOne = wasWhole && this.#begun === 1 && bytes[0] !== blankLine.charCodeAt(0);
-    this.#isWhole = endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);
+    return endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);
   }
 }

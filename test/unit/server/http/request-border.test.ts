@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { Agent, type IncomingMessage } from 'node:http';
+import { Agent } from 'node:http';
 import type { Socket } from 'node:net';
 import { expect } from 'chai';
 import { RequestBorder } from '../../../../src/server/http/request-border.ts';
@@ -12,22 +12,11 @@ describe('the border between requests', () => {
   it('passes on all bytes in order, and never cuts a head, whose time limit would run during a pause', () => {
     const requests = 'GET /rpc?key=k HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(1_000);
     const pieces: string[] = [];
-    const socket = { writable: true, isPaused: () => false } as Socket;
+    const socket = { writable: true, isPaused: () => false, parser: {} } as unknown as Socket;
     new RequestBorder(socket).pass(Buffer.from(requests), (piece) => pieces.push(String(piece)));
     expect(pieces).to.have.length.above(1);
     expect(pieces.join('')).to.equal(requests);
     for (const piece of pieces) expect(piece.slice(-4)).to.equal('\r\n\r\n');
-  });
-
-  it('closes the connection if a later read after an upgrade request begins with a piece that has no request', () => {
-    let isClosed = false;
-    const socket = { writable: true, isPaused: () => false, destroy: () => (isClosed = true) } as unknown as Socket;
-    const border = new RequestBorder(socket);
-    const request = { complete: true, headers: { upgrade: 'h2c' } } as IncomingMessage;
-    border.pass(Buffer.from('GET / HTTP/1.1\r\nUpgrade: h2c\r\n\r\n'), () => border.saw(request));
-    expect(isClosed).to.equal(false);
-    border.pass(Buffer.from(`${'\r\n'.repeat(5_000)}GET / HTTP/1.1\r\n\r\n`), () => {});
-    expect(isClosed).to.equal(true);
   });
 
   it('does not keep the last request of an idle connection in memory', async () => {

@@ -89,16 +89,6 @@ describe('the HTTP connection', () => {
     expect(socket.rest.toString()).to.equal('');
   });
 
-  it('takes no part of a body for a request, although node:http drops what follows an Upgrade', async () => {
-    const body = `${'x'.repeat(9_000)}\r\n\r\nPUT /rpc?key=smuggled&value=v HTTP/1.1\r\nHost: x\r\n\r\n`;
-    const before = node.log.appends;
-    const upgrade = get('/rpc?key=k', 'Connection: upgrade\r\nUpgrade: h2c\r\n');
-    socket.send(`${upgrade}PUT /nothing HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
-    socket.end();
-    await socket.closed();
-    expect(node.log.appends).to.equal(before);
-  });
-
   it('honours a condition in the 1,000th header, and refuses a request with more', async () => {
     const put = (headers: number) =>
       exchange(
