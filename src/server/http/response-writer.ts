@@ -1,6 +1,8 @@
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import { type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
+import { resetOnDestroy } from '../socket-reset.ts';
+import { Tunnel } from '../threads/tunnel.ts';
 
 /**
  * Header fields in wire format, each ending in CRLF, such as `Vary: Accept\r\n`. They are sent without validation, so callers must remove unprintable
@@ -87,7 +89,7 @@ export class ResponseWriter {
 
   /** Begins a response whose length is not known. The caller writes the body. */
   open(response: ServerResponse, status: number, fields: FieldText): void {
-    response.writeHead(status, pairsOf(fields + cachingOf(response)));
+    beginStreaming(response, status, pairsOf(fields + cachingOf(response)));
   }
 
   /** Writes a response straight to the socket, for a request that bypassed node:http. */
@@ -112,6 +114,23 @@ export class ResponseWriter {
     }
     return this.#lastFields;
   }
+}
+
+/**
+ * Writes the head of a response whose length is not known. Every such response must begin here.
+ *
+ * HTTP/1.0, which nginx uses by default, has no chunks, so the end of the connection marks the end of the body. Until
+ * such a response has finished, closing its connection resets it. Otherwise a part would pass for the whole.
+ */
+export function beginStreaming(response: ServerResponse, status: number, fields: OutgoingHttpHeaders | string[]): void {
+  response.writeHead(status, fields);
+  if (response.chunkedEncoding) return;
+  const { socket } = response.req;
+  const tunnel = Tunnel.of(socket);
+  const resetOnClose = (isOn: boolean): void => (tunnel ? tunnel.resetOnClose(isOn) : resetOnDestroy(socket, isOn));
+  resetOnClose(true);
+  // This listener must run before node:http's, which closes the connection.
+  response.prependOnceListener('finish', () => resetOnClose(false));
 }
 
 function cachingOf(response: ServerResponse): FieldText {

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Call } from './operation.ts';
+import { beginStreaming } from './response-writer.ts';
 
 // Helpers for responses that stay open: watches and live results.
 
@@ -29,7 +30,7 @@ export function openStream({ request, response }: Call, contentType: string, mor
   // Use chunked encoding, because otherwise some clients, such as Python's requests, hold events back until a buffer is full. HTTP/1.0 does not
   // support chunks.
   response.useChunkedEncodingByDefault = request.httpVersion === '1.1';
-  response.writeHead(200, { ...fields, Connection: 'close' });
+  beginStreaming(response, 200, { ...fields, Connection: 'close' });
   response.flushHeaders();
 }
 

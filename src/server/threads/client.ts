@@ -1,7 +1,8 @@
 import { connect, type Socket } from 'node:net';
 import type { Credentials } from '../access/access.ts';
+import { resetOnDestroy } from '../socket-reset.ts';
 import { certificateOf } from '../tls.ts';
-import { type Greeting, loginAt, receivedAt, sentAt, type TunnelNews } from './tunnel.ts';
+import { type Greeting, loginAt, receivedAt, resetAt, sentAt, type TunnelNews } from './tunnel.ts';
 
 export interface ClientOptions extends Pick<Greeting, 'protocol' | 'thread' | 'client'> {
   readonly socket: Socket;
@@ -44,7 +45,7 @@ export class Client {
     // Close the connection if it is idle, or if the client has stopped reading. Node.js counts progress in sending as activity, so unsent bytes at the timeout
     // mean that the client reads nothing. A connection that only waits for the main thread's response stays open.
     socket.setTimeout(idleTimeoutMs, () => {
-      if (this.#isSettled || socket.writableLength > 0) socket.destroy();
+      if (this.#isSettled || socket.writableLength > 0) this.cut();
     });
   }
 
@@ -58,8 +59,23 @@ export class Client {
   }
 
   hear(news: TunnelNews): void {
-    if ('state' in news) this.#state = news.state;
-    else [this.#login, this.#credentials] = [news.login, news.credentials];
+    if ('state' in news) {
+      this.#state = news.state;
+      if (this.#isOver) this.#close();
+    } else {
+      [this.#login, this.#credentials] = [news.login, news.credentials];
+    }
+  }
+
+  /** Closes the connection at once. If the client has not got all of a response, the connection is reset. */
+  cut(): void {
+    const { socket } = this.#options;
+    resetOnDestroy(socket, this.#mustReset || socket.writableLength > 0);
+    socket.destroy();
+  }
+
+  get #mustReset(): boolean {
+    return this.#state !== undefined && Atomics.load(this.#state, resetAt) === 1;
   }
 
   /**
@@ -91,7 +107,7 @@ export class Client {
   }
 
   #open(): Socket {
-    const { socket, path, protocol, thread, client, idleTimeoutMs } = this.#options;
+    const { socket, path, protocol, thread, client } = this.#options;
     const certificate = certificateOf(socket);
     const greeting: Greeting = { protocol, thread, client, address: socket.remoteAddress, certificate };
     const tunnel = connect({ path, allowHalfOpen: true });
@@ -101,19 +117,30 @@ export class Client {
       if (!socket.write(bytes)) tunnel.pause();
     });
     tunnel.on('drain', () => socket.resume());
-    tunnel.on('end', () => {
+    const onOver = (): void => {
+      if (this.#isOver) return;
       this.#isOver = true;
-      // Delay the close. If the client is still sending, closing now would reset the connection, and the client could lose the last response.
-      socket.end(() => setTimeout(() => socket.destroy(), lingerMs));
-      // Set a fixed deadline too. A client that keeps sending but never reads would never trigger the idle timeout.
-      const limit = setTimeout(() => socket.destroy(), idleTimeoutMs);
-      socket.once('close', () => clearTimeout(limit));
       tunnel.end();
-    });
+      // The shared state says how to close. The main thread sends it before any response, but it may arrive later.
+      if (this.#state !== undefined || this.#received === 0) this.#close();
+    };
+    tunnel.on('end', onOver).on('close', onOver);
     tunnel.on('error', () => {});
-    tunnel.on('close', () => {
-      if (!this.#isOver) socket.destroySoon();
-    });
     return tunnel;
+  }
+
+  /** Closes the client's connection after the tunnel has closed. */
+  #close(): void {
+    const { socket, idleTimeoutMs } = this.#options;
+    if (socket.destroyed || socket.writableEnded) return;
+    if (this.#mustReset) {
+      this.cut();
+      return;
+    }
+    // Delay the close. If the client is still sending, closing now would reset the connection, and the client could lose the last response.
+    socket.end(() => setTimeout(() => socket.destroy(), lingerMs));
+    // Set a fixed deadline too. A client that keeps sending but never reads would never trigger the idle timeout.
+    const limit = setTimeout(() => this.cut(), idleTimeoutMs);
+    socket.once('close', () => clearTimeout(limit));
   }
 }

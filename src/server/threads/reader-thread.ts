@@ -156,6 +156,10 @@ const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
 
 const port = parentPort!;
 port.on('message', (message: ToReaderThread) => {
+  if (message === 'stop') {
+    for (const client of clients.values()) client.cut();
+    process.exit();
+  }
   if (message !== 'drain' && 'tables' in message) return takeTables(message.tables);
   if (message !== 'drain') return void clients.get(message.client)?.hear(message);
   httpServer.close();

@@ -40,6 +40,7 @@ const restartCapMs = 30_000;
 const greetingBytesMax = 4_096;
 const backlogMax = 65_535;
 const stopWithinMs = 5_000;
+const cutWithinMs = 1_000;
 /** A small young generation is enough, because the objects of a response become garbage at once. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12 };
 
@@ -115,6 +116,9 @@ export class ReaderThreads implements Service {
     // their last responses.
     const ended = Promise.all(workers.map((worker) => worker.threadId < 0 || once(worker, 'exit')));
     await Promise.race([ended, pause(this.#options.clock, stopWithinMs)]);
+    // A thread cuts its remaining connections itself. `terminate` would end them in order, even inside a response.
+    for (const worker of workers) worker.postMessage('stop' satisfies ToReaderThread);
+    await Promise.race([ended, pause(this.#options.clock, cutWithinMs)]);
     await Promise.all(workers.map((worker) => worker.terminate()));
     this.#tunnels.close();
     if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true });

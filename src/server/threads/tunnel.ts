@@ -34,12 +34,14 @@ export type TunnelNews =
   | { readonly client: number; readonly login: number; readonly credentials: Credentials | undefined };
 
 /**
- * The next three constants are indexes into an array that the main thread shares with a reader thread, one array for each forwarded client. The array holds how
- * many bytes the main thread has received from the client, how many it has sent, and the serial number of the client's latest login.
+ * The next four constants are indexes into an array that the main thread shares with a reader thread, one array for
+ * each forwarded client. The array holds how many bytes the main thread has received from the client, how many it has
+ * sent, the serial number of the client's latest login, and 1 if closing the client's connection must reset it.
  */
 export const receivedAt = 0;
 export const sentAt = 1;
 export const loginAt = 2;
+export const resetAt = 3;
 
 const tunnels = new WeakMap<Socket, Tunnel>();
 
@@ -49,7 +51,7 @@ export class Tunnel {
   readonly #client: number;
   readonly #greetingBytes: number;
   readonly #tell: (news: TunnelNews) => void;
-  readonly #state = new Int32Array(new SharedArrayBuffer(12));
+  readonly #state = new Int32Array(new SharedArrayBuffer(16));
   #credentials: Credentials | undefined;
 
   constructor(socket: Socket, greeting: Greeting, greetingBytes: number, tell: (news: TunnelNews) => void) {
@@ -66,6 +68,11 @@ export class Tunnel {
   /** Returns the tunnel that the socket belongs to, or undefined if the socket is a client's direct connection. */
   static of(socket: Socket): Tunnel | undefined {
     return tunnels.get(socket);
+  }
+
+  /** Decides whether the reader thread resets the client's connection when it closes. A tunnel cannot carry a reset. */
+  resetOnClose(isOn: boolean): void {
+    Atomics.store(this.#state, resetAt, Number(isOn));
   }
 
   /**

@@ -1,3 +1,5 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { AccessFile, linesOf, tokenOf } from '../../support/access-file.ts';
 import { Explored } from '../../support/explored.ts';
@@ -131,6 +133,10 @@ describe('SQL over HTTP', function () {
     const csv = await post(sql, { query: '?format=csv' });
     expect(csv.status).to.equal(200);
     expect(await csv.text().catch(() => 'cut')).to.equal('cut');
+    // HTTP/1.0 has no end mark, so only a reset shows the failure. curl reports it with the exit code 56.
+    const request = ['--http1.0', '--oauth2-bearer', tokenOf('ana'), '--data', sql, `${node.url}/rpc/sql?format=csv`];
+    const curl = promisify(execFile)('curl', ['--silent', '--output', '/dev/null', ...request]);
+    expect(await curl.catch((error: unknown) => error)).to.include({ code: 56 });
   });
 
   it('never answers from the empty tables of the catalogue, and lets no statement change the session', async () => {

@@ -27,10 +27,11 @@ describe('the client of a reader thread, after the main thread has closed', () =
     const slow = new Duplex({ read() {}, write: (bytes, _, take) => slow.emit('offered', String(bytes), take) });
     const socket = Object.assign(slow, { setTimeout() {} }) as unknown as Socket;
     const place = { path: join(folder, 'tunnels'), protocol: 'http', thread: 0, client: 1 } as const;
-    new Client({ ...place, socket, idleTimeoutMs, respond: (bytes) => bytes });
+    const client = new Client({ ...place, socket, idleTimeoutMs, respond: (bytes) => bytes });
     slow.push('request');
     const [response, take] = await once(slow, 'offered');
     expect(response).to.equal('last');
+    client.hear({ client: 1, state: new Int32Array(new SharedArrayBuffer(16)) });
     return { slow, take };
   };
 
