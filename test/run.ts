@@ -1,12 +1,16 @@
 // Runs a group of test/suites.ts, or some of its suites: tsx test/run.ts full kafka upgrade --costs
-import { mkdirSync, rmSync } from 'node:fs';
-import { resolve } from 'node:path';
+// `--since COMMIT` leaves out the suites whose inputs have not changed. `--list` prints the names as JSON, and runs nothing.
 import { parseArgs } from 'node:util';
 import { groups } from './suites.ts';
 import { memoryFolder } from './support/memory-folder.ts';
+import { changedSince, isDue } from './support/runner/changes.ts';
 import { runSuites } from './support/runner/run-suites.ts';
+import { surroundings } from './support/runner/surroundings.ts';
 
-const { values, positionals } = parseArgs({ options: { costs: { type: 'boolean' } }, allowPositionals: true });
+const { values, positionals } = parseArgs({
+  options: { costs: { type: 'boolean' }, since: { type: 'string' }, list: { type: 'boolean' } },
+  allowPositionals: true,
+});
 const [group = '', ...chosen] = positionals;
 const suites = groups[group] ?? {};
 const names = chosen.length > 0 ? chosen : Object.keys(suites);
@@ -16,24 +20,23 @@ if (names.length === 0 || names.some((name) => !Object.hasOwn(suites, name))) {
   process.exit(2);
 }
 
-// On a disk, one suite's writes delay another's: a Kafka then needs 14 s instead of 1 s to create 50 partitions.
-// The nightly suites run one at a time, and so can test on the disk.
-const inMemory = group === 'nightly' ? undefined : memoryFolder(2 * 2 ** 30);
-if (inMemory !== undefined) process.on('exit', () => rmSync(inMemory, { recursive: true, force: true, maxRetries: 3 }));
+const changed = values.since === undefined ? undefined : changedSince(values.since);
+const due = names.filter((name) => changed === undefined || isDue(suites[name]!, changed));
+const leftOut = names.filter((name) => !due.includes(name));
+if (leftOut.length > 0)
+  console.error(`These suites do not run, as their inputs have not changed: ${leftOut.join(', ')}`);
 
-const logFolder = resolve('node_modules/.cache/bitacora-tests');
-mkdirSync(logFolder, { recursive: true });
-const stopping = new AbortController();
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => stopping.abort());
-
-const havePassed = await runSuites(Object.fromEntries(names.map((name) => [name, suites[name]!])), {
-  // Suites often wait for timers and other processes: three at once leave two processors idle for a fifth of the time.
-  suitesAtOnce: Number(process.env.TEST_PROCESSES ?? 4),
-  logFolder,
-  // Each suite chooses its own broker.
-  environment: { ...process.env, TEST_BROKER: undefined, ...(inMemory !== undefined && { TMPDIR: inMemory }) },
-  showsCosts: values.costs ?? false,
-  signal: stopping.signal,
-  print: console.log,
-});
-process.exitCode = havePassed ? 0 : 1;
+if (values.list) {
+  console.log(JSON.stringify(due));
+} else {
+  // The suites of a release run one at a time, and so can test on the disk. Others would delay each other's writes
+  // there: a Kafka then needs 14 s instead of 1 s to create 50 partitions.
+  const isRelease = group === 'release';
+  const havePassed = await runSuites(Object.fromEntries(due.map((name) => [name, suites[name]!])), {
+    ...surroundings(isRelease ? undefined : memoryFolder(2 * 2 ** 30)),
+    // Suites often wait for timers and other processes: three at once leave two processors idle for a fifth of the time.
+    suitesAtOnce: Number(process.env.TEST_PROCESSES ?? (isRelease ? 1 : 4)),
+    showsCosts: values.costs ?? false,
+  });
+  process.exitCode = havePassed ? 0 : 1;
+}

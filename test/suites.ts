@@ -1,30 +1,7 @@
 // Says which test files run in which suite of test/run.ts, and on which broker.
-import { readdirSync, readFileSync } from 'node:fs';
 import type { Suite } from './support/runner/suite-run.ts';
-
-const all = readdirSync('test', { recursive: true, encoding: 'utf8' })
-  .filter((name) => name.endsWith('.test.ts'))
-  .map((name) => `test/${name.replaceAll('\\', '/')}`)
-  .sort();
-
-/** Returns the test files of a folder of `test` that have these names. A `*` stands for any text. */
-function named(folder: string, ...names: string[]): string[] {
-  return names.flatMap((name) => {
-    const pattern = new RegExp(`^test/${folder}/${name.replaceAll('*', '.*')}\\.test\\.ts$`);
-    const files = all.filter((file) => pattern.test(file));
-    if (files.length === 0) throw new Error(`test/suites.ts names "${name}", but test/${folder} has no such file`);
-    return files;
-  });
-}
-
-function without(files: readonly string[], ...others: (readonly string[])[]): string[] {
-  return files.filter((file) => !others.flat().includes(file));
-}
-
-/** Returns the files in which a title has the mark, such as `[Java]`. */
-function marked(files: readonly string[], mark: string): string[] {
-  return files.filter((file) => readFileSync(file, 'utf8').includes(mark));
-}
+import { lessGarbage, nodeMajor } from './support/runner/surroundings.ts';
+import { allFiles, marked, named, without } from './support/runner/test-files.ts';
 
 const unit = named('unit', '*');
 const integration = named('integration', '*');
@@ -34,7 +11,7 @@ const model = named('model', '*');
 /** The main job of a node: set, get, delete, scan and watch. `npm test` runs it on the embedded broker. */
 const mainJob = named('integration', 'node', 'scan', 'cli/data');
 
-/** These files take too long for every change. CONTRIBUTING.md says what runs in their place. */
+/** These files take too long for every change, and run before a release. */
 const nightlyOnly = [
   ...named('integration', 'attacks', 'compose', 'debezium-includes', 'explore-any-topic', 'other-consumers'),
   ...named(
@@ -60,6 +37,12 @@ const onThreeBrokers = named('integration', 'cluster-faults', 'cli/no-leader');
 const brokers = named('integration', 'broker/*');
 /** These files also prove that the embedded broker behaves as Kafka does. */
 const onBoth = named('integration', 'kafka/kafka-log-*', 'kafka/take-over', 'kafka/wire-client', 'kafka/writer');
+/** Before a release, these files run on Apache Kafka too, because its behaviour decides their results. */
+const dependOnKafka = [
+  ...named('integration', 'conditional-writes', 'faults', 'last-epochs', 'log-tail', 'other-consumers', 'replay'),
+  ...named('integration', 'history', 'several-partitions', 'snapshots', 'embed/stream*', 'embed/replicate'),
+  ...marked(without(integration, brokers), 'onKafkaOnly', 'onEmbeddedBroker'),
+];
 const onEmbedded = without(integration, nightlyOnly, mainJob, onKafka, onThreeBrokers);
 const pages = named('integration', 'console*', 'web-*', 'pages', 'recipes', 'examples', 'catalogue', 'companies');
 const sql = named('integration', 'sql/*');
@@ -72,14 +55,41 @@ const unitOfTable = named('unit', 'store/*', 'table/*');
 const unitOfServer = named('unit', 'server/*');
 
 const embedded = 'TEST_BROKER=embedded';
-// Node.js 24 gets less room for garbage, which the tests that bound memory would take for a leak.
-const node24 = 'NODE_OPTIONS=--max-semi-space-size=8 npx --yes --package=node@24 --';
+/** Runs a command on the oldest Node.js that bitacora supports, or on the image's if this process runs the oldest. */
+const otherNode = `NODE_OPTIONS=${lessGarbage} npx --yes --package=node@${nodeMajor > 20 ? 20 : 24} --`;
+
+/** Returns the suite with the paths whose changes are most likely to break it. */
+function withInputs(suite: Suite, ...paths: string[]): Suite {
+  return { ...suite, inputs: ['package.json', 'package-lock.json', 'test/suites.ts', ...paths] };
+}
 
 /** Runs the short form of the files: small counts, and no test that has `[nightly]` or one of `marks` in its title. */
 function short(shareSeconds: number, files: readonly string[], before = '', ...marks: string[]): Suite {
   const leftOut = `--grep '\\[(${['nightly', ...marks].join('|')})\\]' --invert`;
   return { command: `TEST_COUNTS=small ${before} mocha ${leftOut}`, files, shareSeconds };
 }
+
+/** These paths define what a release stores, sends to other nodes, and offers to programs. */
+const storedAndSent = [
+  'schemas/',
+  'src/broker/',
+  'src/cli/',
+  'src/client/',
+  'src/cluster/',
+  'src/embed/',
+  'src/formats/',
+  'src/server/access/',
+  'src/server/config',
+  'src/server/options.ts',
+  'src/server/tables/',
+  'src/store/',
+  'src/table/index/',
+  'src/table/peers.ts',
+  'src/table/protocol/',
+  'src/table/replica/',
+  'src/table/shard/',
+  'src/table/write/',
+];
 
 /** The longest suites come first, so that the processors stay busy until the end. The shares add up to less than 20 minutes of two processors. */
 export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> = {
@@ -99,20 +109,32 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     kafka: short(180, onKafka),
     programs: short(150, among(onEmbedded, programs), embedded),
     sql: short(90, among(onEmbedded, sql), embedded),
-    upgrade: short(100, named('upgrade', '*'), embedded),
+    upgrade: withInputs(short(150, named('upgrade', '*'), embedded), ...storedAndSent, 'test/support/'),
     conformance: short(90, without(conformance, nightlyOnly), embedded),
-    broker: short(90, [...brokers, ...onBoth], embedded),
+    broker: withInputs(
+      short(90, [...brokers, ...onBoth], embedded),
+      'src/broker/',
+      'src/kafka/',
+      'src/runtime/',
+      'test/support/',
+    ),
     'three-brokers': short(100, onThreeBrokers, 'FAULT_PAUSE_MS=200'),
     java: { command: "TEST_COUNTS=small mocha --fgrep '[Java]'", files: marked(unit, '[Java]'), shareSeconds: 30 },
-    'node-24': short(30, named('integration', 'node', 'read-threads'), `${embedded} ${node24}`, 'Java'),
-    install: short(30, named('install', '*')),
+    'other-node': short(30, named('integration', 'node', 'read-threads'), `${embedded} ${otherNode}`, 'Java'),
+    install: withInputs(
+      short(30, named('install', '*')),
+      'scripts/',
+      'tsconfig',
+      'src/cli.ts',
+      'test/support/installation.ts',
+    ),
   },
-  nightly: {
-    limits: { command: `TEST_LIMITS=1 ${embedded} mocha --fgrep '[limits]'`, files: marked(all, '[limits]') },
+  release: {
+    limits: { command: `TEST_LIMITS=1 ${embedded} mocha --fgrep '[limits]'`, files: marked(allFiles, '[limits]') },
     unit: { command: 'mocha', files: unit },
-    'unit-24': { command: `${node24} mocha`, files: unit },
+    'other-node': { command: `TEST_COUNTS=small ${otherNode} mocha`, files: unit },
     embedded: { command: `${embedded} mocha`, files: without(integration, onThreeBrokers) },
-    kafka: { command: 'mocha', files: without(integration, brokers) },
+    kafka: { command: 'mocha', files: [...new Set([...onKafka, ...onThreeBrokers, ...dependOnKafka])] },
     conformance: { command: 'mocha', files: conformance },
     model: { command: `${embedded} mocha`, files: model },
     // Clients must not notice reader threads.

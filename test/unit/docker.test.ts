@@ -160,7 +160,7 @@ describe('docker/cluster.yaml', () => {
 });
 
 describe('docker/helm', () => {
-  // `npm run test:nightly` renders the chart and checks its objects.
+  // `npm run test:release` renders the chart and checks its objects.
   const { version } = JSON.parse(read('package.json'));
 
   it('has default values that its schema accepts', () => {

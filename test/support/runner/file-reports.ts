@@ -24,13 +24,16 @@ export function sumOf(all: readonly Counts[]): Counts {
   return { passed: sum('passed'), failed: sum('failed'), skipped: sum('skipped') };
 }
 
-/** Appends a `FileReport` to `path` after each test file. */
+export function summary({ passed, failed, skipped }: Counts): string {
+  return `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`;
+}
+
+/** Appends a `FileReport` to `path` after each test file, and after each failure, so that a kill cannot hide one. */
 export function reportFiles(runner: Runner, path: string): void {
   let file = '(loading the files)';
   let counts = sumOf([]);
   let since = { processorSeconds: 0, wallSeconds: 0 };
   const turnTo = (next: string): void => {
-    if (next === file) return;
     const now = { processorSeconds: processorSeconds(), wallSeconds: process.uptime() };
     const report: FileReport = {
       file,
@@ -43,10 +46,14 @@ export function reportFiles(runner: Runner, path: string): void {
     [file, since, counts] = [next, now, sumOf([])];
   };
   runner.on('pass', () => counts.passed++);
-  runner.on('fail', () => counts.failed++);
+  runner.on('fail', () => {
+    counts.failed++;
+    turnTo(file);
+  });
   runner.on('pending', () => counts.skipped++);
   runner.on('suite', (suite: Suite) => {
-    if (suite.parent?.root && suite.file !== undefined) turnTo(relative('.', suite.file));
+    const next = suite.parent?.root && suite.file !== undefined ? relative('.', suite.file) : file;
+    if (next !== file) turnTo(next);
   });
   runner.on('end', () => turnTo(''));
 }

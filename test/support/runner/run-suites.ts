@@ -1,17 +1,12 @@
-import { type Counts, sumOf } from './file-reports.ts';
-import { type Outcome, type Suite, SuiteRun } from './suite-run.ts';
+import { summary, sumOf } from './file-reports.ts';
+import { type Outcome, type Suite, SuiteRun, type Surroundings } from './suite-run.ts';
 
 const progressEveryMs = 30_000;
 
-export interface RunOptions {
+export interface RunOptions extends Surroundings {
   readonly suitesAtOnce: number;
-  readonly logFolder: string;
-  readonly environment: NodeJS.ProcessEnv;
   /** Lists the processor time of each file. */
   readonly showsCosts: boolean;
-  /** Ends the running suites, which then count as failed, and starts no others. */
-  readonly signal: AbortSignal;
-  readonly print: (line: string) => void;
 }
 
 /** Prints the progress, then the failures, and `N passed, N failed` as the last line. Resolves to whether all have passed. */
@@ -47,10 +42,6 @@ export async function runSuites(suites: Readonly<Record<string, Suite>>, options
   total.failed += unstarted.length;
   print(`\n${summary(total)}`);
   return total.failed === 0;
-}
-
-function summary({ passed, failed, skipped }: Counts): string {
-  return `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`;
 }
 
 function suiteLine(run: SuiteRun, outcome: Outcome): string {

@@ -21,6 +21,16 @@ export interface Suite {
   readonly shareSeconds?: number;
   /** No other suite runs meanwhile. */
   readonly isAlone?: boolean;
+  /** With `--since`, the suite runs only if one of its files has changed, or a path that begins with one of these. */
+  readonly inputs?: readonly string[];
+}
+
+export interface Surroundings {
+  readonly logFolder: string;
+  readonly environment: NodeJS.ProcessEnv;
+  /** Ends the running tests, and starts no others. The run then counts as failed. */
+  readonly signal: AbortSignal;
+  readonly print: (line: string) => void;
 }
 
 export interface Outcome extends Counts {
@@ -45,6 +55,10 @@ export class SuiteRun {
     rmSync(this.#reportsPath, { force: true });
   }
 
+  get commandLine(): string {
+    return [this.suite.command, ...(this.suite.files ?? [])].join(' ');
+  }
+
   get isRunning(): boolean {
     return this.#process !== undefined;
   }
@@ -58,9 +72,8 @@ export class SuiteRun {
     const startMs = performance.now();
     const log = openSync(this.logPath, 'w');
     const env = { ...environment, TEST_REPORTS: this.#reportsPath };
-    const command = [this.suite.command, ...(this.suite.files ?? [])].join(' ');
     // The suite gets a process group of its own, so that `stop` also ends the nodes that its tests have started.
-    this.#process = spawn(command, { shell, detached: !isWindows, env, stdio: ['ignore', log, log] });
+    this.#process = spawn(this.commandLine, { shell, detached: !isWindows, env, stdio: ['ignore', log, log] });
     closeSync(log);
     const [code, signal] = (await once(this.#process, 'exit')) as [number | null, string | null];
     this.#process = undefined;
@@ -69,6 +82,10 @@ export class SuiteRun {
 
   stop(): void {
     if (this.#process?.pid !== undefined) process.kill(isWindows ? this.#process.pid : -this.#process.pid, 'SIGKILL');
+  }
+
+  removeOutput(): void {
+    for (const path of [this.logPath, this.#reportsPath]) rmSync(path, { force: true });
   }
 
   #judge(end: number | string | null): Omit<Outcome, 'wallSeconds'> {

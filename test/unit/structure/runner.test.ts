@@ -1,8 +1,10 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { groups } from '../../suites.ts';
+import { changedSince, isDue } from '../../support/runner/changes.ts';
 import { runSuites } from '../../support/runner/run-suites.ts';
 import type { Suite } from '../../support/runner/suite-run.ts';
 
@@ -25,7 +27,7 @@ describe('the runner of the suites', () => {
   function mochaOn(source: string): Suite {
     const file = join(folder, 'sums.cjs');
     writeFileSync(file, source);
-    return { command: 'node_modules/.bin/mocha', files: [file] };
+    return { command: 'node_modules/.bin/mocha', files: [file.replaceAll('\\', '/')] };
   }
 
   it("counts mocha's tests, and shows the failures but not the tests that have passed", async () => {
@@ -70,9 +72,34 @@ describe('the suites', () => {
   const filesOf = (...names: string[]) =>
     new Set(names.flatMap((name) => Object.values(groups[name]!).flatMap(({ files }) => files ?? [])));
 
-  it('run every test file at night', () => {
+  it('run every test file before a release', () => {
     const all = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.test.ts'));
-    expect([...filesOf('nightly')]).to.have.members(all.map((name) => `test/${name}`));
+    expect([...filesOf('release')]).to.have.members(all.map((name) => `test/${name.replaceAll('\\', '/')}`));
+  });
+
+  it("leave out the broker's, upgrade and installation suites unless their inputs have changed", () => {
+    const cwd = mkdtempSync(join(tmpdir(), 'bitacora-changes-'));
+    const settings = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false'];
+    const git = (...args: string[]) => execFileSync('git', [...settings, ...args], { cwd, stdio: 'pipe' });
+    const leftOutAfter = (folder: string) => {
+      mkdirSync(join(cwd, folder), { recursive: true });
+      writeFileSync(join(cwd, folder, 'new.ts'), '');
+      const changed = changedSince('base', cwd);
+      return Object.entries(groups.full!).flatMap(([name, suite]) => (isDue(suite, changed) ? [] : name));
+    };
+    try {
+      git('init');
+      git('commit', '--allow-empty', '--message', 'base');
+      git('tag', 'base');
+      expect(leftOutAfter('src/console')).to.have.members(['broker', 'upgrade', 'install']);
+      expect(leftOutAfter('src/store')).to.have.members(['broker', 'install']);
+      git('add', '.');
+      git('commit', '--message', 'step');
+      expect(leftOutAfter('src/kafka')).to.have.members(['install']);
+      expect(leftOutAfter('scripts')).to.have.members([]);
+    } finally {
+      rmSync(cwd, { recursive: true, force: true });
+    }
   });
 
   it('share out less than 20 minutes of two processors on every change', () => {

@@ -1,0 +1,24 @@
+import { mkdirSync, rmSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { Surroundings } from './suite-run.ts';
+
+/** Later versions than Node.js 20 keep more garbage, which the tests that bound memory would take for a leak. */
+export const lessGarbage = '--max-semi-space-size=8';
+export const nodeMajor = Number.parseInt(process.versions.node, 10);
+
+/** Prepares this process for running tests. They keep their temporary files in `temporary`, which is removed at the end. */
+export function surroundings(temporary: string | undefined): Surroundings {
+  // Each suite chooses its own broker.
+  const environment: NodeJS.ProcessEnv = { ...process.env, TEST_BROKER: undefined };
+  if (nodeMajor > 20) environment.NODE_OPTIONS = `${lessGarbage} ${process.env.NODE_OPTIONS ?? ''}`;
+  if (temporary !== undefined) {
+    environment.TMPDIR = temporary;
+    process.on('exit', () => rmSync(temporary, { recursive: true, force: true, maxRetries: 5 }));
+  }
+
+  const logFolder = resolve('node_modules/.cache/bitacora-tests');
+  mkdirSync(logFolder, { recursive: true });
+  const stopping = new AbortController();
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => stopping.abort());
+  return { logFolder, environment, signal: stopping.signal, print: console.log };
+}
