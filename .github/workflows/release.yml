@@ -57,7 +57,7 @@ jobs:
           sed -i "s|^image: bitacora:|image: $IMAGE:|" docker/helm/values.yaml
           helm lint docker/helm --strict --set brokers=kafka:9092
           helm package docker/helm --destination "$RUNNER_TEMP/release"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: ${{ runner.temp }}/release
@@ -69,9 +69,17 @@ jobs:
       contents: read
     uses: ./.github/workflows/ci.yml
 
+  scenarios:
+    needs: pack
+    permissions:
+      contents: read
+    uses: ./.github/workflows/suites.yml
+    with:
+      group: release
+
   # Each image is built on its own kind of processor, because the Dockerfile runs the program.
   image:
-    needs: [pack, test]
+    needs: [pack, test, scenarios]
     strategy:
       matrix:
         include:
@@ -107,7 +115,7 @@ jobs:
     permissions:
       packages: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - name: Give both images one name, and push the chart that uses it
@@ -121,7 +129,8 @@ jobs:
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           helm push "bitacora-$VERSION.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
 
-  # npm comes last, because it never takes a version twice.
+  # npm comes last, because it never takes a version twice. The job has no token: npm trusts this file's name and the
+  # environment's. That needs npm 11.5.1, which the latest Node.js 24 has.
   npm:
     needs: [pack, chart]
     strategy:
@@ -134,14 +143,15 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - uses: actions/setup-node@v5
         with:
           node-version: 24
+          check-latest: true
+          package-manager-cache: false
           registry-url: https://registry.npmjs.org
       - run: npm publish "./$FILE" --provenance --access public --ignore-scripts
         env:
           FILE: ${{ matrix.package }}-${{ needs.pack.outputs.version }}.tgz
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
