@@ -14,10 +14,9 @@ type Parts = Pick<Basics, 'store' | 'clock'>;
 
 /** A page skips at most this many removals of unwatched keys, which takes less than a millisecond. */
 const passedRemovalsMax = 10_000;
-const nothing = Buffer.alloc(0);
 
 export function newWalk(since: Walk['since']): Walk {
-  return { after: nothing, since };
+  return { after: undefined, since };
 }
 
 /**
@@ -40,7 +39,8 @@ export function walkPage(
   // later.
   const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
   if (!isMissing) {
-    const passed = recent.page(seen, now, { ...selection, matches: matcher(keys, after) });
+    const matches = after === undefined ? () => false : matcher(keys, after);
+    const passed = recent.page(seen, now, { ...selection, matches });
     for (const change of passed.changes) {
       const position = { topic: from.topic, timeMs, seen: change.position.seen, walk: { after, since } };
       changes.push(changeOf(change, position, change.transition));

@@ -21,8 +21,8 @@ export interface WatchPosition {
 }
 
 export interface Walk {
-  /** The last key that was sent in this walk, which lists the table's keys to a watcher in order. It is empty before the first key. */
-  readonly after: Buffer;
+  /** The last key that was sent in this walk, which lists the table's keys to a watcher in order. It is undefined before the first key. */
+  readonly after: Buffer | undefined;
   /**
    * How far the watcher had read each partition before this walk began. A walk goes through the table's keys in order, and sends those that have changed since
    * these offsets. It is undefined for a new watcher, which gets all keys.
@@ -39,6 +39,8 @@ export interface Walk {
 /** More partitions than any topic has. */
 const partitionsMax = 100_000;
 const separator = '~';
+/** Stands for the key without bytes, because an empty field means that a walk has sent no key. It decodes to no bytes. */
+const emptyKey = '-';
 
 /**
  * Formats a position as text that is short enough for an HTTP header: fields separated by `~`, with numbers in base 36. The partitions' first offsets
@@ -48,7 +50,10 @@ const separator = '~';
 export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: WatchPosition): string {
   const time = starts === undefined ? timeMs.toString(36) : vectorText([timeMs, ...starts]);
   const fields = [topic, time, vectorText(seen)];
-  if (walk !== undefined) fields.push(walk.after.toString('base64url'), vectorText(walk.since ?? []));
+  if (walk !== undefined) {
+    const after = walk.after === undefined ? '' : walk.after.toString('base64url') || emptyKey;
+    fields.push(after, vectorText(walk.since ?? []));
+  }
   if (walk?.reached !== undefined) fields.push(vectorText(walk.reached));
   return fields.join(separator);
 }
@@ -62,7 +67,7 @@ export function parseWatchPosition(text: string): WatchPosition {
   if (!isSound) throw invalid();
   if (after === undefined) return position;
   const walk = {
-    after: Buffer.from(after, 'base64url'),
+    after: after === '' ? undefined : Buffer.from(after, 'base64url'),
     since: since === '' ? undefined : vectorOf(since),
     reached: reached === undefined ? undefined : vectorOf(reached),
   };

@@ -17,6 +17,7 @@ describe('the position of a watch as text', () => {
     const after = Buffer.from([0, 0xff, 0x7e, 0x0a]);
     for (const position of [
       plain,
+      { ...plain, walk: { after: undefined, since: undefined, reached: undefined } },
       { ...plain, walk: { after: Buffer.alloc(0), since: undefined, reached: undefined } },
       { ...plain, walk: { after, since: [1, 2], reached: undefined } },
       { ...plain, walk: { after, since: undefined, reached: [3] } },
