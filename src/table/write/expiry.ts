@@ -1,3 +1,4 @@
+import { idHeadersIn } from '../../formats/id-headers.ts';
 import { paced } from '../../runtime/turns.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { ExpiredValues } from '../../store/store.ts';
@@ -27,15 +28,16 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
     this.#startedMs = options.clock.monotonicMs();
   }
 
-  readonly found: ExpiredValues['found'] = (key, { partition, offset, expiresAtMs }) => {
+  readonly found: ExpiredValues['found'] = (key, { partition }) => {
     const { peers, isInCharge, expire, clock } = this.#options;
     const name = key.toString('latin1');
     const isReady = clock.monotonicMs() - this.#startedMs > startupGraceMs;
     // With a wrong clock, this node would delete values that others still return.
     if (!isReady || peers?.isClockOff || this.#deleting.size >= deletionsMax || this.#deleting.has(name)) return;
-    if (!isInCharge(key, partition)) return;
+    const tombstone = isInCharge(key, partition) ? this.#tombstoneOf(key) : undefined;
+    if (tombstone === undefined) return;
     this.#deleting.add(name);
-    expire({ key, value: null, expiresAtMs, onlyIf: { partition, offset } })
+    expire(tombstone)
       // Ignore a failure to write the tombstone. The store's next periodic sweep finds the expired value again, and retries.
       .catch(() => {})
       .finally(() => this.#deleting.delete(name));
@@ -60,15 +62,21 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
   }
 
   async #remove(keys: readonly Buffer[]): Promise<boolean> {
-    const { store, expire, clock } = this.#options;
-    const tombstones = keys.flatMap((key): OwnedWrite[] => {
-      const found = store.view(key, () => Number.NEGATIVE_INFINITY)?.copy(false);
-      if (found === undefined || !hasExpired(found.expiresAtMs, clock.nowMs())) return [];
-      const { partition, offset, expiresAtMs } = found;
-      return [{ key, value: null, expiresAtMs, onlyIf: { partition, offset } }];
-    });
+    const { expire } = this.#options;
+    const tombstones = keys.flatMap((key) => this.#tombstoneOf(key) ?? []);
     // Ignore a failure to write a tombstone. The store's next periodic sweep finds the expired value again, and retries.
     await inSlices(tombstones, (tombstone) => expire(tombstone).catch(() => {}));
     return tombstones.length > 0;
+  }
+
+  /** Returns the tombstone for the key's value, or undefined if the key has no expired value. */
+  #tombstoneOf(key: Buffer): OwnedWrite | undefined {
+    const { store, clock } = this.#options;
+    const found = store.view(key, () => Number.NEGATIVE_INFINITY)?.copy(false);
+    if (found === undefined || !hasExpired(found.expiresAtMs, clock.nowMs())) return undefined;
+    const { partition, offset, expiresAtMs, contentType } = found;
+    // If a header names the schema of the key, other consumers cannot decode the tombstone's key without that header.
+    const headers = idHeadersIn(contentType, 'key');
+    return { key, value: null, expiresAtMs, onlyIf: { partition, offset }, ...(headers.length > 0 && { headers }) };
   }
 }

@@ -73,6 +73,15 @@ export async function nodeWith(records: readonly HexRecord[], settings: Settings
       expect(answer.status, answer.text).to.equal(200);
       return node.table.peek(Buffer.from(records[0]!.key, 'hex')).found!.value.toString('hex');
     },
+    /** Lets the time pass, and returns the headers of the tombstone that the first key then gets. */
+    async tombstoneHeadersAfter(ms: number): Promise<HexRecord['headers']> {
+      const key = Buffer.from(records[0]!.key, 'hex');
+      const { partition, offset } = node.table.peek(key).found!;
+      node.clock.wallMs += ms;
+      await node.table.writes.removeExpired([key]);
+      const headers = await node.log.headersAt(partition, offset + 1);
+      return Object.fromEntries(headers!.map(([name, bytes]) => [name, bytes!.toString('hex')]));
+    },
     async stop() {
       await node.stop();
       registry.stop();

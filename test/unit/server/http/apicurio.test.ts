@@ -187,6 +187,13 @@ describe("records of Apicurio 2's serializers", () => {
       expect(await node.written('PUT', '/rpc?key={"id":2}', ana)).to.deep.equal(keyed('0400', '0000000003'));
     });
 
+    it('keep that header in the tombstone of an expired value', async () => {
+      versions('AVRO', keySchema);
+      await start([keyed('54', '0000000001')]);
+      await node.send('PATCH', '/rpc?key=42&ttlMs=10');
+      expect(await node.tombstoneHeadersAfter(10)).to.include({ __key_schema_id: '0000000001' });
+    });
+
     it('are decoded in Protobuf', async () => {
       versions('PROTOBUF', 'syntax = "proto3"; message Key { int32 id = 1; message Inner {} }');
       await start([keyed('082a', '000000000100'), keyed('1001', '000000000100')]);
