@@ -73,6 +73,18 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
     await Promise.all([keys.close(), changes.close()]);
   });
 
+  it('lists a trouble of the node with its advice, until it is gone', async () => {
+    const overview = await open('#/');
+    await setTables({ main: { raedOnly: true } }, [0]);
+    const troubles = overview.locator('#Troubles');
+    expect(await troubles.textContent())
+      .to.include('config_file_ignored')
+      .and.include('Correct the file.');
+    await setTables({ ...first, prices: { topic: 'prices-1' } }, [0]);
+    await troubles.waitFor({ state: 'detached' });
+    await overview.close();
+  });
+
   it('shows which nodes have switched, and then the keys of the new topic', async () => {
     await setTables({ main: {}, prices: { topic: 'prices-1' } });
     for (const node of nodes) await node.until(async () => (await node.tables()).length === 2);

@@ -147,6 +147,17 @@ describe('a JWT over HTTP', () => {
     expect((await ask(node, 'GET', '/rpc?key=k&table=none', as({ company: 7 }))).text).to.include('serves: test.');
   });
 
+  it('learns of troubles only with the right status', async () => {
+    const troublesOf = async (claims: object) => (await ask(node, 'GET', '/tables', as(claims))).json().troubles;
+    other.table.replica.delay = 'a load has not finished';
+    try {
+      expect(await troublesOf({ roles: 'ops' })).to.have.nested.property('0.table', 'salaries');
+      expect(await troublesOf({ company: 7 })).to.equal(undefined);
+    } finally {
+      other.table.replica.delay = undefined;
+    }
+  });
+
   it('finds its issuer by the challenge of a 401', async () => {
     const headers = { Host: 'db.test', 'X-Forwarded-Proto': 'https', 'Sec-Fetch-Mode': 'cors' };
     const path = '/.well-known/oauth-protected-resource';

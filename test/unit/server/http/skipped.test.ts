@@ -81,7 +81,8 @@ describe('records that a node skips', () => {
       node = await startReadyNode({ accessFile: file.path });
       await append(1);
       expect(await table(basic('admin'))).to.have.property('skipped');
-      expect(await table(basic('eu'))).not.to.have.property('skipped');
+      expect((await ask(node, 'GET', '/tables', { headers: basic('admin') })).text).to.include('table_empty');
+      expect((await ask(node, 'GET', '/tables', { headers: basic('eu') })).text).not.to.match(/skipped|table_empty/);
     } finally {
       file.remove();
     }
