@@ -1,4 +1,5 @@
 import { type Document, documentOf, skipValue } from '../json/bytes.ts';
+import { timeStartsFor } from '../times/starts.ts';
 import { readableText, timeForms } from '../times/time.ts';
 import { type Constant, shortNumberAt } from './constant.ts';
 import { type Condition, type Test, type TextRange, timesBeyond } from './expr.ts';
@@ -103,32 +104,18 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
       digitsAt(document, at)?.startsWith(start.slice(1)) ?? begins(document, at, false);
     return { op: 'test', path, visit, numbers: [], isOfShownRow: true };
   }
-  const starts = daysAround(start.slice(1))?.map((day) => start[0] + day) ?? [start];
+  const ofTimes = timeStartsFor(start.slice(1)).map((each) => start[0] + each);
+  const starts = [start, ...ofTimes.filter((each) => !each.startsWith(start))];
   const ranges = starts.map((each): TextRange => [each, successor(each)]);
   const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
-  if (!/^.([-:\d]|$)/.test(start)) return test;
-  // `$prefix` matches a time by the text that responses show, which may be in any zone. An index stores times in UTC, and is scanned only for `starts`: the
-  // wanted prefix and the days before and after it. Apply the same restriction here, so that a query finds the same rows with and without an index.
-  const compared: Visitor = (document, at) =>
-    isTime(document, at) && starts.some((each) => textAt(document, at).startsWith(each));
+  if (ofTimes.length === 0) return test;
+  // A time outside of the index ranges cannot be shown with the prefix, so its row need not be decoded again.
+  const compared: Visitor = (document, at) => {
+    const time = isTime(document, at) && textAt(document, at);
+    return time !== false && starts.some((each) => time.startsWith(each));
+  };
   return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
-}
-
-/**
- * If the prefix looks like the start of a date, returns its year, month or day with the day before and the day after. For `2026-03`, these are
- * `2026-02-28`, `2026-03` and `2026-04-01`. Otherwise returns undefined.
- */
-function daysAround(prefix: string): string[] | undefined {
-  const [, year, month, day] = /^(\d{4})(?:-(\d\d)(?:-(\d\d)(?:[T ].*)?|-\d?)?|-\d?)?$/.exec(prefix) ?? [];
-  const first = new Date(`${year}-${month ?? '01'}-${day ?? '01'}T00:00Z`);
-  if (year === undefined || Number.isNaN(first.getTime())) return undefined;
-  const [before, after] = [new Date(first), new Date(first)];
-  before.setUTCDate(first.getUTCDate() - 1);
-  if (day === undefined) after.setUTCMonth(first.getUTCMonth() + (month === undefined ? 12 : 1));
-  else after.setUTCDate(first.getUTCDate() + 1);
-  const period = [year, month, day].filter(Boolean).join('-');
-  return [before.toISOString().slice(0, 10), period, after.toISOString().slice(0, 10)].sort();
 }
 
 export function containing(path: Path, sought: string, type?: FieldType): Test {
