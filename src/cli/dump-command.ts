@@ -7,7 +7,7 @@ import { escaped } from './escapes.ts';
 import { askNode, NodeError, nodeFlags, olderNode } from './node-request.ts';
 import { csvDump, type DumpEntry } from './rows/csv-dump.ts';
 import { shown } from './rows/row.ts';
-import { filterFlags, filterOf, notJsonNote, sinceNotes } from './where.ts';
+import { filterFlags, filterOf, notJsonNote, nowNotes, sinceNotes } from './where.ts';
 
 type DumpFlags = ValuesOf<typeof nodeFlags> & { readonly where: string | undefined };
 
@@ -39,6 +39,7 @@ export const dumpCommand = command({
   ],
   async run({ flags }, { output, note }) {
     const where = flags.where.length + flags.filter.length > 0 ? filterOf(flags.where, flags.filter) : undefined;
+    for (const line of nowNotes(flags.where)) note(line);
     const pages = entryPages({ ...flags, where, json: false }, note);
     for await (const text of flags.format === 'csv' ? csvDump(pages) : jsonLinesDump(pages)) {
       await output.write(output.isTerminal ? escaped(Buffer.from(text), 'terminal', '\n\t') : text);

@@ -3,6 +3,7 @@ import { queryFlags } from './query/flags.ts';
 import { printLive } from './query/live.ts';
 import { printOnce } from './query/once.ts';
 import { questionOf } from './query/question.ts';
+import { nowNotes } from './where.ts';
 
 export const queryCommand = command({
   path: ['query'],
@@ -26,5 +27,8 @@ export const queryCommand = command({
     'bitacora query --where level=error --every ts=1h --zone Europe/Madrid',
     'bitacora query --where stock=0 --count --live',
   ],
-  run: async ({ flags }, context) => (flags.live ? printLive : printOnce)(flags, await questionOf(flags), context),
+  async run({ flags }, context) {
+    for (const line of nowNotes(flags.where)) context.note(line);
+    return (flags.live ? printLive : printOnce)(flags, await questionOf(flags), context);
+  },
 });

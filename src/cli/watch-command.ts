@@ -6,7 +6,7 @@ import { printableJson } from './escapes.ts';
 import { NodeError, nodeFlags } from './node-request.ts';
 import { NodeStream } from './node-stream.ts';
 import { queryFlags } from './query/flags.ts';
-import { filterFlags, filterOf } from './where.ts';
+import { filterFlags, filterOf, nowNotes } from './where.ts';
 
 interface WatchEvent {
   readonly event: 'put' | 'delete' | 'reset' | 'synced' | 'bookmark';
@@ -32,6 +32,7 @@ export const watchCommand = command({
   ],
   async run({ flags, positionals: [prefix] }, { output, note, interrupted }) {
     const where = flags.where.length + flags.filter.length > 0 ? filterOf(flags.where, flags.filter) : undefined;
+    for (const line of nowNotes(flags.where)) note(line);
     if (flags.fields.flat().some((name) => name.includes(','))) {
       throw new UsageError('a watch cannot choose a field with a comma in its name: leave --fields out');
     }

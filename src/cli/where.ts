@@ -18,6 +18,19 @@ const filter = {
 
 export const filterFlags = { where, filter };
 
+/** Matches the end of a filter that orders a field by a text such as `now-1h`. */
+const comparedWithNow = /"\$[gl]te?":"(now(?:[-+][^"]*)?)"\}\}$/;
+
+/** Returns a warning for each `--where` such as `ts>now-1h`, which looks like a comparison with a time and is none. */
+export function nowNotes(conditions: readonly string[]): string[] {
+  return conditions.flatMap((condition) => {
+    const now = comparedWithNow.exec(filterOf([condition]))?.[1];
+    if (now === undefined || !condition.trimEnd().endsWith(now)) return [];
+    const cure = `For the time, give the condition to --filter. For the text, write "${now}" in double quotes.`;
+    return `Warning: --where compares with the text ${now}, not with a time. ${cure}`;
+  });
+}
+
 export const notJsonNote = 'Some values are not JSON. They match no query.';
 
 /** Returns a note if a table of records lacks the older records of its topic. */

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { filterOf, splitFields } from '../../../src/cli/where.ts';
+import { filterOf, nowNotes, splitFields } from '../../../src/cli/where.ts';
 import { UsageError } from '../../../src/runtime/options/read-options.ts';
 
 describe('the short syntax of filters', () => {
@@ -45,6 +45,19 @@ describe('the short syntax of filters', () => {
   for (const [condition, filter] of Object.entries(filters)) {
     it(`reads ${condition}`, () => expect(filterOf([condition])).to.equal(filter));
   }
+
+  it('takes now for a text, and warns where it looks like a time', () => {
+    expect(filterOf(['ts>now-1h'])).to.equal('{"ts":{"$gt":"now-1h"}}');
+    const warned = nowNotes(['ts>now-1h', ' ts <= now ', 'ts<now+2 days']);
+    expect(warned.map((line) => /the text (.*), not with a time\. .*--filter/.exec(line)?.[1])).to.deep.equal([
+      'now-1h',
+      'now',
+      'now+2 days',
+    ]);
+    expect(nowNotes(['name=now', 'name>"now"', 'name>nowhere', 'name=a>now', '{"name":{"$gt":"now"}}'])).to.deep.equal(
+      [],
+    );
+  });
 
   it('keeps each of several conditions, also of one field', () => {
     expect(filterOf([])).to.equal('{}');
