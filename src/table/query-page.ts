@@ -3,16 +3,17 @@ import type { Hint } from '../formats/query/hints/field-check.ts';
 import { passedOverHints } from '../formats/query/hints/passed-over.ts';
 import type { Place } from '../formats/query/order.ts';
 import { undecodedHint } from '../formats/records/undecoded.ts';
-import { hasCode } from '../runtime/errors.ts';
+import { hasCode, orError, orThrow } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
-import { type Deadline, local } from './consistency.ts';
+import type { Deadline } from './consistency.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import { hintsFor, needing } from './query/hints.ts';
+import type { PinnedRows } from './query/pinned-rows.ts';
 import { pageBytesMax, type QueryResult } from './query/result.ts';
 import { typeHints } from './query/typed-fields.ts';
 import { ShownValue } from './shown-value.ts';
-import { awaited, type Steps } from './steps.ts';
+import type { Steps } from './steps.ts';
 import type { Table } from './table.ts';
 import type { ViewedQuery } from './view.ts';
 
@@ -50,8 +51,13 @@ export interface PageOptions {
   readonly explains?: boolean;
   /** Whether the page is a live result. Its client cannot ask for a next page, so slow includes must not end the page early. */
   readonly isLive?: boolean;
-  /** The search for hints ends at this deadline. */
+  /** The search for hints ends at this deadline, and so does the reading of `pinned`. */
   readonly deadline?: Deadline;
+  /**
+   * The matches that follow those of the result. A named view needs them: its pages must end by the size of the shown
+   * fields, so that their length does not reveal how large the hidden fields are.
+   */
+  readonly pinned?: PinnedRows | undefined;
 }
 
 /** Turns a result into a page: decodes the values, and adds the included rows. */
@@ -63,31 +69,23 @@ export function* cutPage(
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
   const { format, kind } = table;
-  const { lengthMax, showsKeys, isLive } = options;
+  const { lengthMax, showsKeys, isLive, deadline, pinned } = options;
   const pace = paced(table.clock);
   const entries: Match[] = [];
   const isNamed = query.view.named !== undefined;
   let length = 0;
   let shownLength = 0;
-  let { entries: read, after, positions } = result;
+  const { entries: copied, positions } = result;
+  const matches = copied.length + (pinned?.size ?? 0);
   let last: Place | undefined;
-  let i = 0;
-  for (; shownLength < pageBytesMax; i += 1) {
-    const mayEnd = entries.length > 0 && !isLive;
-    // The result may have ended early because of the stored size of its rows, which includes hidden fields. For a named view, fetch more rows then, so that
-    // the page's length does not reveal how large the hidden fields are.
-    while (isNamed && i === read.length && after !== undefined && !query.grouping && entries.length < query.limit) {
-      const more: QueryResult | undefined = yield* readOn(table, query, after, entries, options.deadline, mayEnd);
-      if (more === undefined) break;
-      // The query has just run again to get more rows for this page. Report the positions of this latest run, so that the session's later reads are at least as
-      // new as every row on the page.
-      ({ entries: read, after, positions } = more);
-      i = 0;
-    }
-    if (i === read.length) break;
+  for (let i = 0; i < matches && shownLength < pageBytesMax && length < lengthMax; i += 1) {
+    const mayEnd = i > 0 && !isLive;
+    const isPinned = i >= copied.length;
+    if (mayEnd && (inclusion?.isLate || (isPinned && deadline !== undefined && deadline.leftMs < 0))) break;
+    const match = isPinned ? orError(() => pinned!.take()) : copied[i]!;
+    if (mayEnd && hasCode(match, 'query_too_slow')) break;
     // Array destructuring would use the iterator, which is slow in a generator.
-    const { 0: key, 1: stored, 2: place } = read[i]!;
-    if (length >= lengthMax || (mayEnd && inclusion?.isLate)) break;
+    const { 0: key, 1: stored, 2: place } = orThrow(match);
     const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
     if (waiting !== undefined) yield waiting;
     // Fetches the value's schema, because the query may have matched a record without decoding its value.
@@ -106,7 +104,7 @@ export function* cutPage(
     if (isNamed) shownLength += key.length + json.length;
     length += json.length + (included?.json.length ?? 0);
   }
-  if (i < read.length) after = last;
+  const after = entries.length < matches ? last : result.after;
   const { count, groups, groupedRows, index, examined, notJson } = result;
   const hints = yield* hintsOf(table, query, result, options, inclusion);
   return {
@@ -121,34 +119,8 @@ export function* cutPage(
     notJson: isNamed ? 0 : notJson,
     positions,
     hints,
-    // The query may have run several times to fill this page. Beside the included tables, report the positions of its first run, not of its last. Clients take
-    // these positions to mean that all rows on the page reflect every write up to there, and the first rows may lack later writes.
-    included: inclusion?.end(result.positions),
+    included: inclusion?.end(positions),
   };
-}
-
-/**
- * Runs the query again from `after`, to fetch more entries for a page. It leaves out rows that the page already has, which can recur if their sort fields
- * have changed. If the deadline passes and `mayEnd` is true, it returns undefined instead of throwing.
- */
-function* readOn(
-  table: Table,
-  query: ViewedQuery,
-  after: Place,
-  taken: readonly Match[],
-  deadline: Deadline | undefined,
-  mayEnd: boolean,
-): Steps<QueryResult | undefined> {
-  if (mayEnd && deadline !== undefined && deadline.leftMs < 0) return undefined;
-  const rest = { ...query, after, limit: query.limit - taken.length };
-  try {
-    const result = yield* awaited(() => table.query(rest, { ...local, deadline }));
-    const keys = new Set(taken.map(({ key }) => key.toString('latin1')));
-    return { ...result, entries: result.entries.filter(([key]) => !keys.has(key.toString('latin1'))) };
-  } catch (error) {
-    if (mayEnd && hasCode(error, 'query_too_slow')) return undefined;
-    throw error;
-  }
 }
 
 /** Returns the hints that explain why a result may be empty, incomplete, or not what was meant. */

@@ -18,7 +18,10 @@ export async function inSteps<Result>(steps: Steps<Result>): Promise<Result> {
 /** Runs the steps without waiting. Returns undefined if they would have to wait. */
 export function atOnce<Result>(steps: Steps<Result>): Result | undefined {
   const step = steps.next();
-  return step.done ? step.value : undefined;
+  if (step.done) return step.value;
+  // Run the `finally` blocks of the steps, which may have to release something.
+  steps.return(undefined as never);
+  return undefined;
 }
 
 /** Waits for a promise inside `Steps`. Use it with `yield*`. */

@@ -1,8 +1,9 @@
-import type { BoundView } from '../formats/query/named-view.ts';
-import type { Path } from '../formats/query/path.ts';
+import type { BoundView, InnerPath } from '../formats/query/named-view.ts';
+import type { Place } from '../formats/query/order.ts';
 import type { Query } from '../formats/query/query.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
+import type { Rows } from '../store/rows.ts';
 import type { StoredValue } from '../store/store.ts';
 
 /** A query together with the view that restricts its rows. Only `View.ask` creates one, so no query reaches a table without a view. */
@@ -10,15 +11,22 @@ export interface ViewedQuery extends Query {
   readonly view: View;
   /**
    * The query's nested field paths, such as `a.b`, if the query goes through a named view that shows `a`. Such a path also matches a top-level field with the
-   * literal name "a.b", which the view may hide. Indexes and columns are built from whole rows, so using them for these paths could reveal that hidden field.
+   * literal name "a.b", which the view may hide. Indexes and columns are built from whole rows, so a query must not trust them for a row with such a field.
    */
-  readonly inner: readonly Path[];
+  readonly inner: readonly InnerPath[];
+  /** If this is set, the page does not end at the size of its stored rows. The matches beyond that size go here. */
+  readonly pinned: PinnedMatches | undefined;
+}
+
+export interface PinnedMatches {
+  /** Keeps these matches as they are now, in their order. */
+  pin(rows: Rows, matches: readonly (readonly [id: number, place: Place])[]): void;
 }
 
 type Prefixes = readonly Buffer[];
 
 const everyKey = [Buffer.alloc(0)];
-const noPaths: readonly Path[] = [];
+const noPaths: readonly InnerPath[] = [];
 
 /**
  * The rows of a table that one client can see. For that client, no other rows exist, whether it reads, scans, queries, watches, writes, or asks for history or
@@ -128,7 +136,7 @@ export class View {
    * Restricts a query to this view and to the query's own `prefix`. Throws `parameter_invalid` if the query names a field that a named view
    * hides. The members are copied one by one, because object spread is slow.
    */
-  ask(query: Query): ViewedQuery {
+  ask(query: Query, pinned?: PinnedMatches): ViewedQuery {
     const { texts, grouping, order, limit, after, isCount, index } = query;
     const narrowed = this.named?.narrow(query);
     const { filter, fields } = narrowed ?? query;
@@ -145,6 +153,7 @@ export class View {
       index,
       view,
       inner: narrowed?.inner ?? noPaths,
+      pinned,
     };
   }
 

@@ -128,6 +128,13 @@ export class NamedView {
   }
 }
 
+/** A path of a query that leads inside a shown field, as `address.zip` leads inside `address`. */
+export interface InnerPath {
+  readonly path: Path;
+  /** The number of parts of the shown field. A member with a dot in its name may be hidden if it lies less deep. */
+  readonly shownDepth: number;
+}
+
 /** A named view as it applies to one client. Its filter has that client's claims filled in. */
 export class BoundView {
   readonly definition: NamedView;
@@ -153,7 +160,12 @@ export class BoundView {
    * 2. Remove the hidden members with `withoutDotted`.
    * 3. Apply the client's filter, which is `filter.second` in the result.
    */
-  narrow({ filter, grouping, order, fields }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly Path[] } {
+  narrow({
+    filter,
+    grouping,
+    order,
+    fields,
+  }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly InnerPath[] } {
     const { definition } = this;
     const { names } = definition.shown;
     const paths = [
@@ -175,7 +187,10 @@ export class BoundView {
       filter:
         filter.fields.length + inner.length === 0 && !filter.hasSearch ? this.filter : Filter.both(this.filter, filter),
       fields: fields === undefined ? definition.shown : new Projection(fields.names, { within: definition.shown }),
-      inner,
+      inner: inner.map((path) => ({
+        path,
+        shownDepth: path.parts.findIndex((_, last) => names.includes(path.parts.slice(0, last + 1).join('.'))) + 1,
+      })),
     };
   }
 
@@ -191,9 +206,10 @@ export class BoundView {
    * path `address.zip` would also find a hidden top-level member named "address.zip". `inner` lists the query's paths of that kind. Apply the view's own filter
    * before this call, because that filter may need the hidden fields.
    */
-  withoutDotted(document: Document, inner: readonly Path[]): Document {
+  withoutDotted(document: Document, inner: readonly InnerPath[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);
-    const mayFind = ({ parts }: Path): boolean => parts.slice(0, -1).some((part) => bytes.includes(`${part}.`));
+    const mayFind = ({ path: { parts } }: InnerPath): boolean =>
+      parts.slice(0, -1).some((part) => bytes.includes(`${part}.`));
     const needsCut = (bytes.includes(backslash) || inner.some(mayFind)) && isJson(document);
     return needsCut ? cutDocument(document, this.definition.shown) : document;
   }

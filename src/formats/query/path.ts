@@ -33,6 +33,8 @@ export interface Reached {
   document: Document;
   at: number;
   depth: number;
+  /** The `dottedDepth` of the walk. It may be absent if the walk has led through no member with a dot in its name. */
+  readonly dottedDepth?: number;
 }
 
 const dot = 0x2e;
@@ -83,6 +85,11 @@ export class Path {
   readonly parts: readonly string[];
   /** Whether the path came across an array in the last document that `some` has walked. */
   hasMetArray = false;
+  /**
+   * If the last walk has led through a member with a dot in its name, this is how many parts of the path lie before the
+   * outermost such member: 0 for "a.b", and 1 for a member "b.c" of "a". Otherwise it is infinite.
+   */
+  dottedDepth = Number.POSITIVE_INFINITY;
   /** Each dot-separated part of the path, encoded as UTF-8. */
   readonly names: readonly Buffer[];
   /** Each suffix of the path, encoded as UTF-8. For `a.b.c`, they are `a.b.c`, `b.c` and `c`. */
@@ -154,6 +161,7 @@ export class Path {
    */
   some(document: Document, visit: Visitor): boolean {
     this.hasMetArray = false;
+    this.dottedDepth = Number.POSITIVE_INFINITY;
     this.#searched = undefined;
     const root = rootOf(document);
     return root.bytes[root.start] === openBrace ? this.#from(root, root.start, 0, visit) : visit(root, missing, false);
@@ -187,14 +195,22 @@ export class Path {
    * been followed.
    */
   reachFrom(document: Document, start: number, first: number): Reached {
+    this.dottedDepth = Number.POSITIVE_INFINITY;
+    return this.#reachFrom(document, start, first);
+  }
+
+  #reachFrom(document: Document, start: number, first: number): Reached {
     const at = this.#inObjects(document, start, first);
     const depth = this.#depth;
+    const { dottedDepth } = this;
     const converted = depth === this.names.length ? this.converted(document, at) : undefined;
-    if (converted !== undefined) return { document: converted, at: 0, depth };
+    if (converted !== undefined) return { document: converted, at: 0, depth, dottedDepth };
     if (at === missing || depth === this.names.length || document.bytes[at] === openBracket)
-      return { document, at, depth };
+      return { document, at, depth, dottedDepth };
     const inner = documentInText(document, at);
-    return inner === undefined ? { document, at: missing, depth } : this.reachFrom(inner, inner.start, depth);
+    return inner === undefined
+      ? { document, at: missing, depth, dottedDepth }
+      : this.#reachFrom(inner, inner.start, depth);
   }
 
   /**
@@ -231,6 +247,7 @@ export class Path {
       // two parts left, does the slower code below try names such as "a.b".
       const whole = findMember(bytes, start, end, this.#rests[first]!);
       this.#depth = length;
+      if (whole !== missing) this.dottedDepth = Math.min(this.dottedDepth, first);
       if (whole !== missing || first + 2 === length) return whole;
     }
     // The slow search below, for members with dots in their names, matters only if following the path part by part finds no value. Skip it in a common case
@@ -244,7 +261,9 @@ export class Path {
     )
       return at;
     const dotted = this.dottedMember(document, start, first);
-    return dotted === undefined ? at : this.#inObjects(document, dotted.at, dotted.depth);
+    if (dotted === undefined) return at;
+    this.dottedDepth = Math.min(this.dottedDepth, first);
+    return this.#inObjects(document, dotted.at, dotted.depth);
   }
 
   /**

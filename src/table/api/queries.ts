@@ -9,6 +9,7 @@ import { Includes } from '../include/includes.ts';
 import { Inclusion } from '../include/inclusion.ts';
 import type { LiveResults } from '../live/live-results.ts';
 import type { LiveRequest, Subscription } from '../live/shared-query.ts';
+import { PinnedRows } from '../query/pinned-rows.ts';
 import type { SlowQuery } from '../query/query-log.ts';
 import type { QueryResult } from '../query/result.ts';
 import { type TimeFields, timeFieldsOf, timeFieldsOfView } from '../query/typed-fields.ts';
@@ -53,10 +54,15 @@ export class QueryApi extends ApiGroup {
     const run = async (): Promise<QueryPage> => {
       const consistency = timed(asked, table);
       const { deadline } = consistency;
-      const [result] = await Promise.all([table.query(within, consistency), includes?.reach(consistency)]);
-      return inSteps(
-        cutPage(table, within, result, { ...options, deadline }, includes && new Inclusion(includes, deadline)),
-      );
+      const pinned = within.view.named && new PinnedRows();
+      try {
+        const matching = table.query(pinned ? { ...within, pinned } : within, consistency);
+        const [result] = await Promise.all([matching, includes?.reach(consistency)]);
+        const inclusion = includes && new Inclusion(includes, deadline);
+        return await inSteps(cutPage(table, within, result, { ...options, deadline, pinned }, inclusion));
+      } finally {
+        pinned?.release();
+      }
     };
     return this.running(() => table.queryLog.measure(within, false, run));
   }

@@ -1,4 +1,5 @@
 import { type Expr, hasSearch } from '../../formats/query/expr.ts';
+import type { InnerPath } from '../../formats/query/named-view.ts';
 import type { Path } from '../../formats/query/path.ts';
 import type { Walk } from '../index/walk.ts';
 import type { View } from '../view.ts';
@@ -64,9 +65,18 @@ export class ColumnScan {
   readonly #tests: ColumnTest[] = [];
   /** The columns that the scan reads for each row, to estimate the bytes per row. A column appears once for each test or result field that uses it. */
   readonly #read: readonly Column[];
+  /** The columns whose paths lead inside a field of the query's named view. They must hold no value that it hides. */
+  readonly #inner: readonly { readonly column: Column; readonly shownDepth: number }[];
 
   /** `read` lists the fields that the query reads from each match. `used` must have a column for each of them, and for each field of `where`. */
-  constructor(columns: ColumnCache, rowPages: RowPages, used: readonly Column[], where: Expr, read: readonly Path[]) {
+  constructor(
+    columns: ColumnCache,
+    rowPages: RowPages,
+    used: readonly Column[],
+    where: Expr,
+    read: readonly Path[],
+    inner: readonly InnerPath[],
+  ) {
     this.used = used;
     this.#columns = columns;
     this.#rowPages = rowPages;
@@ -76,6 +86,9 @@ export class ColumnScan {
       return this.#tests.at(-1)!;
     });
     this.#read = [...this.#tests.map(({ column }) => column), ...read.map((path) => this.columnOf(path))];
+    this.#inner = inner.flatMap(({ path, shownDepth }) =>
+      used.filter((column) => column.path.name === path.name).map((column) => ({ column, shownDepth })),
+    );
   }
 
   get isUsable(): boolean {
@@ -88,7 +101,10 @@ export class ColumnScan {
   }
 
   #needsRows(): boolean {
-    return this.#tests.some(({ needsRows }) => needsRows);
+    return (
+      this.#tests.some(({ needsRows }) => needsRows) ||
+      this.#inner.some(({ column, shownDepth }) => column.dottedDepth < shownDepth)
+    );
   }
 
   columnOf({ name }: Path): Column {

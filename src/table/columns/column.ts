@@ -54,6 +54,8 @@ export class Column {
   areNumbersTyped: boolean | undefined;
   /** Whether any time in `Cells.moments` was parsed from a plain string. Most filters compare such strings as text, and then cannot use `moments`. */
   hasTimeTexts = false;
+  /** The lowest `Path.dottedDepth` that a value of the column may have. A named view may hide such a value. */
+  dottedDepth = Number.POSITIVE_INFINITY;
   /** Whether a scan has gone through all rows, and so has filled the column. */
   isBuilt = false;
   isDropped = false;
@@ -76,7 +78,10 @@ export class Column {
    * itself.
    */
   put(cells: Cells, offset: number, reached: Reached, isUnknown = false): boolean {
-    const { document, at } = reached;
+    const { document, at, depth, dottedDepth = Number.POSITIVE_INFINITY } = reached;
+    // If the walk has stopped at an array, queries follow the rest of the path in its items, which may have any names.
+    const hasRest = depth < this.path.parts.length && kindAt(document, at) === kinds.array;
+    this.dottedDepth = Math.min(this.dottedDepth, dottedDepth, hasRest ? depth : dottedDepth);
     const isNumber = kindAt(document, at) === kinds.number;
     if (isNumber && this.putNumber(cells, offset, doubleAt(document, at), document.isTyped)) return true;
     this.#putMoment(cells, offset, document, at);

@@ -1,5 +1,6 @@
 import type { Expr } from '../../formats/query/expr.ts';
 import { columnsMax } from '../../formats/query/index-list.ts';
+import type { InnerPath } from '../../formats/query/named-view.ts';
 import { Path } from '../../formats/query/path.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { isTurnDue, nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
@@ -84,7 +85,12 @@ export class Columns implements Cache {
    * that the query needs from each match. Returns undefined if there would be too many columns, or memory is short. Call this only after the store has sorted
    * the table's keys.
    */
-  scan(where: Expr, tested: readonly Path[], read: readonly Path[]): ColumnScan | undefined {
+  scan(
+    where: Expr,
+    tested: readonly Path[],
+    read: readonly Path[],
+    inner: readonly InnerPath[] = [],
+  ): ColumnScan | undefined {
     const { rows, memory, clock } = this.#options;
     const fields = [...new Set([...tested, ...read].map(({ name }) => name))];
     const nowMs = clock.monotonicMs();
@@ -98,7 +104,7 @@ export class Columns implements Cache {
     const rowPages = this.#rowPages ?? this.#open();
     const used = fields.map((field) => this.all.find(({ path }) => path.name === field) ?? this.#add(field, fields));
     for (const column of used) column.usedMs = nowMs;
-    return new ColumnScan(this, rowPages, used, where, read);
+    return new ColumnScan(this, rowPages, used, where, read, inner);
   }
 
   /**

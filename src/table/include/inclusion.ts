@@ -5,13 +5,13 @@ import { awaitSchema, DocumentReader, shownJson } from '../../formats/query/docu
 import { Filter } from '../../formats/query/filter.ts';
 import type { Hint } from '../../formats/query/hints/field-check.ts';
 import type { PlannedInclude } from '../../formats/query/include-plan.ts';
-import type { Place } from '../../formats/query/order.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { Deadline } from '../consistency.ts';
+import { PinnedRows } from '../query/pinned-rows.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import { foreignValues, keyTextOf } from './foreign-keys.ts';
@@ -185,28 +185,31 @@ export class Inclusion {
     if (equal === undefined) return '[]';
     const filter = where === undefined ? equal : Filter.both(equal, where);
     this.#onRead?.children(source, equal);
-    const rows: string[] = [];
-    /** The keys that were listed already. A row whose sort fields change may appear on two pages. */
-    let seen: Set<string> | undefined;
-    let after: Place | undefined;
-    // Fetches pages of related rows until the include's `limit` is reached or no rows are left. A page can have fewer rows than were asked for, because it has
-    // a size limit, and drops rows that change while it is made.
-    do {
-      const query = { ...plainQuery, filter, order, limit: limit - rows.length, after, index: index!.join() };
-      const page = yield* source.resultOf(query, this.#deadline);
-      ({ after } = page);
-      if (after !== undefined && rows.length + page.entries.length < limit) seen ??= new Set();
-      for (const [key, stored] of page.entries) {
-        if (seen !== undefined && seen.size === seen.add(key.toString('latin1')).size) continue;
-        const turn = this.#pace();
-        if (turn !== undefined) yield* this.#awaitTurn(turn);
-        const document = include.include.length === 0 ? undefined : yield* documentOf(source, stored);
-        rows.push(yield* this.#row(include, stored, document, `${place}.${rows.length}`));
+    // The whole list comes from one run of the query, so that it shows one moment. A run drops the rows that stop matching
+    // meanwhile, and may end with too few. The next run then asks for spare rows.
+    for (let asked = limit; ; asked *= 2) {
+      const pinned = new PinnedRows();
+      try {
+        const query = { ...plainQuery, filter, order, limit: asked, index: index!.join() };
+        const { entries, after } = yield* source.resultOf(query, this.#deadline, pinned);
+        const matches = entries.length + pinned.size;
+        if (after === undefined || matches >= limit) {
+          const rows: string[] = [];
+          for (let i = 0; i < Math.min(matches, limit); i += 1) {
+            const turn = this.#pace();
+            if (turn !== undefined) yield* this.#awaitTurn(turn);
+            const stored = (entries[i] ?? pinned.take())[1];
+            const document = include.include.length === 0 ? undefined : yield* documentOf(source, stored);
+            rows.push(yield* this.#row(include, stored, document, `${place}.${i}`));
+          }
+          if (after !== undefined || matches > limit) this.#cut.push(place);
+          return `[${rows.join()}]`;
+        }
+      } finally {
+        pinned.release();
       }
-      if (after !== undefined) this.#checkTime();
-    } while (after !== undefined && rows.length < limit);
-    if (after !== undefined) this.#cut.push(place);
-    return `[${rows.join()}]`;
+      this.#checkTime();
+    }
   }
 
   *#row(include: Planned, stored: StoredValue, document: Document | undefined, place: string): Steps<string> {

@@ -11,7 +11,7 @@ import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
-import type { View } from '../view.ts';
+import type { PinnedMatches, View } from '../view.ts';
 
 const lookForIndexMs = 20;
 
@@ -70,7 +70,7 @@ export class Source implements Includable {
   }
 
   /** Runs a query with the index that `query.index` names. It waits until the deadline if that index is still being built. */
-  *resultOf(query: Query, deadline: Deadline): Steps<QueryResult> {
+  *resultOf(query: Query, deadline: Deadline, pinned: PinnedMatches): Steps<QueryResult> {
     const { table } = this;
     this.checkWhole();
     while (!this.#isBuilt(query.index!)) {
@@ -81,7 +81,7 @@ export class Source implements Includable {
       yield () => pause(table.clock, lookForIndexMs);
       this.checkWhole();
     }
-    const within = this.view.ask(query);
+    const within = this.view.ask(query, pinned);
     return table.queryAtOnce(within) ?? (yield* awaited(() => table.query(within, { level: 'local', deadline })));
   }
 

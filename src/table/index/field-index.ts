@@ -2,11 +2,11 @@ import { type Document, missing } from '../../formats/json/bytes.ts';
 import type { NoDocument } from '../../formats/query/documents.ts';
 import { Path } from '../../formats/query/path.ts';
 import { writeText } from '../../formats/query/value-text.ts';
-import { copyText, IdSet, SortedTexts, TextList, TextSorter } from '../../store/sorted-texts.ts';
+import { copyText, IdSet, SortedTexts, TextList, TextSorter, uint32Text } from '../../store/sorted-texts.ts';
 
 /**
  * An index is one sorted set of strings, called entries. The first character of an entry is one of these prefixes, which divide the index into sections. A
- * query looks into all sections.
+ * query looks into all sections except `dotted`.
  */
 export const sections = {
   /** The prefix of the index entries for rows with exactly one, untruncated value in each indexed field. Only these entries can give a query its sort order. */
@@ -21,6 +21,11 @@ export const sections = {
    * read these rows.
    */
   unindexed: 'u',
+  /**
+   * The prefix of an additional entry for a row in which a path leads through a member with a dot in its name. A byte with
+   * the lowest `Path.dottedDepth` follows. A named view may hide that member, and then cannot go by the row's other entries.
+   */
+  dotted: 'd',
 } as const;
 
 /** An index stores each field value as an order-preserving string, which it truncates to this many bytes. */
@@ -112,6 +117,7 @@ export class FieldIndex {
     const { paths } = this;
     let count = 1;
     let isSingle = true;
+    let dottedDepth = Number.POSITIVE_INFINITY;
     values.clear();
     for (let i = 0; i < paths.length; i += 1) {
       const { count: first, end } = values;
@@ -121,8 +127,11 @@ export class FieldIndex {
       count *= values.count - first;
       if (count > entriesMax) return writeEntry(list, unindexedByte, 0, 0, id);
       isSingle &&= !paths[i]!.hasMetArray && values.end - end < textBytesMax;
+      dottedDepth = Math.min(dottedDepth, paths[i]!.dottedDepth);
       firstValues[i + 1] = values.count;
     }
+    if (Number.isFinite(dottedDepth))
+      list.pushString(sections.dotted + String.fromCharCode(dottedDepth) + uint32Text(id));
     for (let i = 0; i < count; i += 1) writeEntry(list, isSingle ? singleByte : severalByte, paths.length, i, id);
     return list;
   }

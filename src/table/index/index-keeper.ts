@@ -10,6 +10,8 @@ import type { FieldIndexes } from './field-indexes.ts';
  * value, or to the leaves of `SortedTexts`. Nodes then rebuild their indexes once.
  */
 const version = 3;
+/** An index on a nested field is one version ahead, because only it has the section `dotted`. */
+const nestedVersion = version + 1;
 /** The placeholder that a snapshot stores instead of schemas if the table has no registry. */
 const noSchemas = 'null';
 
@@ -57,7 +59,8 @@ export class IndexKeeper implements PartKeeper {
 
   #nameOf({ fields, paths }: FieldIndex): PartName {
     const types = typesText(this.#types, paths);
-    return { name: `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}`, version };
+    const name = `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}`;
+    return { name, version: paths.some(({ parts }) => parts.length > 1) ? nestedVersion : version };
   }
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {

@@ -6,6 +6,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
 import { type Consistency, timed } from '../consistency.ts';
+import { PinnedRows } from '../query/pinned-rows.ts';
 import { typeHints } from '../query/typed-fields.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
 import { inSteps } from '../steps.ts';
@@ -175,9 +176,10 @@ export class SharedQuery implements Kept {
     this.horizon = undefined;
     concerns.arm(this);
     includes?.arm(() => this.outdate());
+    const pinned = this.query.view.named && new PinnedRows();
     let outcome: LiveOutcome | undefined;
     try {
-      outcome = await this.#compute(hasNewcomers);
+      outcome = await this.#compute(hasNewcomers, pinned);
       if (this.#isStopped) return false;
       if (outcome === undefined) {
         this.#hasNewcomers ||= hasNewcomers;
@@ -189,6 +191,8 @@ export class SharedQuery implements Kept {
       includes?.forget();
       outcome = this.#failure(error);
       this.#keep(outcome);
+    } finally {
+      pinned?.release();
     }
     this.#outcomeVersion = version;
     this.#planNextRun(outcome);
@@ -208,22 +212,25 @@ export class SharedQuery implements Kept {
    * Runs the query. If the result equals the cached one, it returns the cached object, unless `renews` is set to get fresh hints and positions for a new
    * client. Returns undefined if rows changed during the run and left the page short; the query then runs again.
    */
-  async #compute(renews: boolean): Promise<LiveOutcome | undefined> {
+  async #compute(renews: boolean, pinned: PinnedRows | undefined): Promise<LiveOutcome | undefined> {
     const [{ table, options, includes }, { query }] = [this.#parts, this];
     const consistency = timed(this.#parts.consistency, table);
     const { deadline } = consistency;
-    const result = await table.queryLog.measure(query, true, () => table.query(query, consistency));
+    const result = await table.queryLog.measure(query, true, () =>
+      table.query(pinned ? { ...query, pinned } : query, consistency),
+    );
     this.horizon = result.horizon;
     // A row can stop matching after the running query has put it on the page. The page then has fewer entries than the limit, although more matches exist.
     // Withhold such a page once and run the query again, so that a top-20 list does not flicker.
-    const isShort = result.after !== undefined && result.groups === undefined && result.entries.length < query.limit;
+    const matches = result.entries.length + (pinned?.size ?? 0);
+    const isShort = result.after !== undefined && result.groups === undefined && matches < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
     // Pass the options to `cutPage` one by one, because `...options` would take about 5% of the time of a fast query.
     const { lengthMax, showsKeys } = options;
     const page = await inSteps(
-      cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline }, inclusion),
+      cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline, pinned }, inclusion),
     );
     const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;

@@ -1,9 +1,11 @@
 import type { Place } from '../../formats/query/order.ts';
 import type { StoredValue } from '../../store/store.ts';
 
+export type QueryEntry = readonly [key: Buffer, value: StoredValue, place: Place];
+
 export interface QueryResult {
   /** The entries of the page, in the order of the query. A count and a query with groups have none. */
-  readonly entries: readonly (readonly [key: Buffer, value: StoredValue, place: Place])[];
+  readonly entries: readonly QueryEntry[];
   /** The position in the sort order after which the next page begins. It is undefined on the last page. */
   readonly after: Place | undefined;
   /** A position in the sort order beyond which a changed row cannot affect the page or `after`. If it is undefined, a change to any row may affect them. */

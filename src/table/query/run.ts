@@ -94,7 +94,7 @@ function lacksKeys({ keys }: QueryParts): boolean {
 }
 
 function sinkOf({ rows }: QueryParts, query: ViewedQuery): Sink<QueryResult> {
-  return query.isCount ? new CountSink() : new PageSink(query, (id) => rows.valueOf(id)!);
+  return query.isCount ? new CountSink() : new PageSink(query, (id) => rows.valueOf(id)!, rows);
 }
 
 /**
@@ -250,13 +250,13 @@ class Run<Result> implements Search {
   }
 
   useColumns(): ColumnScan | undefined {
-    if (this.#hasAskedForColumns || this.query.inner.length > 0) return this.#scan;
+    if (this.#hasAskedForColumns) return this.#scan;
     this.#hasAskedForColumns = true;
-    const { filter, grouping } = this.query;
+    const { filter, grouping, inner } = this.query;
     const tested = filter.fields.map(({ path }) => path);
     // `$search` has to read the rows themselves, so columns are useful only if the filter has other conditions too.
     if (filter.hasSearch && tested.length === 0) return undefined;
-    this.#scan = this.parts.columns?.scan(filter.expr, tested, filter.hasSearch ? [] : this.#sink.paths);
+    this.#scan = this.parts.columns?.scan(filter.expr, tested, filter.hasSearch ? [] : this.#sink.paths, inner);
     if (!this.hasColumns && this.#textSieve?.beatsNewColumns(this.parts.rows))
       [this.#postponed, this.#scan] = [this.#scan, undefined];
     // Limit how many rows this query decodes into columns. Beyond the limit it reads rows directly, and a background build completes the columns. There is no

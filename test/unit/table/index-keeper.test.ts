@@ -269,7 +269,7 @@ describe('indexes in a snapshot', function () {
     end();
     expect(found, 'increase `version` in index-keeper.ts').to.deep.equal([
       [3, 1_800_887_578],
-      [3, 1_431_442_200],
+      [4, 1_431_442_200],
     ]);
   });
 });

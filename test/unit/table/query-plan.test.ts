@@ -3,6 +3,7 @@ import { plain } from '../../../src/formats/format.ts';
 import { parseQuery } from '../../../src/formats/query/query.ts';
 import { FieldIndex } from '../../../src/table/index/field-index.ts';
 import { stretchesOf } from '../../../src/table/query/paths/stretches.ts';
+import { View } from '../../../src/table/view.ts';
 
 describe('the plan of a query', () => {
   it('stays small if each filter of an $or combines two lists', () => {
@@ -10,6 +11,9 @@ describe('the plan of a query', () => {
     index.builtTo = Number.POSITIVE_INFINITY;
     const list = { $in: Array.from({ length: 60 }, (_, i) => i) };
     const where = JSON.stringify({ $or: Array.from({ length: 90 }, () => ({ a: list, b: list })) });
-    expect(stretchesOf(parseQuery({ where }), plain.value, [index])!.length).to.be.within(90 * 60, 20_000);
+    expect(stretchesOf(View.all.ask(parseQuery({ where })), plain.value, [index])!.length).to.be.within(
+      90 * 60,
+      20_000,
+    );
   });
 });

@@ -19,9 +19,8 @@ export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
   const { format, indexes } = search.parts;
   const { all } = indexes;
-  const { view, inner } = query;
-  let usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
-  if (inner.length > 0) usable = usable.filter(({ fields }) => !inner.some(({ name }) => fields.includes(name)));
+  const { view } = query;
+  const usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
   const costsOf = view.named ? costsByRule(view.named.definition) : view.isPrivate ? ownCostsOf(search) : undefined;
   const stretches = stretchesOf(query, format, usable, costsOf);
   if (stretches === undefined) return undefined;

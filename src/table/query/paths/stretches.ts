@@ -1,8 +1,9 @@
 import type { Format } from '../../../formats/format.ts';
 import type { Clause, Condition, TextRange } from '../../../formats/query/expr.ts';
-import type { Query } from '../../../formats/query/query.ts';
+import type { InnerPath } from '../../../formats/query/named-view.ts';
 import { successor } from '../../../formats/query/value-text.ts';
 import { cut, type FieldIndex, sections, textBytesMax } from '../../index/field-index.ts';
+import type { ViewedQuery } from '../../view.ts';
 
 /** A *stretch* is a range of an index's entries that a query has to examine. */
 export interface Stretch {
@@ -39,7 +40,7 @@ const unindexedEnd = successor(sections.unindexed);
  * `costsOf` rates the candidate sets, by default by their sizes.
  */
 export function stretchesOf(
-  { filter, grouping, order, limit, isCount }: Query,
+  { filter, grouping, order, limit, isCount, inner }: ViewedQuery,
   format: Format,
   indexes: readonly FieldIndex[],
   costsOf = (choices: readonly Stretches[]): readonly number[] => costsBySize(choices, isCount || grouping ? 0 : limit),
@@ -47,13 +48,13 @@ export function stretchesOf(
   const built = indexes.filter(({ isBuilt }) => isBuilt);
   const cheapest = (clause: Clause, sortedBy: string | undefined, combinationsMax: number): Stretches | undefined => {
     const choices: Stretches[] = [];
-    const isExact = clause === filter && filter.isExact;
+    const isExact = clause === filter && filter.isExact && inner.length === 0;
     const conditions = clause.conditions.map((each) => narrowed(each, format));
     for (const index of built) {
       const { name } = index.paths[0]!;
       if (name !== sortedBy && !clause.conditions.some(({ path }) => path.name === name)) continue;
       const stretches = stretchesIn(index, conditions, isExact, sortedBy, combinationsMax);
-      if (stretches !== undefined) choices.push(stretches);
+      if (stretches !== undefined) choices.push(inner.length === 0 ? stretches : withDotted(stretches, inner));
     }
     for (const clauses of clause.alternatives) {
       const share = combinationsMax / clause.alternatives.length / clauses.length;
@@ -68,9 +69,18 @@ export function stretchesOf(
   return built.length === 0 ? undefined : cheapest(filter, sortedBy, beginningsMax);
 }
 
+/** Adds to the ranges of one index the rows whose entries may come from a member that the query's named view hides. */
+function withDotted(stretches: Stretches, inner: readonly InnerPath[]): Stretches {
+  const { index, fixed } = stretches[0]!;
+  const depths = inner.filter(({ path }) => index.fields.includes(path.name)).map(({ shownDepth }) => shownDepth);
+  if (depths.length === 0) return stretches;
+  const range = { from: sections.dotted, to: sections.dotted + String.fromCharCode(Math.max(...depths)) };
+  return [...stretches, { index, ...range, fixed, sortedAfter: undefined, hasOnlyMatches: false, endsWithSort: false }];
+}
+
 /**
- * Tightens the index ranges of a `$prefix` condition if the field holds no times. By default, the ranges also cover the day before and the day after the
- * prefix, because a time may be written in any zone.
+ * Tightens the index ranges of a `$prefix` condition if the field holds no times. By default, the ranges also cover the
+ * times that may be shown with the prefix.
  */
 function narrowed(condition: Condition, format: Format): Condition {
   const { path, rangesWithoutTimes: ranges } = condition;

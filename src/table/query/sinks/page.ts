@@ -3,13 +3,14 @@ import { isJson } from '../../../formats/query/documents.ts';
 import type { Place } from '../../../formats/query/order.ts';
 import type { Path } from '../../../formats/query/path.ts';
 import type { EntryCursor } from '../../../store/entry-layout.ts';
+import type { Rows } from '../../../store/rows.ts';
 import type { ColumnScan } from '../../columns/column-scan.ts';
 import type { Block } from '../../columns/row-pages.ts';
 import { SortCells } from '../../columns/sort-cells.ts';
 import type { FieldIndexes } from '../../index/field-indexes.ts';
 import { compareKey } from '../../index/walk.ts';
 import type { ViewedQuery } from '../../view.ts';
-import { pageBytesMax, type QueryFacts, type QueryResult } from '../result.ts';
+import { pageBytesMax, type QueryEntry, type QueryFacts, type QueryResult } from '../result.ts';
 import { Best } from './best.ts';
 import type { Keyed, Sink } from './sink.ts';
 
@@ -25,14 +26,17 @@ export class PageSink implements Sink<QueryResult> {
   readonly paths: readonly Path[];
   readonly #query: ViewedQuery;
   readonly #read: MatchReader;
+  readonly #rows: Rows | undefined;
   #sortCells: SortCells | undefined;
   #textLengthMax = 0;
 
-  constructor(query: ViewedQuery, read: MatchReader) {
+  /** Pass `rows` if the ids of the matches are those of the store. */
+  constructor(query: ViewedQuery, read: MatchReader, rows?: Rows) {
     this.best = new Best(query.limit, query.after);
     this.paths = query.order.fields.map(({ path }) => path);
     this.#query = query;
     this.#read = read;
+    this.#rows = rows;
   }
 
   get bytes(): number {
@@ -81,18 +85,17 @@ export class PageSink implements Sink<QueryResult> {
     this.best.remove(id);
   }
 
-  /** Builds the page by copying matches until they reach `bytesMax`. The default is higher for a named view, which shows only a part of the stored bytes. */
-  result(
-    { index, examined, notJson, undecodedField, positions }: QueryFacts,
-    bytesMax = (this.#query.view.named ? 4 : 1) * pageBytesMax,
-  ): QueryResult {
-    const entries: QueryResult['entries'][number][] = [];
+  /** Builds the page by copying matches until they reach `pageBytesMax`. The query's `pinned`, if any, gets the rest. */
+  result({ index, examined, notJson, undecodedField, positions }: QueryFacts): QueryResult {
+    const { pinned } = this.#query;
+    const entries: QueryEntry[] = [];
     const sorted = this.best.sorted();
     let after = this.best.bound;
     let bytes = 0;
     for (const [id, place] of sorted) {
-      if (bytes >= bytesMax) {
-        after = entries.at(-1)![2];
+      if (bytes >= pageBytesMax) {
+        if (pinned === undefined || this.#rows === undefined) after = entries.at(-1)![2];
+        else pinned.pin(this.#rows, sorted.slice(entries.length));
         break;
       }
       const entry = this.#read(id);

@@ -337,7 +337,7 @@ describe('a view', () => {
     expect(await keysOf({ after })).to.deep.equal(keys.slice(2, 4));
   });
 
-  it('ends a page of large rows when its time is over, and reports the position of its newest row', async () => {
+  it('ends a page of large rows when its time is over, and otherwise shows them at one moment', async () => {
     const keys = Array.from({ length: 10 }, (_, i) => `a${i}`);
     await start(Object.fromEntries(keys.map((key) => [key, { id: 1, margin: 'x'.repeat(600_000) }])), { where: '{}' });
     const { table } = orders;
@@ -352,11 +352,36 @@ describe('a view', () => {
       return queries.page(parseQuery({}), { ...local, deadline }, { lengthMax: 1e6, showsKeys: false });
     };
     const late = await pageWith(() => table.clock.workMs!(1e10));
-    expect(late.entries).to.have.length(7);
-    expect(await keysOf({ after: late.after })).to.deep.equal(keys.slice(7));
-    const { entries, positions } = await pageWith(() => write({ a9: { id: 2 } }));
-    expect(entries.at(-1)!.json).to.equal('{"id":2}');
-    expect(positions[0]).to.be.above(entries.at(-1)!.stored.offset);
+    expect(late.entries).to.have.length(2);
+    expect(await keysOf({ after: late.after })).to.deep.equal(keys.slice(2));
+    const { entries, positions } = await pageWith(() =>
+      write({ a0: { id: 0 }, a8: null, a9: { id: 2 }, b: { id: 1 } }),
+    );
+    expect(entries.map(({ key, json }) => key + json)).to.deep.equal(keys.map((key) => `${key}{"id":1}`));
+    expect(positions[0]).to.equal(keys.length);
+  });
+
+  it('ends a page before the large rows that it could not save, and stops saving rows afterwards', async () => {
+    const keys = Array.from({ length: 24 }, (_, i) => `a${10 + i}`);
+    const all = (row: object) => Object.fromEntries(keys.map((key) => [key, { company: 'a', ...row }]));
+    await start(all({ id: 1, margin: 'x'.repeat(900_000) }));
+    const { table } = orders;
+    const listeners = table.store.listeners.with.rowChanging.length;
+    const run = table.query.bind(table);
+    table.query = (...given) => {
+      table.query = run;
+      return run(...given).finally(() => write(all({ id: 2 })));
+    };
+    const { entries, after } = (await query({})).json;
+    expect(entries.map(({ value }: { value: object }) => value)).to.deep.equal(Array(21).fill({ id: 1 }));
+    expect(await keysOf({ after })).to.deep.equal(keys.slice(21));
+    expect(table.store.listeners.with.rowChanging).to.have.length(listeners);
+  });
+
+  it('sends all large rows of a live result', async () => {
+    const rows = Array.from({ length: 5 }, (_, i) => [`a${i}`, { company: 'a', margin: 'x'.repeat(600_000) }]);
+    await start(Object.fromEntries(rows));
+    expect((await (await follow({ all: {} })).until('all')).entries).to.have.length(5);
   });
 
   it('reports no write in "positions" that the first part of a page of large rows lacks', async () => {

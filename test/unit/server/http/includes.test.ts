@@ -182,6 +182,41 @@ describe('includes over HTTP', () => {
     expect(await query({ after })).to.include({ code: 'query_too_slow' });
   });
 
+  it('shows a list of large rows at one moment, although a row moves to the front meanwhile', async () => {
+    await start();
+    const text = 'x'.repeat(600_000);
+    for (const n of [2, 3, 4, 5]) await produce(children, `l${n}`, { order: 1, n, text });
+    const { table } = children;
+    const listeners = table.store.listeners.with.rowChanging.length;
+    const run = table.query.bind(table);
+    table.queryAtOnce = () => undefined;
+    table.query = (...asked) => {
+      table.query = run;
+      return run(...asked).finally(() => produce(children, 'l5', { order: 1, n: 0 }));
+    };
+    const { entries } = await query({ include: { lines: { ...lines, sort: ['n'] } }, limit: 1 });
+    expect(entries[0]!.included).to.deep.equal({ lines: [1, 2, 3, 4, 5].map((n) => ({ n })) });
+    expect(table.store.listeners.with.rowChanging).to.have.length(listeners);
+  });
+
+  it('reads a list again from its start if rows have left it during its query', async () => {
+    await start();
+    for (const n of [2, 3, 4]) await produce(children, `l${n}`, { order: 1, n });
+    const { table } = children;
+    const run = table.query.bind(table);
+    table.queryAtOnce = () => undefined;
+    table.query = async (...asked) => {
+      table.query = run;
+      const result = await run(...asked);
+      await produce(children, 'l2', { order: 2, n: 2 });
+      await produce(children, 'l4', { order: 1, n: 0 });
+      // A query drops a row that stops matching while it runs, and keeps its `after`.
+      return { ...result, entries: result.entries.slice(0, 1) };
+    };
+    const { entries } = await query({ include: { lines: { ...lines, sort: ['n'], limit: 2 } }, limit: 1 });
+    expect(entries[0]).to.deep.include({ included: { lines: [{ n: 0 }, { n: 1 }] }, cut: ['lines'] });
+  });
+
   it('does not end a live result early', async () => {
     await start();
     const { entries } = await pausing(live, () => skip(orders, 16_000));
