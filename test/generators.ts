@@ -26,6 +26,7 @@ const [unitOfTable, unitOfKafka] = [unitOf('table', 'store'), unitOf('kafka', 'b
 const clusterFaults = 'test/nightly/cluster-faults.test.ts';
 const clusterFaultTitles = faultTable.flatMap(({ shownBy }) => shownBy[clusterFaults] ?? []);
 
+/** The quick generators come first, so that a small budget is not used up by one draw. */
 export const generators: Readonly<Record<string, Generator>> = {
   'unit-table': { choices: each(unitOfTable) },
   'unit-kafka': { choices: each(unitOfKafka) },

@@ -70,8 +70,9 @@ class Tally {
 }
 
 /**
- * Draws until the time is up, and then cuts off the draws that still run. Prints each draw, a table of the generators,
- * the failures, and `N passed, N failed` as the last line. Resolves to whether the run has passed.
+ * Draws from each generator in order, and then from the one that has had the least time. When the time is up, it cuts
+ * off the draws that still run. Prints each draw, a table of the generators, the failures, and `N passed, N failed` as the
+ * last line. Resolves to whether the run has passed.
  */
 export async function runDraws(
   generators: Readonly<Record<string, Generator>>,
@@ -84,9 +85,9 @@ export async function runDraws(
 
   const drawInTurn = async (): Promise<void> => {
     while (!ending.signal.aborted) {
-      const [tally] = shuffled(tallies.filter(({ hasChoices }) => hasChoices)).sort(
-        (a, b) => a.running - b.running || a.usedSeconds - b.usedSeconds,
-      );
+      const [tally] = tallies
+        .filter(({ hasChoices }) => hasChoices)
+        .sort((a, b) => a.running - b.running || a.usedSeconds - b.usedSeconds);
       if (tally === undefined) return;
       const choice = tally.next();
       tally.running += 1;
