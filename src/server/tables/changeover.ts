@@ -170,8 +170,6 @@ export class Changeover {
     if (late !== undefined) return `table "${late.name}" cannot switch to topic "${late.next}" yet`;
     for (const { table, index, parent, relation } of group.needs) {
       const { incoming, serving } = this.#options.slots().get(table)!;
-      // Do not wait for an index whose build has failed. It may fit into memory once the swap has freed the old topic.
-      if (incoming !== undefined && indexOf(incoming, index)?.failure !== undefined) continue;
       const why = whyUnusable(incoming ?? serving, index);
       // `why` says why a table or index that a configured join needs is not usable yet. Delay the new configuration for that only if the join works now, so
       // that switching would break it. A needless delay is costly, because a table refuses writes until its swap is done.

@@ -64,6 +64,8 @@ export class TableKeeper implements Service {
    * They do not count toward the node's readiness. All nodes open such a table at once, so all would become unready together.
    */
   readonly #late = new Set<Table>();
+  /** The tables that were added after the start, and have yet to show that they fit beside the others. */
+  readonly #newcomers = new WeakSet<Slot>();
   /** The promise of each table that is being closed, by topic. */
   readonly #closing = new Map<string, Promise<void>>();
   #cancel: () => void = () => {};
@@ -227,22 +229,37 @@ export class TableKeeper implements Service {
       const views = this.#list.find((each) => each.name === name)?.views ?? [];
       serving.table.views = new Map(views.map((view) => [view.name, new NamedView(view)]));
     }
+    for (const slot of this.#slots.values()) this.#markGuests(slot);
     const beside = [...this.#slots.values()].flatMap((slot) => slot.beside.map(({ table }) => table));
     this.tables.replace(this.#served, beside);
   }
 
+  #markGuests(slot: Slot): void {
+    const { memory } = this.#options;
+    memory.setGuest(slot.serving.table.store, this.#newcomers.has(slot));
+    for (const { table } of slot.beside) memory.setGuest(table.store, true);
+  }
+
+  /** Gives up the guests that no longer fit, as when other tables have grown. A new table that fits whole is no guest any more. */
+  #checkGuests(slot: Slot): void {
+    for (const { table } of slot.beside) table.replica.checkMemory();
+    if (!this.#newcomers.has(slot)) return;
+    const { table } = slot.serving;
+    table.replica.checkMemory();
+    if (table.isReadyHere && this.#newcomers.delete(slot)) this.#markGuests(slot);
+  }
+
   #advance(): void {
-    const { register, memory, clock, logger } = this.#options;
+    const { register, clock, logger } = this.#options;
     // Another process may have written a record to the register's topic that asks whether this node's id is in use. Reply that it is. Do not reply during
     // shutdown, so that this node's replacement can use the same id.
     if (!this.#isRetired) register?.answer();
     for (const slot of this.#slots.values()) {
+      this.#checkGuests(slot);
       slot.advance();
       const { table } = slot.serving;
-      for (const reading of slot.beside) memory.setGuest(reading.table.store, true);
-      if (this.#late.has(table) && !table.status().ready) continue;
-      memory.setGuest(table.store, false);
-      if (!this.#late.delete(table)) continue;
+      if (!this.#late.has(table) || !table.status().ready) continue;
+      this.#late.delete(table);
       logger.info(`ready: table "${table.name}" (${table.rowCountText})`);
     }
     this.#changeover.advance();
@@ -253,7 +270,7 @@ export class TableKeeper implements Service {
   }
 
   #open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading {
-    const { list, open, memory, isReadOnly, logger } = this.#options;
+    const { list, open, isReadOnly, logger } = this.#options;
     const isSwap = occasion === 'swap';
     const opened = open({
       settings,
@@ -276,7 +293,9 @@ export class TableKeeper implements Service {
     const reading: Reading = new Reading({ settings, opened, vacated, logger });
     if (occasion === 'start') return reading;
     reading.hasMetrics = !isSwap;
-    memory.setGuest(reading.table.store, occasion === 'added' || isSwap);
+    // A table that was not served counts as added when it is opened again with other settings.
+    if (occasion === 'added' || (occasion === 'again' && slot.serving.table.status().state === 'refused'))
+      this.#newcomers.add(slot);
     if (occasion !== 'retry') this.#late.add(reading.table);
     reading.start();
     return reading;

@@ -268,7 +268,7 @@ export class Slot {
     this.#host.logger.info(
       `table "${name}" is going to switch from topic "${serving.table.topic}" to "${settings.topic}"`,
     );
-    const former = [...this.#outgoing.keys()].find((each) => each.fits(settings) && !each.hasFailed);
+    const former = [...this.#outgoing.keys()].find((each) => each.fits(settings) && !isGivenUp(each));
     if (former !== undefined && this.#outgoing.delete(former)) return former;
     this.vacate(settings.topic);
     return this.#host.open(this, settings, 'swap');
@@ -322,6 +322,8 @@ export class Slot {
     if (state === 'refused') return { state: 'failed', reason };
     if (!table.isReadyHere) return { state: 'reading', reason: reason ?? 'the node is sorting the keys', progress };
     if (isBuildingIndexes(incoming)) return { state: 'reading', reason: 'the node is building the indexes' };
+    const lost = this.#lostIndex(incoming);
+    if (lost !== undefined) return { state: 'failed', reason: lost };
     const why = this.#whyNotSwitch(incoming) ?? this.#host.whyHeld(this.name);
     return { state: 'waiting', reason: why ?? 'the node is reading the last records' };
   }
@@ -329,9 +331,26 @@ export class Slot {
   #whyNotSwitch(incoming: Reading): string | undefined {
     const { table } = incoming;
     if (!table.isReadyHere || isBuildingIndexes(incoming)) return 'the node is reading the topic';
+    const lost = this.#lostIndex(incoming);
+    if (lost !== undefined) return lost;
     const { orphan } = table;
     if (orphan !== undefined) return `no node has read partition ${orphan} yet`;
     return this.#handover!.whyNotServe();
+  }
+
+  /**
+   * Returns why the new topic lacks an index, or undefined if it has all. An index that the served topic has lost too
+   * does not count: the switch takes nothing away, and may make room for it. The text names no fields, because it shows
+   * among the node's troubles, which need no login.
+   */
+  #lostIndex(incoming: Reading): string | undefined {
+    const lostBy = ({ table }: Reading) => table.indexes?.all.filter(({ failure }) => failure !== undefined) ?? [];
+    const lost = lostBy(incoming).find(({ name }) => !lostBy(this.serving).some((each) => each.name === name));
+    if (lost === undefined) return undefined;
+    return lost.retryBytes === undefined
+      ? 'an index of the new topic cannot be built. The log says which, and why'
+      : 'an index of the new topic does not fit into 90% of MEMORY_MAX beside the tables that the node serves. ' +
+          'Remove an index or a table from the file, or raise MEMORY_MAX and restart the node';
   }
 
   /** Serves the incoming topic from now on, if there is one. */
@@ -354,6 +373,10 @@ export class Slot {
     this.judge();
     this.#handover!.advance();
   }
+}
+
+function isGivenUp({ hasFailed, table }: Reading): boolean {
+  return hasFailed || table.status().state === 'refused';
 }
 
 /** Whether an index is still being built. A swap waits for it, because queries that use the index might time out without it. */

@@ -102,8 +102,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Marks a store as a guest: one that is being loaded while other tables are in use. A guest must leave those tables enough memory to take writes. If memory
-   * runs out because of a guest, the node stops loading the guest, and goes on serving the other tables.
+   * Marks a store as a guest: one that is in memory beside the tables that the node serves. A guest must fit into 90% of
+   * the budget together with their rows and indexes. It never costs a served table an index or a write.
    */
   setGuest(store: Counted, isGuest: boolean): void {
     if (isGuest && !this.#recordStores.has(store)) this.#guests.add(store);
@@ -129,13 +129,29 @@ export class MemoryBudget {
     return [...this.#stores].filter((store) => !this.#recordStores.has(store));
   }
 
+  /** Returns the stores of the ordinary tables that are no guests. */
+  get #servedStores(): Counted[] {
+    return this.#keyStores.filter((store) => !this.#guests.has(store));
+  }
+
   #indexesOf({ rows }: Counted): Indexes | undefined {
     return rows && this.indexes.get(rows);
   }
 
   /** Returns the bytes that the rows of these stores take. Field indexes are not counted, because they can be dropped to make room. */
-  #rowBytes(stores = this.#keyStores): number {
+  #rowBytes(stores = this.#servedStores): number {
     return stores.reduce((bytes, store) => bytes - (this.#indexesOf(store)?.bytes ?? 0), bytesOf(stores));
+  }
+
+  /** Returns the bytes that count against the limit of a store. For a guest, they include the served tables' indexes. */
+  #firmBytes(store: Counted): number {
+    if (!this.#guests.has(store)) return this.#rowBytes();
+    return bytesOf(this.#servedStores) + this.#rowBytes([...this.#guests]);
+  }
+
+  /** Returns the share of the budget beyond which the node gives the store's table up. */
+  #limitShare(store: Counted): number {
+    return this.#guests.has(store) ? writableShare : 1;
   }
 
   get runBytes(): number {
@@ -163,17 +179,20 @@ export class MemoryBudget {
   takeBack(): void {
     this.shed();
     for (const trim of this.#recordStores.values()) trim();
-    // Drop indexes only if the ordinary tables, with a row for each key, exceed the budget by themselves. Tables of records are not counted, because `trim`
-    // frees their memory only gradually.
-    const keyed = this.#keyStores;
-    while (bytesOf(keyed) > this.bytesMax) {
-      const indexed = keyed.filter((store) => this.#indexesOf(store)?.bytes);
-      const guests = indexed.filter((store) => this.#guests.has(store));
-      const holders = (guests.length > 0 ? guests : indexed).map((store) => this.#indexesOf(store)!);
-      if (holders.length === 0) break;
-      holders.reduce((a, b) => (b.bytes > a.bytes ? b : a)).giveUpLargest();
-    }
+    // Tables of records are not counted, because `trim` frees their memory only gradually.
+    if (this.#guests.size > 0) this.#giveUpIndexes([...this.#guests], this.#keyStores, this.bytesMax * writableShare);
+    const served = this.#servedStores;
+    this.#giveUpIndexes(served, served, this.bytesMax);
     this.freeShare = (this.roomBytes - this.#cachedBytes) / (this.bytesMax * writableShare);
+  }
+
+  /** Gives up indexes of the `holders`, the largest first, until the `counted` stores take at most `bytesMax`. */
+  #giveUpIndexes(holders: readonly Counted[], counted: readonly Counted[], bytesMax: number): void {
+    while (bytesOf(counted) > bytesMax) {
+      const indexes = holders.flatMap((store) => this.#indexesOf(store) ?? []).filter(({ bytes }) => bytes > 0);
+      if (indexes.length === 0) return;
+      indexes.reduce((a, b) => (b.bytes > a.bytes ? b : a)).giveUpLargest();
+    }
   }
 
   /** Returns the room that the stores leave below 90% of the budget. Caches may be using it. */
@@ -191,8 +210,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Throws `memory_full` if a value of this size would not fit beside the rows of the ordinary tables. Caches, indexes and tables of records are not counted,
-   * because the budget can free their memory.
+   * Throws `memory_full` if a value of this size would not fit beside the rows of the served tables. Caches, indexes,
+   * guests and tables of records are not counted, because the budget can free their memory.
    */
   requireRoom(valueBytes: number): void {
     if (this.hasRoom(valueBytes)) return;
@@ -221,12 +240,8 @@ export class MemoryBudget {
    */
   isExceededBy(store: Counted): boolean {
     if (this.makeRoom?.(store) === false) return true;
-    const isGuest = this.#guests.has(store);
-    const rowBytes = this.#rowBytes(this.#keyStores.filter((each) => isGuest || !this.#guests.has(each)));
-    // Return true if the rows of the ordinary tables are too large even without caches and indexes. For a store that is being loaded beside tables in use
-    // (`isGuest`), the limit is lower, to leave room for writes. Check this before freeing any memory: the caller will drop this store's content, so the other
-    // tables can keep their indexes.
-    if (!this.#recordStores.has(store) && rowBytes > this.bytesMax * (isGuest ? writableShare : 1)) return true;
+    // Check this before freeing any memory: the caller will drop the store's content, so other tables can keep their indexes.
+    if (!this.#recordStores.has(store) && this.#firmBytes(store) > this.bytesMax * this.#limitShare(store)) return true;
     this.takeBack();
     return false;
   }
@@ -235,11 +250,10 @@ export class MemoryBudget {
    * Returns a message that says how much memory the node needs. It extrapolates from `readPart`, the fraction of the store's topic that has been read.
    */
   excess(store: Counted, readPart: number): string {
-    const [usedBytes, bytesMax] = [this.#rowBytes(), this.bytesMax];
-    const isGuest = this.#guests.has(store);
-    const wholeBytes = (usedBytes + this.#rowBytes([store]) * (1 / readPart - 1)) / (isGuest ? writableShare : 1);
+    const [usedBytes, bytesMax] = [this.#firmBytes(store), this.bytesMax];
+    const wholeBytes = (usedBytes + this.#rowBytes([store]) * (1 / readPart - 1)) / this.#limitShare(store);
     const needs = readPart > 0 ? `about ${mebibytes(wholeBytes)}` : `more than ${mebibytes(usedBytes)}`;
-    const beside = isGuest ? ' beside those that the node serves' : '';
+    const beside = this.#guests.has(store) ? ' beside those that the node serves' : '';
     return `the topic does not fit into memory${beside}: the node needs ${needs}, and MEMORY_MAX allows ${mebibytes(bytesMax)}`;
   }
 }

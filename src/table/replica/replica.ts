@@ -194,7 +194,7 @@ export class Replica implements Service {
         // The schema may have changed while the snapshot was read.
         if (this.#isOutdated) this.#readAgain();
         // The snapshot may have been written under a higher memory limit.
-        this.#checkMemory(this.#follower.lineage!);
+        this.checkMemory();
         if (homes.objection !== undefined) logger.warn(homes.objection);
         this.#logLosses(this.#follower.lineage!);
         this.#share();
@@ -251,7 +251,7 @@ export class Replica implements Service {
         window.applied(records);
       },
       sweep: (lineage) => {
-        if (lineage !== undefined) this.#checkMemory(lineage);
+        if (lineage !== undefined) this.checkMemory();
         return true;
       },
     };
@@ -418,7 +418,7 @@ export class Replica implements Service {
     share?.begin();
     try {
       this.#upkeep.apply(context, records, clock.nowMs());
-      this.#checkMemory(lineage);
+      this.checkMemory();
     } catch (error) {
       this.#fail(error);
     } finally {
@@ -512,12 +512,15 @@ export class Replica implements Service {
    * Enforces the memory limits. If the topic exceeds MEMORY_MAX, it gives the table up and logs an error. The node stays up, because a restart would end
    * the same way.
    */
-  #checkMemory(lineage: Lineage): void {
+  checkMemory(): void {
     const { memory, store } = this.#options;
+    const { lineage } = this.#follower;
+    // A store that has content without a lineage is being filled from a snapshot.
+    if (lineage === undefined && store.memory.liveBytes === 0) return;
     if (memory === undefined) this.dropper.trim();
     if (this.#hasFailed || !memory?.isExceededBy(store)) return;
-    const { offsetsDone, offsetsTotal } = lineage.progress;
-    const excess = memory.excess(store, lineage.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
+    const { offsetsDone = 0, offsetsTotal = 1 } = lineage?.progress ?? {};
+    const excess = memory.excess(store, lineage?.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
     this.#options.logger.error(`${excess}; raise MEMORY_MAX or make the topic smaller, then restart the node`);
     this.#failure = trouble('table_too_large', excess);
     this.#giveUp(excess);

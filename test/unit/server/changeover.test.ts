@@ -55,7 +55,7 @@ describe('a change of relations', () => {
     const opened = {
       ...{ name, topic, indexes, rowCount: 0, run: nothing, stop: nothing },
       store: { listeners: { all: [] } },
-      replica: { withdraw: nothing },
+      replica: { withdraw: nothing, checkMemory: nothing },
       reads: { reach: nothing },
       writes: { lastLoad: nothing, retire: nothing },
       status: () => ({ state: 'serving', ready: !slow.has(topic) }),
@@ -161,7 +161,6 @@ describe('a change of relations', () => {
   });
   for (const [what, list, late, topics] of [
     ['whose index is given up in both topics', [first[0]!, table('lines', 'l2', ['a'])], ['a', 'memory'], 'o1,l2'],
-    ['whose new index does not fit', [orders('o1', 'a'), table('lines', 'l2', ['a,b'])], ['a,b', 'memory'], 'o1,l2'],
     ['whose target is not served', [orders('o2', 'b'), table('lines', 'l1', ['b'])], ['l1'], 'o2,l1'],
     ['that is new', [withParts, table('lines', 'l1', ['b']), table('parts', 'p1')], ['p1'], 'o2,l1,p1'],
   ] as const) {
@@ -171,6 +170,13 @@ describe('a change of relations', () => {
       expect(keeper.tables.all.map(({ topic }) => topic).join()).to.equal(topics);
     });
   }
+
+  it('keeps the old topic while an index of the new one is given up', async () => {
+    change([orders('o1', 'a'), table('lines', 'l2', ['a,b'])], 'a,b', 'memory');
+    expect(await reads()).to.deep.equal(['o1 l1 a']);
+    slow.clear();
+    expect(await reads()).to.deep.equal(['o1 l1 a', 'o1 l2 a,b']);
+  });
 
   it('adds and removes relations at the switch', async () => {
     const parts = { table: 'lines', on: { b: 'id' } };

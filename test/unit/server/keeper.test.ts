@@ -74,7 +74,7 @@ class TestNode {
       status: () => ({ state: 'serving', ready: true }),
       stop: nothing,
       store: { listeners: { all: [] } },
-      replica: { withdraw: nothing },
+      replica: { withdraw: nothing, checkMemory: nothing },
       reads: { reach: nothing },
       writes: { lastLoad: nothing, retire: nothing },
     };

@@ -83,6 +83,27 @@ describe('the memory budget', () => {
     ]);
   });
 
+  it('gives up a table that is not served yet before it costs a served table an index', async () => {
+    const [served, guest] = [await startIndexed(), await start()];
+    await grow(served, () => memory.usedBytes > 0.5 * bytesMax);
+    memory.setGuest(guest.table.store, true);
+    while (guest.table.status().state === 'serving') {
+      expect(memory.usedBytes).to.be.at.most(0.9 * bytesMax);
+      await produce(guest, [filler]);
+    }
+    expect(states(served)).to.deep.equal(['ready', 'ready']);
+  });
+
+  it('lets a served table grow as if a table that is not served yet were not there', async () => {
+    const [served, guest] = [await startIndexed(), await start()];
+    memory.setGuest(guest.table.store, true);
+    await grow(guest, () => memory.usedBytes > 0.85 * bytesMax);
+    while (rowShare(served) < 0.7) expect(await put(served)).to.equal(200);
+    expect(states(served)).to.deep.equal(['ready', 'ready']);
+    guest.table.replica.checkMemory();
+    expect(guest.table.status().reason).to.include('does not fit into memory beside');
+  });
+
   it('refuses writes only because of rows', async () => {
     const node = await startIndexed();
     while ((await put(node)) === 200);
