@@ -59,7 +59,7 @@ describe(`a node whose index takes a fifth of its memory, on ${kafkaName}`, func
     ]);
     expect(troubles[0]!.problem).to.include('Remove an index');
     expect([(await tableAt(node, 'products'))!.topic, await indexOf(node)]).to.deep.equal([products.topic, 'ready']);
-    nodes.configure({ products: { ...products, topic, indexes: [] } });
+    nodes.configure({ products: { topic, valueFormat: 'json' } });
     await settledOn([node], 'products', topic);
   });
 });
