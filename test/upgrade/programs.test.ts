@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
+import { AccessFile } from '../support/access-file.ts';
+import { runCli } from '../support/cli-process.ts';
 import { isShortForm } from '../support/counts.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
@@ -135,6 +137,17 @@ for (const commit of releases) {
       // It may complain about the one broker, and about nodes of other tests.
       const findings = await report('doctor');
       expect(findings).to.contain(topic).and.not.to.contain(String(node.port));
+    });
+
+    it('their node, as the new status reports it', async () => {
+      const access = new AccessFile({});
+      const node = await start(old, { ACCESS_FILE: access.path }).finally(() => access.remove());
+      const address = `127.0.0.1:${node.port}`;
+      const { stdout } = await runCli(kafka, ['status', '--json', address]);
+      const { problems, nodes: found } = JSON.parse(stdout.toString());
+      expect(found.find(({ id }: { id: string }) => id.endsWith(`:${node.port}`))).to.include({ ready: true });
+      // It may complain about nodes of other tests.
+      expect(JSON.stringify(problems)).not.to.include(`:${node.port}`);
     });
 
     it('the library, beside a new node', async () => {

@@ -183,13 +183,15 @@ export class Follower implements Service {
 
   /** Lists what keeps memory from following the topic. The caller judges whether reading is too slow. */
   get troubles(): Trouble[] {
-    const { logAnswers, lacksTopic, whyNoTopic } = this.#finder;
+    const { logAnswers, lacksKafka, lacksTopic, whyNoTopic } = this.#finder;
     if (this.#refusal !== undefined) return [trouble(lacksTopic ? 'topic_missing' : 'topic_unusable', this.#refusal)];
     if (logAnswers && whyNoTopic !== undefined)
       return [trouble('topic_missing', `the topic is not available: ${whyNoTopic}`)];
     const [unreadable, hidden] = [this.#whyUnreadable, this.#openTransactions.reason];
+    // Kafka does not count as silent while the first request about the topic is under way.
+    const isSilent = !logAnswers && (lacksKafka || this.#lineage !== undefined);
     return [
-      ...(logAnswers ? [] : [trouble('kafka_unreachable', kafkaIsSilent)]),
+      ...(isSilent ? [trouble('kafka_unreachable', kafkaIsSilent)] : []),
       ...(unreadable === undefined ? [] : [trouble('records_unreadable', unreadable)]),
       ...(hidden === undefined ? [] : [trouble('transaction_open', hidden)]),
     ];

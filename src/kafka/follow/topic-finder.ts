@@ -52,6 +52,11 @@ export class TopicFinder {
     return this.#missing?.what === 'the topic' ? this.#missing.why : undefined;
   }
 
+  /** Whether a request to Kafka has failed, and none has succeeded since. */
+  get lacksKafka(): boolean {
+    return this.#missing?.what === 'Kafka';
+  }
+
   /**
    * Finds or creates the topic, and retries with growing pauses. Returns undefined once stopped. It calls `meanwhile` between attempts in two cases: Kafka
    * is unavailable, or the topic is missing and only a snapshot has its data.
