@@ -3,7 +3,7 @@ import { connect } from 'bitacora-db/web';
 import * as view from './view.js';
 
 const settings = await (await fetch('settings.json')).json();
-const movies = connect(settings).table('movies');
+const movies = connect({ url: settings.url, currentToken: () => settings.token }).table('movies');
 
 const facets = ['decade', 'size', 'bechdel'];
 const films = { $count: {} };

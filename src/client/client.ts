@@ -9,6 +9,8 @@ import {
   type Where,
   whereJson,
 } from '../formats/query/javascript.ts';
+import { getOrAdd } from '../runtime/maps.ts';
+import { OwnWrites, type Reached, WriteCheck } from '../web/own-writes.ts';
 import type { AnyRelated, Include, Including, Strict } from '../web/types.ts';
 import {
   addressesOf,
@@ -94,6 +96,12 @@ const consistencies: Readonly<Record<Consistency, ConsistencySymbol>> = {
   linearizable: 'LINEARIZABLE',
 };
 
+/**
+ * The writes of all clients in this thread, by their option `nodes`. A client has only one table, so other clients make
+ * the writes that its view or its included tables must show.
+ */
+const writesByNodes = new Map<string, OwnWrites>();
+
 /** Connects to the first node that answers. Rejects with a `DatabaseError` when none does within `timeoutMs`. */
 export async function connect<Row = unknown, Related = unknown>(
   options: ConnectOptions,
@@ -123,6 +131,8 @@ export async function connect<Row = unknown, Related = unknown>(
 export class Client<Row = unknown, Related = unknown> {
   readonly #calls: CallQueue;
   readonly #positions = new SessionPositions();
+  readonly #ownWrites: OwnWrites;
+  readonly #check = new WriteCheck();
   readonly #table: string | null;
   readonly #watches: Watches;
 
@@ -136,6 +146,7 @@ export class Client<Row = unknown, Related = unknown> {
     };
     this.#calls = new CallQueue({ ...common, timeoutMs: timeoutOf(timeoutMs) });
     this.#watches = new Watches(common, this.#table);
+    this.#ownWrites = getOrAdd(writesByNodes, nodes.join(), () => new OwnWrites());
   }
 
   /** Resolves when a node has answered. */
@@ -314,10 +325,19 @@ export class Client<Row = unknown, Related = unknown> {
     request: FilterRequest & Record<string, unknown>,
   ): Promise<T> {
     const bytes = request.where.length + request.prefix.length + (request.include?.length ?? 0);
-    const parameters = () => ({ ...request, positions: this.#positionsFor(request.consistency) });
-    const found = (await this.#calls.call({ message, bytes, parameters })) as T;
-    for (const { partition, position } of found.positions) this.#positions.saw(partition, position, found.topic);
-    return found;
+    const ask = async (consistency: ConsistencySymbol): Promise<T> => {
+      const parameters = () => ({ ...request, consistency, positions: this.#positionsFor(consistency) });
+      const found = (await this.#calls.call({ message, bytes, parameters })) as T;
+      for (const { partition, position } of found.positions) this.#positions.saw(partition, position, found.topic);
+      return found;
+    };
+    if (request.consistency !== 'SESSION') return ask(request.consistency);
+    const due = [...writesByNodes.values()].flatMap((writes) => writes.now());
+    const found = await ask('SESSION');
+    if (!this.#check.misses(due, reachedBy(found))) return found;
+    const latest = await ask('LINEARIZABLE');
+    this.#check.learn(due, reachedBy(latest));
+    return latest;
   }
 
   /**
@@ -343,8 +363,9 @@ export class Client<Row = unknown, Related = unknown> {
       wait: choiceOf('wait', waits, wait),
     };
     const bytes = write.key.length + write.value.length;
+    const { count } = this.#ownWrites;
     const written = await this.#calls.call({ message: 'put', bytes, writes: [write.key], parameters: () => write });
-    return this.#writtenOf(written as WrittenData);
+    return this.#writtenOf(written as WrittenData, count);
   }
 
   /** Deletes the key. The key need not exist. */
@@ -369,8 +390,9 @@ export class Client<Row = unknown, Related = unknown> {
     const bytes = bytesOf('key', key);
     const common = { table: this.#table, key: bytes, wait: choiceOf('wait', waits, wait), onlyIf: conditionOf(onlyIf) };
     const parameters = () => ({ ...common, ...more });
+    const { count } = this.#ownWrites;
     const written = await this.#calls.call({ message, bytes: bytes.length, writes: [bytes], parameters });
-    return this.#writtenOf(written as WrittenData);
+    return this.#writtenOf(written as WrittenData, count);
   }
 
   /**
@@ -387,11 +409,12 @@ export class Client<Row = unknown, Related = unknown> {
     const keys = list.map(({ key }) => key);
     const bytes = sizeOf(keys) + sizeOf(list.flatMap(({ value }) => value ?? []));
     const call = { message: 'multiPut', bytes, writes: keys, parameters: () => parameters } as const;
+    const { count } = this.#ownWrites;
     const results = (await this.#calls.call(call)) as EachWritten[];
     checkCount(results, list.length, 'write_outcome_unknown', 504);
     return results.map((each) =>
       'bitacora.rpc.Written' in each
-        ? { status: 'fulfilled', value: this.#writtenOf(each['bitacora.rpc.Written']) }
+        ? { status: 'fulfilled', value: this.#writtenOf(each['bitacora.rpc.Written'], count) }
         : rejectedBy(each),
     );
   }
@@ -420,10 +443,20 @@ export class Client<Row = unknown, Related = unknown> {
     return withTopic(entry, topic);
   }
 
-  #writtenOf({ partition, offset, timestampMs, applied, topic }: WrittenData): Written {
+  #writtenOf({ partition, offset, timestampMs, applied, topic }: WrittenData, countBefore: number): Written {
+    this.#ownWrites.add(topic ?? this.#table ?? undefined, partition, offset + 1, countBefore);
     this.#positions.saw(partition, offset + 1, topic);
     return withTopic({ partition, offset, timestampMs, applied }, topic);
   }
+}
+
+/** Returns how far the node had read the included tables, and the table behind a view, whose positions name its topic. */
+function reachedBy({ positions, tables = [] }: QueryFactsData & Partial<QueryPageData>): Reached[] {
+  const viewed = positions[0]?.topic;
+  return [...tables, ...(viewed ? [{ table: viewed, positions }] : [])].map((each) => ({
+    topic: each.positions[0]?.topic ?? each.table,
+    positions: each.positions.map(({ position }) => position),
+  }));
 }
 
 function levelOf(method: string, options: ReadOptions): ConsistencySymbol {

@@ -12,6 +12,11 @@ export function namedTopic({ name, tableName = name, topic }: TableNames): strin
   return tableName === topic ? undefined : topic;
 }
 
+/** Returns the topic behind a view, or undefined for a table. It tells a client which of its writes the view shows. */
+export function viewedTopic({ name, tableName = name, topic }: TableNames): string | undefined {
+  return name === tableName ? undefined : topic;
+}
+
 /** Whether a client's version or position belongs to another topic than the table's. `named` is the topic that it carries, if any. */
 export function isOtherTopic(named: string | undefined, { name, tableName = name, topic }: TableNames): boolean {
   return (named ?? tableName) !== topic;

@@ -1,11 +1,10 @@
 import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
+import { type Login, Logins, type TokenOptions } from './logins.ts';
 
-export interface ConnectOptions {
+export interface ConnectOptions extends TokenOptions {
   /** The address of a node, or of a proxy in front of several, such as `https://db.example.com`. In a page it may be relative. */
   readonly url: string;
-  /** A token, or a function that returns one. The function is called before the first request, and again when the node refuses the token. */
-  readonly token?: string | (() => string | Promise<string>) | undefined;
   /** The most time that a call may take, with all its attempts; 15,000 by default. */
   readonly timeoutMs?: number | undefined;
   /** The stream of live results counts as broken after this long without a heartbeat; 35,000 by default. */
@@ -21,6 +20,8 @@ export interface HttpRequest {
   readonly isWrite?: boolean;
   /** The function that sends the request; `fetch` by default. */
   readonly via?: Fetch;
+  /** Is called with the login of each attempt. If it throws, the attempt is not sent. */
+  readonly onLogin: (login: Login) => void;
 }
 
 export interface FetchOptions {
@@ -31,66 +32,48 @@ export interface FetchOptions {
 
 export type Fetch = (url: string, options: FetchOptions) => Promise<Response>;
 
-/** A cached token. All requests share it until the node refuses it. */
-interface Login {
-  readonly token: string | undefined;
-  /**
-   * Until this time, a 401 is retried with this token, because it has just replaced a refused one. The node may still have to reload its access file, or to
-   * fetch the issuer's new key, before it accepts the token.
-   */
-  newUntilMs: number;
-}
-
 const firstPauseMs = 100;
 const longestPauseMs = 5_000;
-/** How long a renewed token is retried after a 401. A node needs a moment to reload its access file, or to fetch an issuer's new key. */
-const newTokenPatienceMs = 5_000;
 /** Caps `Retry-After`, because a timer cannot wait much longer. */
 const retryAfterMsMax = 2 ** 30;
 
 /** Sends requests with the token, and turns every failure into a `DatabaseError` that says whether a write may have happened. */
 export class Connection {
+  readonly logins: Logins;
   readonly #url: string;
-  readonly #token: ConnectOptions['token'];
-  #login: Promise<Login> | undefined;
-  #refusedToken: string | undefined;
   /** Whether the last response had `Cache-Control: no-store`. Older nodes do not send that header with rows. */
   #isCachingForbidden: boolean | undefined;
 
-  constructor({ url, token }: ConnectOptions) {
+  constructor(options: ConnectOptions) {
+    const { url } = options;
     const { href } = new URL(url, (globalThis as { location?: { href: string } }).location?.href);
     if (!url || !/^https?:\/\/[^@?#]+$/.test(href)) throw new TypeError('url must be like http://localhost:8082.');
     this.#url = href.replace(/\/$/, '');
-    this.#token = token;
+    this.logins = new Logins(options);
   }
 
-  get renewsToken(): boolean {
-    return typeof this.#token === 'function';
+  /** Returns the login for a request that is made now. */
+  async logIn(signal: AbortSignal): Promise<Login> {
+    try {
+      return await unlessAborted(this.logins.get(), signal);
+    } catch (cause) {
+      if (signal.aborted) throw this.unavailable(cause);
+      throw new DatabaseError({ code: 'login_required', status: 0, detail: 'Got no usable token; see cause.' }, cause);
+    }
   }
 
-  /** Sends a request, and returns what `read` makes of the successful response. It retries only after a 401, and only if `token` is a function. */
+  /**
+   * Sends a request, and returns what `read` makes of the successful response. It retries only after a 401 or a 403,
+   * and only if a function may give another token.
+   */
   async send<R>(request: HttpRequest, signal: AbortSignal, read: (response: Response) => Promise<R>): Promise<R> {
     const { method, path, body, isWrite, via = fetch } = request;
+    const { logins } = this;
     for (let refusals = 0; ; refusals += 1) {
-      this.#login ??= this.#logIn();
-      const pending = this.#login;
-      // Forget the token only if no other call has replaced it yet, so that calls that fail together cause only one renewal.
-      const forgetToken = () => {
-        if (this.#login === pending) this.#login = undefined;
-      };
+      const login = await this.logIn(signal);
+      request.onLogin(login);
       const headers = new Headers(request.headers);
-      let login: Login;
-      try {
-        login = await unlessAborted(pending, signal);
-        if (login.token) headers.set('Authorization', `Bearer ${login.token}`);
-      } catch (cause) {
-        if (signal.aborted) throw this.unavailable(cause);
-        forgetToken();
-        throw new DatabaseError(
-          { code: 'login_required', status: 0, detail: 'Got no usable token; see cause.' },
-          cause,
-        );
-      }
+      if (login.token) headers.set('Authorization', `Bearer ${login.token}`);
       // Send the body as bytes. For a string, `fetch` would add `Content-Type: text/plain`, which the node would store with the value.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
       // A GET must not be served from the browser's cache. But the option `no-store` makes Chromium repeat the CORS preflight, so leave it out if the node's
@@ -116,25 +99,21 @@ export class Connection {
         const detail = 'The write got no clear response, and may take effect. Read the key, or write again.';
         throw new DatabaseError({ code: 'write_outcome_unknown', status: error.status, detail }, error);
       }
-      if (error.status !== 401 || !this.renewsToken) throw error;
-      if (Date.now() < login.newUntilMs) {
+      const isDenied = error.status === 403 && !logins.followsUser;
+      if (!(error.status === 401 || isDenied) || !logins.canRenew) throw error;
+      if (!isDenied && Date.now() < login.newUntilMs) {
         // The token was renewed just now, and the node has refused it. The node may still have to reload its access file or fetch the issuer's new key. So wait
         // and retry with the same token.
         await backOff(refusals, signal);
         if (signal.aborted) throw error;
       } else {
-        this.#refusedToken = login.token ?? '';
-        forgetToken();
+        logins.refuse(login);
         if (refusals > 0) throw error;
+        // Only another token can change a 403.
+        const renewed = isDenied ? await this.logIn(signal).catch(() => undefined) : undefined;
+        if (isDenied && (!renewed?.token || renewed.token === login.token)) throw error;
       }
     }
-  }
-
-  async #logIn(): Promise<Login> {
-    const source = this.#token;
-    const token = typeof source === 'function' ? await source() : source;
-    const replacesRefused = token && this.#refusedToken !== undefined && token !== this.#refusedToken;
-    return { token, newUntilMs: replacesRefused ? Date.now() + newTokenPatienceMs : 0 };
   }
 
   unavailable(cause: unknown): DatabaseError {
@@ -158,10 +137,8 @@ async function errorOf(response: Response): Promise<DatabaseError> {
   if (problem?.code) {
     // Remove the name of a live query from the text. The client numbers these queries itself, so their names mean nothing to its user.
     const detail = problem.detail?.replace(/^In the query "\d+": |(the query) "\d+"/, '$1');
-    return new DatabaseError(
-      { ...problem, detail, retryAfterMs },
-      problem.code === 'position_unknown' ? response : undefined,
-    );
+    const hasPositions = problem.code === 'position_unknown' || problem.code === 'key_not_found';
+    return new DatabaseError({ ...problem, detail, retryAfterMs }, hasPositions ? response : undefined);
   }
   const detail = `Something other than a node responded with ${status}. Check url, and the proxy if there is one.`;
   return new DatabaseError({ code: 'response_unexpected', status, detail, retryAfterMs }, response);

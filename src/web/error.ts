@@ -1,7 +1,7 @@
 import type { ErrorCode as NodeErrorCode } from '../runtime/errors.ts';
 
-/** The error codes that a node sends, plus two that this client produces itself. */
-export type ErrorCode = NodeErrorCode | 'unavailable' | 'response_unexpected';
+/** The error codes that a node sends, plus three that this client produces itself. */
+export type ErrorCode = NodeErrorCode | 'unavailable' | 'response_unexpected' | 'user_changed';
 
 export interface Problem {
   readonly code: ErrorCode;

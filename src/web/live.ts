@@ -1,6 +1,7 @@
 import { backOff, type Connection, type Fetch, isTransient, withTimeout } from './connection.ts';
 import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
+import type { Login } from './logins.ts';
 import { socketOrStream } from './socket.ts';
 
 /**
@@ -34,6 +35,10 @@ export class LiveQueries {
   readonly #subscriptions = new Set<Subscription>();
   readonly #via: Fetch;
   #running: AbortController | undefined;
+  /** The user for whom the stream was last opened. */
+  #user: string | undefined;
+  /** The claims with which the stream was opened. They are undefined while a new stream waits for its token. */
+  #claims: string | undefined;
   /** Whether the user has left the page. The stream is closed then, because a page in the back/forward cache would keep its connection open. */
   #isPageLeft = false;
 
@@ -52,9 +57,21 @@ export class LiveQueries {
     };
   }
 
+  /** Reopens the stream if it was opened for another user than this login's, or with other claims. */
+  follow({ claims }: Login): void {
+    if (this.#claims !== undefined && claims !== this.#claims) this.#restart();
+  }
+
+  /** Records the login of a new stream. Another user gets every result, even one that equals the former user's. */
+  #openAs({ user, claims }: Login): void {
+    if (user !== this.#user) for (const subscription of this.#subscriptions) subscription.last = '';
+    [this.#user, this.#claims] = [user, claims];
+  }
+
   /** Restarts the stream. All restarts in one turn of the event loop lead to one request. */
   #restart(): void {
     this.#running?.abort();
+    this.#claims = undefined;
     this.#running = new AbortController();
     const { signal } = this.#running;
     const page = globalThis as Partial<EventTarget>;
@@ -97,20 +114,29 @@ export class LiveQueries {
    */
   #stream(subscriptions: readonly Subscription[], outer: AbortSignal, onLine?: (line: Line) => void): Promise<void> {
     const body = `{"queries":{${subscriptions.map(({ query }, name) => `"${name}":${query}`)}}}`;
+    const connection = this.#connection;
+    const request = { method: 'POST', path: '/live', body, via: this.#via, onLogin: this.#openAs.bind(this) };
     return withTimeout(this.#silenceMs, outer, (signal, restart) =>
-      this.#connection.send({ method: 'POST', path: '/live', body, via: this.#via }, signal, async (response) => {
+      connection.send(request, signal, async (response) => {
         const reader = response.body!.getReader();
         const decoder = new TextDecoder();
         let hasResults = false;
         try {
           for (let rest = ''; onLine; ) {
             const { done, value } = await reader.read();
-            if (done && hasResults && this.#connection.renewsToken) return;
+            if (done && hasResults && connection.logins.canRenew) return;
             if (done || signal.aborted) throw new Error('The stream has ended.');
             restart();
             const lines = decoder.decode(value, { stream: true }).split('\n');
             lines[0] = rest + lines[0];
             rest = lines.pop()!;
+            if (connection.logins.followsUser) {
+              // Deliver nothing after a change of user. Other claims count only at a heartbeat, which is an empty line,
+              // because a function that makes a new token at each call would otherwise keep all results back.
+              const login = await connection.logIn(signal);
+              if (login.user !== this.#user || lines.includes('')) this.follow(login);
+              signal.throwIfAborted();
+            }
             for (const line of lines.filter((each) => each.trim())) {
               onLine(parse(line) as Line);
               hasResults = true;
@@ -126,7 +152,7 @@ export class LiveQueries {
   #isRefusal(error: DatabaseError): boolean {
     const { code, status } = error;
     return code === 'login_required'
-      ? !this.#connection.renewsToken
+      ? !this.#connection.logins.canRenew
       : status === 501 || (status < 500 && !isTransient(error));
   }
 

@@ -2,6 +2,8 @@ import { backOff, type Connection, type HttpRequest, isTransient, unlessAborted,
 import { DatabaseError } from './error.ts';
 import { isObject, parse, stringify } from './json.ts';
 import type { LiveErrorListener, LiveQueries } from './live.ts';
+import type { Login } from './logins.ts';
+import { type OwnWrite, type OwnWrites, type Reached, WriteCheck } from './own-writes.ts';
 import type {
   AnyRelated,
   Checked,
@@ -49,8 +51,16 @@ export interface TableParts {
   readonly connection: Connection;
   readonly liveQueries: LiveQueries;
   readonly timeoutMs: number;
-  /** The client's tables, by name. */
-  readonly tables: ReadonlyMap<string | undefined, unknown>;
+  readonly ownWrites: OwnWrites;
+}
+
+/** A successful response, or that of a look-up whose key has no value. */
+interface Answer {
+  readonly body: unknown;
+  /** How far the node had read the table: each partition for a query, and only the key's for a look-up. */
+  readonly position: string;
+  /** The topic behind a view, or a table's topic if that has another name than the table. */
+  readonly topic: string | undefined;
 }
 
 /** The rows of one table, which are JSON objects of the type `T`. `R` has the types of included rows. Nothing checks them at run time. */
@@ -59,6 +69,11 @@ export class Table<T, R = AnyRelated> {
   readonly #parts: TableParts;
   /** For each partition, the position after this client's last write, such as `0:42`. Reads send these in the header `Bitacora-Position`. */
   readonly #positions = new Map<number, string>();
+  /** The topic that the last response has named, as that of a view always does. */
+  #topic: string | undefined;
+  /** The writes to `#topic` that `#positions` has taken over, each with its position at that time. */
+  readonly #taken = new WeakMap<OwnWrite, number>();
+  readonly #check = new WriteCheck();
   /** The queue of writes: for each percent-encoded key, a promise that settles when all writes to the key are done. */
   readonly #writes = new Map<string, Promise<unknown>>();
 
@@ -76,12 +91,8 @@ export class Table<T, R = AnyRelated> {
   async get(key: Key, options: ReadOptions & { readonly include?: unknown } = {}): Promise<unknown> {
     checkOptions(options, ['consistency', 'signal', 'include']);
     const include = options.include === undefined ? undefined : stringify(options.include, 'query.include');
-    try {
-      return entryOf(await this.#read('', { key: keyParameter(key), include }, options));
-    } catch (error) {
-      if ((error as DatabaseError).code === 'key_not_found') return undefined;
-      throw error;
-    }
+    const body = await this.#read('', { key: keyParameter(key), include }, options);
+    return body && entryOf(body);
   }
 
   async put(key: Key, value: Writable<T>, options: WriteOptions = {}): Promise<Written> {
@@ -117,8 +128,11 @@ export class Table<T, R = AnyRelated> {
     return this.#parts.liveQueries.add({ query: json, onResult, onError });
   }
 
+  /** Returns the body of the response, or undefined if the key has no value. */
   async #read(path: string, parameters: object, options: ReadOptions, body?: string): Promise<unknown> {
+    const { connection, ownWrites, timeoutMs } = this.#parts;
     let { signal, consistency: wanted } = options;
+    const onLogin = this.#oneUser();
     const request = (): HttpRequest => {
       const positions = [...this.#positions.values()].join();
       const consistency = wanted ?? (positions ? 'session' : undefined);
@@ -127,29 +141,59 @@ export class Table<T, R = AnyRelated> {
         path: path + this.#queryString({ ...parameters, consistency }),
         headers: consistency === 'session' ? { 'Bitacora-Position': positions } : {},
         body,
+        onLogin,
       };
     };
+    const read = async (limited: AbortSignal): Promise<Answer> => {
+      if (wanted) return this.#call(request, limited);
+      const due = ownWrites.now();
+      const assumed = this.#takeWrites();
+      let answer = await this.#call(request, limited);
+      const { topic } = answer;
+      this.#topic = topic;
+      // A session reads a view's table once the client knows its topic, so only the first response can be too old.
+      if (topic && topic !== assumed && due.some(([write]) => write.topic === topic)) {
+        this.#takeWrites();
+        answer = await this.#call(request, limited);
+      }
+      if (!this.#check.misses(due, reachedBy(answer))) return answer;
+      wanted = 'linearizable';
+      answer = await this.#call(request, limited);
+      this.#check.learn(due, reachedBy(answer));
+      return answer;
+    };
     try {
-      return await withTimeout(this.#parts.timeoutMs, signal, async (limited) => {
-        const result = await this.#call(request, limited);
-        if (wanted || !this.#missesWrites(result as Partial<Positions>)) return result;
-        wanted = 'linearizable';
-        return this.#call(request, limited);
-      });
+      const answer = await withTimeout(timeoutMs, signal, read);
+      // A later call may have found another user meanwhile.
+      if (connection.logins.followsUser) onLogin(connection.logins.latest!);
+      return answer.body;
     } catch (error) {
       throw signal?.aborted ? signal.reason : error;
     }
   }
 
-  /** Whether the response's included rows may lack some of this client's writes. That can happen because `session` consistency covers only this table. */
-  #missesWrites({ positions = {} }: Partial<Positions>): boolean {
-    return Object.entries(positions).some(([name, position]) => {
-      const table = this.#parts.tables.get(name) as this | undefined;
-      const read = new Map(position.split(',').map((entry) => [Number.parseInt(entry, 10), entry]));
-      return (
-        table && table !== this && [...table.#positions].some(([partition, own]) => isAhead(own, read.get(partition)))
-      );
-    });
+  /** Adds the client's writes to this table's topic to the session, whatever table they named. Returns that topic. */
+  #takeWrites(): string | undefined {
+    const topic = this.#topic;
+    for (const [write, position] of this.#parts.ownWrites.now()) {
+      if (!topic || write.topic !== topic || this.#taken.get(write) === position) continue;
+      this.#taken.set(write, position);
+      this.#advance(`${write.partition}:${position}@${topic}`);
+    }
+    return topic;
+  }
+
+  /** Returns a check for the logins of one call. It throws if a login is not of the same user as the first. */
+  #oneUser(): (login: Login) => void {
+    const { connection, liveQueries } = this.#parts;
+    let first: Login | undefined;
+    return (login) => {
+      liveQueries.follow(connection.logins.latest ?? login);
+      first ??= login;
+      if (login.user === first.user) return;
+      const detail = 'The user has changed since this call was made. It has written nothing, and returns nothing.';
+      throw new DatabaseError({ code: 'user_changed', status: 0, detail });
+    };
   }
 
   async #write(method: string, key: Key, options: WriteOptions, body?: string): Promise<Written> {
@@ -164,15 +208,21 @@ export class Table<T, R = AnyRelated> {
     if (onlyIf === 'absent') headers['If-None-Match'] = '*';
     else if (onlyIf === 'present') headers['If-Match'] = '*';
     else if (onlyIf !== undefined) headers['If-Match'] = `"${onlyIf.partition}-${onlyIf.offset}${topicSuffix(onlyIf)}"`;
-    const request = { method, path: this.#queryString({ key: text, ttlMs }), headers, body, isWrite: true };
+    const { connection, ownWrites, timeoutMs } = this.#parts;
+    const onLogin = this.#oneUser();
+    const request = { method, path: this.#queryString({ key: text, ttlMs }), headers, body, isWrite: true, onLogin };
     // Each write waits for the earlier writes to the same key. Otherwise an earlier write could reach the node after a later one, because it was retried or
     // used another connection.
     const earlier = this.#writes.get(text);
-    const writing = withTimeout(this.#parts.timeoutMs, signal, async (limited) => {
+    const writing = withTimeout(timeoutMs, signal, async (limited) => {
+      // A write that has to wait belongs to the user who is logged in now.
+      if (earlier !== undefined && connection.logins.followsUser) onLogin(await connection.logIn(limited));
       // Wait for the earlier writes to this key. A timeout can be ignored here: the request below gets the same aborted signal, so it sends nothing and throws
       // `unavailable`.
       if (earlier !== undefined) await unlessAborted(earlier, limited).catch(() => {});
-      const written = (await this.#call(() => request, limited)) as Written;
+      const { count } = ownWrites;
+      const written = (await this.#call(() => request, limited)).body as Written;
+      ownWrites.add(written.topic ?? this.#name, written.partition, written.offset + 1, count);
       this.#advance(`${written.partition}:${written.offset + 1}${topicSuffix(written)}`);
       return written;
     });
@@ -184,12 +234,16 @@ export class Table<T, R = AnyRelated> {
   }
 
   /** Retries transient failures until the signal aborts, but never a write that may have taken effect. */
-  async #call(request: () => HttpRequest, signal: AbortSignal): Promise<unknown> {
+  async #call(request: () => HttpRequest, signal: AbortSignal): Promise<Answer> {
     for (let failures = 0; ; failures += 1) {
+      const attempt = request();
       try {
-        return await this.#parts.connection.send(request(), signal, bodyOf);
+        return await this.#parts.connection.send(attempt, signal, async (response) =>
+          answerOf(response, await bodyOf(response)),
+        );
       } catch (error) {
         if (!(error instanceof DatabaseError) || error.mayBeWritten) throw error;
+        if (error.code === 'key_not_found' && !attempt.isWrite) return answerOf(error.cause as Response, undefined);
         if (error.code === 'position_unknown') this.#resetPositions(error.cause as Response);
         else if (!isTransient(error)) throw error;
         await backOff(failures, signal, error.retryAfterMs);
@@ -228,6 +282,29 @@ function isAhead(position: string, known = ''): boolean {
   const [, offset, topic] = position.split(/[:@]/);
   const [, knownOffset = 0, knownTopic] = known.split(/[:@]/);
   return +offset! > +knownOffset || topic !== knownTopic;
+}
+
+function answerOf({ headers }: Response, body: unknown): Answer {
+  // A test's stand-in for `fetch` may leave out the headers.
+  const position = (body as { position?: string } | undefined)?.position ?? headers?.get('Bitacora-Position') ?? '';
+  return { body, position, topic: headers?.get('Bitacora-Topic') ?? topicIn(position) };
+}
+
+function topicIn(position: string): string | undefined {
+  return /@([^,]+)/.exec(position)?.[1];
+}
+
+/** Returns how far the node had read the included tables, and the table behind a view. */
+function reachedBy({ body, position, topic }: Answer): Reached[] {
+  const tables = Object.entries((body as Partial<Positions> | undefined)?.positions ?? {});
+  const reached = tables.map(([name, each]) => ({ topic: topicIn(each) ?? name, positions: offsetsIn(each) }));
+  return topic ? [...reached, { topic, positions: offsetsIn(position), isPartial: true }] : reached;
+}
+
+function offsetsIn(position: string): number[] {
+  const offsets: number[] = [];
+  for (const [, partition, offset] of position.matchAll(/(\d+):(\d+)/g)) offsets[+partition!] = +offset!;
+  return offsets;
 }
 
 function topicSuffix({ topic }: Version): string {

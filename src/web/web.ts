@@ -1,6 +1,7 @@
 // `bitacora-db/web`: a client on `fetch`, for browsers and Node.js. The build bundles it into one file. docs/WEB.md is its manual.
 import { Connection, type ConnectOptions } from './connection.ts';
 import { LiveQueries } from './live.ts';
+import { OwnWrites } from './own-writes.ts';
 import { checkOptions, Table } from './table.ts';
 import type { AnyRelated } from './types.ts';
 
@@ -23,7 +24,7 @@ const timerMsMax = 2 ** 31 - 1;
 
 /** Creates a client. It sends nothing yet, and needs no closing: only live queries keep a connection open. */
 export function connect(options: ConnectOptions): Database {
-  checkOptions(options, ['url', 'token', 'timeoutMs', 'silenceMs']);
+  checkOptions(options, ['url', 'currentToken', 'token', 'timeoutMs', 'silenceMs']);
   const { timeoutMs = 15_000, silenceMs = 35_000 } = options;
   if (![timeoutMs, silenceMs].every((ms) => ms >= 1 && ms <= timerMsMax)) {
     throw new TypeError(`timeoutMs and silenceMs must be from 1 to ${timerMsMax}.`);
@@ -31,7 +32,8 @@ export function connect(options: ConnectOptions): Database {
   const connection = new Connection(options);
   // Each name gets one `Table`, because that object remembers the client's writes.
   const tables = new Map<string | undefined, unknown>();
-  const parts = { connection, liveQueries: new LiveQueries(connection, silenceMs), timeoutMs, tables };
+  const ownWrites = new OwnWrites();
+  const parts = { connection, liveQueries: new LiveQueries(connection, silenceMs), timeoutMs, ownWrites };
   return {
     table<T, R>(name?: string): Table<T, R> {
       if (!tables.has(name)) tables.set(name, new Table(name, parts));

@@ -1,5 +1,6 @@
 import type { LogFn } from 'pino';
 import { plain, type TableFormat } from '../../src/formats/format.ts';
+import type { NamedView } from '../../src/formats/query/named-view.ts';
 import type { Appended, AppendRecord, LogReader, PartitionEnds, ReadFrom, ReadHandler } from '../../src/kafka/log.ts';
 import { type Partitioner, partitioners } from '../../src/kafka/partitioner.ts';
 import { type Clock, systemClock } from '../../src/runtime/clock.ts';
@@ -96,6 +97,7 @@ export interface NodeOptions {
   name?: string;
   /** Tables of other test nodes, which this one serves too. */
   otherTables?: readonly Table[];
+  views?: readonly NamedView[];
   partitions?: number;
   valueBytesMax?: number;
   readTimeoutMs?: number;
@@ -172,6 +174,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   });
   if (orderedIndex === 'unfinished') table.store.buildIndex = () => true;
   const { host = '127.0.0.1', port = 0, anyHost = true, allowedOrigins = [], clusterSecret } = options;
+  if (options.views !== undefined) table.views = new Map(options.views.map((view) => [view.name, view]));
   const tables = new Tables([table, ...(options.otherTables ?? [])]);
   const { memory = new MemoryBudget(2 ** 30) } = options;
   const facts = { version, settings: { PARTITIONER: 'murmur2' }, maxMessageBytes: valueBytesMax, memory };

@@ -1,5 +1,5 @@
 import { connect } from 'bitacora-db/web';
-import { logIn, logOut, token } from './login.js';
+import { currentToken, logIn, logOut } from './login.js';
 import settings from './settings.js';
 
 const user = await logIn();
@@ -11,7 +11,7 @@ document.querySelector('#log-out').addEventListener('click', logOut);
 for (const link of document.querySelectorAll('nav a')) link.ariaCurrent = link.href === location.href ? 'page' : null;
 
 // No query names the company. The node takes it from the token.
-const orders = connect({ url: settings.nodeUrl, token }).table('my_orders');
+const orders = connect({ url: settings.nodeUrl, currentToken }).table('my_orders');
 const where = status === null ? {} : { status };
 
 orders.live({ where, sort: ['-id'], limit: 50, include: ['lines'] }, showOrders, showError);

@@ -11,7 +11,7 @@ const server = await oauth.processDiscoveryResponse(issuer, await oauth.discover
 
 const load = (name) => JSON.parse(sessionStorage.getItem(name));
 const save = (name, value) => sessionStorage.setItem(name, JSON.stringify(value));
-let givenToken;
+let renewal;
 
 /** Resolves with the user's claims. If nobody is logged in, it leaves the page for the provider. */
 export async function logIn() {
@@ -25,17 +25,27 @@ export async function logIn() {
   return user;
 }
 
-/** The web client calls this at first, and again when the node refuses the token, as it does once that has expired. */
-export async function token() {
-  const tokens = load('tokens');
-  if (tokens.access_token === givenToken) {
-    const response = await oauth.refreshTokenGrantRequest(server, client, oauth.None(), tokens.refresh_token, options);
-    // The provider has ended the session.
-    if (response.status === 400) return beginLogin();
-    save('tokens', { ...tokens, ...(await oauth.processRefreshTokenResponse(server, client, response)) });
+/** The web client calls this for each request. Calls that find the token about to expire share one renewal. */
+export async function currentToken() {
+  if (load('tokens')?.renewAtMs <= Date.now()) {
+    renewal ??= renew().finally(() => {
+      renewal = undefined;
+    });
+    await renewal;
   }
-  givenToken = load('tokens').access_token;
-  return givenToken;
+  return load('tokens')?.access_token;
+}
+
+async function renew() {
+  const tokens = load('tokens');
+  const response = await oauth.refreshTokenGrantRequest(server, client, oauth.None(), tokens.refresh_token, options);
+  // The provider has ended the session.
+  if (response.status === 400) return beginLogin();
+  saveTokens({ ...tokens, ...(await oauth.processRefreshTokenResponse(server, client, response)) });
+}
+
+function saveTokens(tokens) {
+  save('tokens', { ...tokens, renewAtMs: Date.now() + (tokens.expires_in - 10) * 1000 });
 }
 
 export function logOut() {
@@ -67,7 +77,7 @@ async function finishLogin(answer) {
   const code = oauth.validateAuthResponse(server, client, answer, attempt.state);
   const sent = oauth.authorizationCodeGrantRequest(server, client, oauth.None(), code, home, attempt.verifier, options);
   const tokens = await oauth.processAuthorizationCodeResponse(server, client, await sent);
-  save('tokens', tokens);
+  saveTokens(tokens);
   save('user', oauth.getValidatedIdTokenClaims(tokens));
 }
 

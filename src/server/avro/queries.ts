@@ -12,7 +12,7 @@ import { shownType } from '../../formats/kept/row-note.ts';
 import { parseQuery } from '../../formats/query/query.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Consistency, QueryResult } from '../../table/table.ts';
-import { namedTopic } from '../other-topic.ts';
+import { namedTopic, viewedTopic } from '../other-topic.ts';
 import { writableTimeMs } from './encoders.ts';
 
 const pageOptions = { lengthMax: 4 * 1024 * 1024, showsKeys: false };
@@ -82,7 +82,8 @@ function factsOf(
   table: TableApi,
 ): QueryFactsData {
   const topic = namedTopic(table) ?? null;
-  return { index: index ?? null, examined, notJson, positions: positionsOf(positions, topic), topic };
+  const named = positionsOf(positions, viewedTopic(table) ?? topic);
+  return { index: index ?? null, examined, notJson, positions: named, topic };
 }
 
 function positionsOf(positions: readonly number[], topic: string | null): PositionData[] {

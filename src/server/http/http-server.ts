@@ -45,6 +45,7 @@ import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestTurns } from './request-turns.ts';
 import { type FieldText, keepAliveTimeoutMs, ResponseWriter } from './response-writer.ts';
 import { type Route, routes } from './routes.ts';
+import { viewField } from './session-position.ts';
 import { sqlBodyLimit } from './sql.ts';
 import { StalledConnections } from './stalled-connections.ts';
 import { mayFailByTopic, tableProblem } from './table-problem.ts';
@@ -331,6 +332,7 @@ export class HttpServer implements Service {
       format: table.format,
       topic: namedTopic(table),
       more: moreOf(found),
+      fields: viewField(table),
     };
   }
 

@@ -9,7 +9,7 @@ import { prepareEntries } from './json.ts';
 import { readQuery } from './parameters.ts';
 import type { QueryResponse } from './query.ts';
 import { plainResponse, type Representation, representationOf } from './read.ts';
-import type { ResponseWriter } from './response-writer.ts';
+import type { FieldText, ResponseWriter } from './response-writer.ts';
 import type { WebGuard } from './web-guard.ts';
 
 /** A parsed `GET /rpc?key=` request that may be answered from memory, without node:http. */
@@ -44,6 +44,8 @@ export interface Recalled {
   readonly topic?: string | undefined;
   /** The JSON members that `include` adds to the entry. */
   readonly more?: string | undefined;
+  /** Further header fields of the response. */
+  readonly fields?: FieldText;
 }
 
 export interface PlainReadsOptions {
@@ -163,7 +165,7 @@ export class PlainReads {
       more,
     );
     this.#options.count?.(credentials);
-    responses.sendTo(socket, 200, fields, body);
+    responses.sendTo(socket, 200, fields + (recalled.fields ?? ''), body);
     return true;
   }
 

@@ -13,7 +13,7 @@ import { invalid, memberTexts, text } from './json-members.ts';
 import type { Call } from './operation.ts';
 import { consistencyOf } from './read.ts';
 import type { FieldText } from './response-writer.ts';
-import { ageFields, formatAllPositions, positionField, sinceMember } from './session-position.ts';
+import { ageFields, formatAllPositions, positionField, sinceMember, viewField } from './session-position.ts';
 
 const bodyBytesMax = 256 * 1024;
 export const pageOptions = { lengthMax: 16 * 1024 * 1024, showsKeys: true, explains: true };
@@ -165,7 +165,7 @@ export function responseOf(
     moreMembers +
     (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);
   return {
-    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${ageFields(table.facts, included?.staleMs)}`,
+    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${viewField(table)}${ageFields(table.facts, included?.staleMs)}`,
     body,
   };
 }

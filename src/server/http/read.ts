@@ -12,7 +12,7 @@ import { hintsMember, jsonEntry, prepareEntries, versionText } from './json.ts';
 import type { Call } from './operation.ts';
 import { problemOf } from './problem.ts';
 import type { FieldText } from './response-writer.ts';
-import { ageFields, formatPosition, parsePositions, topicSuffix } from './session-position.ts';
+import { ageFields, formatPosition, parsePositions, topicSuffix, viewField } from './session-position.ts';
 
 export type Representation = 'json' | 'bytes' | 'text';
 
@@ -70,7 +70,7 @@ function showReading(call: Call, found: FoundIncluding, headers?: HeaderList): v
   const { format } = table;
   const representation = representationOf(request);
   const topic = namedTopic(table);
-  const fields = fieldsOf(reading, topic) + ageFields(table.facts, found.tables?.staleMs);
+  const fields = fieldsOf(reading, topic) + viewField(table) + ageFields(table.facts, found.tables?.staleMs);
   const more = moreOf(found);
   const send = () => sendReading(call, key, reading, { fields, representation, format, topic, headers, more });
   const pending = representation === 'json' ? prepareEntries(format, [[key, reading.found]]) : undefined;

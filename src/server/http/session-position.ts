@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { Table } from '../../table/table.ts';
-import { foreignPosition, isOtherTopic, type TableNames } from '../other-topic.ts';
+import { foreignPosition, isOtherTopic, type TableNames, viewedTopic } from '../other-topic.ts';
 import type { FieldText } from './response-writer.ts';
 
 const entriesMax = 4096;
@@ -37,6 +37,12 @@ export function formatAllPositions(positions: readonly number[], topic: string |
 /** Returns the header `Bitacora-Position`. Returns nothing if there are no positions or the header would be too long; the body has them too. */
 export function positionField(positions: string): FieldText {
   return positions === '' || positions.length > positionHeaderMax ? '' : `Bitacora-Position: ${positions}\r\n`;
+}
+
+/** Returns the header `Bitacora-Topic` for a view, and nothing for a table. */
+export function viewField(table: TableNames): FieldText {
+  const topic = viewedTopic(table);
+  return topic === undefined ? '' : `Bitacora-Topic: ${topic}\r\n`;
 }
 
 /**

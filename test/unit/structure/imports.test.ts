@@ -99,7 +99,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   sql: ['service.ts', 'limits.ts', 'sql-error.ts', 'statement.ts', 'binary-forms.ts'],
   embed: ['embed.ts'],
   console: ['where.js'],
-  web: ['types.ts'],
+  web: ['types.ts', 'own-writes.ts'],
   server: [
     'node.ts',
     'explore/explorer.ts',

@@ -1,0 +1,140 @@
+import { mock } from 'node:test';
+import { expect } from 'chai';
+import { type Client, connect } from '../../../src/client/client.ts';
+import { NamedView } from '../../../src/formats/query/named-view.ts';
+import { Metrics } from '../../../src/runtime/metrics.ts';
+import { AvroServer } from '../../../src/server/avro/avro-server.ts';
+import { Tables } from '../../../src/server/tables.ts';
+import { linearizable } from '../../../src/table/consistency.ts';
+import { OwnWrites, WriteCheck } from '../../../src/web/own-writes.ts';
+import { connect as connectWeb } from '../../../src/web/web.ts';
+import { CopiedTopic } from '../../support/copy-rig.ts';
+import { startReadyNode, type TestNode } from '../../support/http-node.ts';
+import { keepingLogger } from '../../support/replica-rig.ts';
+import { until } from '../../support/until.ts';
+
+const cases = [
+  { what: 'a table', name: 'test', writtenAs: 'test' },
+  { what: 'the default table', name: 'test', writtenAs: undefined },
+  { what: 'a table whose topic has another name', name: 'people', writtenAs: 'people' },
+];
+
+for (const { what, name, writtenAs } of cases) {
+  describe(`a read at a lagging node, after a write to ${what}`, () => {
+    const include = { person: { table: name, key: 'person' } };
+    const cleanups: (() => unknown)[] = [];
+    /** Takes the writes. */
+    let ahead: TestNode;
+    /** Takes the reads. It reads no record until a request has to wait for one. */
+    let behind: TestNode;
+    let orders: CopiedTopic;
+
+    beforeEach(async () => {
+      orders = new CopiedTopic('orders', {});
+      await orders.table.run();
+      await until(() => orders.table.isReadyHere);
+      orders.write('o', '{"person":"k"}');
+      await orders.table.scanHere(linearizable);
+      ahead = await startReadyNode({ name, partitions: 3 });
+      const views = [new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] })];
+      behind = await startReadyNode({ name, partitions: 3, views, otherTables: [orders.table] });
+      cleanups.push(() => Promise.all([ahead.stop(), behind.stop(), orders.table.stop()]));
+      // The nodes have a log each, so that only one of them lags. Both logs get each record.
+      const append = ahead.log.append.bind(ahead.log);
+      mock.method(ahead.log, 'append', async (...record: Parameters<typeof append>) => {
+        behind.log.holdAfter(0);
+        await behind.log.append(...record);
+        return append(...record);
+      });
+      const { replica } = behind.table;
+      const reaches = replica.reaches.bind(replica);
+      mock.method(replica, 'reaches', (...wait: Parameters<typeof reaches>) => {
+        behind.log.release();
+        return reaches(...wait);
+      });
+    });
+    afterEach(async () => {
+      mock.restoreAll();
+      for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+    });
+
+    async function clientOf(node: TestNode, table: string | undefined): Promise<Client> {
+      const server = new AvroServer({
+        ...{ tables: new Tables([node.table, orders.table]), tls: undefined, access: undefined, host: '127.0.0.1' },
+        ...{ port: 0, http: node, clock: node.clock, logger: keepingLogger([]) },
+        metrics: new Metrics({ process: false }),
+      });
+      await server.run();
+      const client = await connect({ nodes: [`127.0.0.1:${server.port}`], ...(table && { table }) });
+      cleanups.push(() => client.close().then(() => server.stop()));
+      return client;
+    }
+
+    it("includes the write in the TypeScript client's views and included rows", async () => {
+      const [writer, view, parent] = await Promise.all([
+        clientOf(ahead, writtenAs),
+        clientOf(behind, 'all'),
+        clientOf(behind, 'orders'),
+      ]);
+      await writer.put('k', '{"n":1}');
+      expect(await view.count({ consistency: 'local' })).to.equal(0);
+      expect(await view.count()).to.equal(1);
+      await writer.putMany([{ key: 'k', value: '{"n":2}' }]);
+      expect((await view.query().next()).value?.value).to.deep.equal({ n: 2 });
+      await writer.put('k', '{"n":3}');
+      expect((await parent.query({ include }).next()).value?.included).to.deep.equal({ person: { n: 3 } });
+      await writer.delete('k');
+      expect((await view.groups({ by: ['n'] }).next()).value).to.equal(undefined);
+    });
+
+    it("includes the write in the web client's views and included rows", async () => {
+      const send = fetch;
+      const levels: unknown[] = [];
+      mock.method(globalThis, 'fetch', (address: string, options: RequestInit) => {
+        const url = new URL(address);
+        if (/GET|POST/.test(options.method!)) url.port = String(behind.port);
+        levels.push(url.searchParams.get('consistency'));
+        return send(url, options);
+      });
+      const db = connectWeb({ url: `http://127.0.0.1:${ahead.port}` });
+      const [writer, view] = [db.table(writtenAs), db.table('all')];
+      await writer.put('k', { n: 1 });
+      expect(await view.get('k', { consistency: 'local' })).to.equal(undefined);
+      expect((await view.get('k'))?.value).to.deep.equal({ n: 1 });
+      await writer.put('k', { n: 2 });
+      expect((await view.get('k'))?.value).to.deep.equal({ n: 2 });
+      await writer.put('k', { n: 4 });
+      expect((await view.query({})).entries[0]?.value).to.deep.equal({ n: 4 });
+      // A view's reads need no answer from Kafka if the write has told its topic.
+      expect(levels.includes('linearizable')).to.equal(writtenAs === undefined);
+      await writer.put('k', { n: 3 });
+      expect((await db.table('orders').get('o', { include }))?.included).to.deep.equal({ person: { n: 3 } });
+      await writer.delete('k');
+      expect(await view.get('k')).to.equal(undefined);
+    });
+  });
+}
+
+describe('the check for missing writes', () => {
+  const at = (position: number) => [{ topic: 'orders', positions: [position] }];
+
+  it('repeats only one read for writes that turn out to be in another topic', () => {
+    const [writes, check] = [new OwnWrites(), new WriteCheck()];
+    writes.add('people', 0, 90, writes.count);
+    expect(check.misses(writes.now(), at(5))).to.equal(false);
+    writes.add(undefined, 0, 90, writes.count);
+    expect(check.misses(writes.now(), at(5))).to.equal(true);
+    check.learn(writes.now(), at(5));
+    writes.add(undefined, 0, 91, writes.count);
+    expect(check.misses(writes.now(), at(5))).to.equal(false);
+  });
+
+  it('keeps the higher of two concurrent writes, and follows a topic that begins again', () => {
+    const [writes, check] = [new OwnWrites(), new WriteCheck()];
+    for (const position of [90, 89]) writes.add('orders', 0, position, 0);
+    expect(check.misses(writes.now(), at(89))).to.equal(true);
+    check.learn(writes.now(), at(0));
+    writes.add('orders', 0, 1, writes.count);
+    expect([0, 1].map((position) => check.misses(writes.now(), at(position)))).to.deep.equal([true, false]);
+  });
+});
