@@ -308,16 +308,18 @@ export class Table implements Service {
   get troubles(): Trouble[] {
     const { ready, reason = 'the table is not ready', logAnswers, skipped } = this.status();
     const { values, tombstones } = this.store.size;
-    const { orphan } = this;
-    const reading = this.replica.troubles;
+    const orphan = this.replica.hasCaughtUp ? this.orphan : undefined;
+    const missing =
+      orphan === undefined ? [] : [trouble('shard_missing', ready ? `no node serves partition ${orphan}` : reason)];
+    const reading = [...this.replica.troubles, ...missing];
     // While Kafka does not respond, that explains why writes fail.
     const whyWritesFail = logAnswers ? this.#parts.log.whyWritesFail?.() : undefined;
     const all = [
       ...(whyWritesFail === undefined ? [] : [trouble('writes_fail', whyWritesFail)]),
-      ...(ready || reading.length > 0 ? reading : [trouble('catching_up', reason)]),
+      ...reading,
+      ...(ready || reading.some(({ severity }) => severity === 'error') ? [] : [trouble('catching_up', reason)]),
       // With SHARD, one node cannot tell whether the whole table is empty.
       ...(ready && values + tombstones === 0 && this.shard === undefined ? emptiness(skipped) : []),
-      ...(ready && orphan !== undefined ? [trouble('shard_missing', `no node serves partition ${orphan}`)] : []),
       ...(this.indexes?.troubles ?? []),
     ];
     return all.map((each) => (each.code === 'kafka_unreachable' ? each : { ...each, table: this.name }));
