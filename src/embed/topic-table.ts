@@ -351,13 +351,15 @@ export class TopicTable<V, K = string> extends Openable {
     const { signal } = this.#closing;
     const leaving = new AbortController();
     const query = options.where === undefined ? undefined : this.#api.watches.filter(filter, leaving.signal);
-    const next = await this.#api.watches.rows({ prefix: texts.prefix ?? Buffer.alloc(0) });
+    const prefix = texts.prefix ?? noBytes;
+    const next = await this.#api.watches.rows({ prefix });
+    const expiries = this.#api.watches.expiries(prefix, leaving.signal);
     let after: WatchPosition | 'start' | 'now' = (options.initial ?? true) ? 'start' : 'now';
     let isSynced = false;
     try {
       while (!signal.aborted) {
         try {
-          const request = { after, query, limit: pageEntries, waitMs: isSynced ? waitMs : 0, signal };
+          const request = { after, query, expiries, limit: pageEntries, waitMs: isSynced ? waitMs : 0, signal };
           const page: ChangePage = await this.#whenReady(() => next(request));
           for (const { key, record, gone, isUnmatched } of page.changes) {
             const { partition, offset } = record;

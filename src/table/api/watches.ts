@@ -5,6 +5,7 @@ import type { WatchedRows } from '../keys/row-watch.ts';
 import { checkLimit } from '../read/scan.ts';
 import type { View } from '../view.ts';
 import type { ChangePage } from '../watch/change.ts';
+import { Expiries } from '../watch/expiries.ts';
 import type { KeyListener } from '../watch/key-listeners.ts';
 import { WatchFilter, type WatchRequest, watchSelected } from '../watch/watch-filter.ts';
 import { ApiGroup } from './api-group.ts';
@@ -21,6 +22,13 @@ export class WatchApi extends ApiGroup {
     const { kind, format } = this.table;
     kind.checkQuery?.({ filter });
     return new WatchFilter(filter.fixedFor('A watch').typed(format.value.types), format, signal);
+  }
+
+  /** Collects the expiries of the keys with the prefix for one watcher of their rows, until `signal` aborts. */
+  expiries(prefix: Buffer, signal: AbortSignal): Expiries {
+    const { store, clock, keys } = this.table;
+    const rowOf = (key: Buffer): string => keys.finder?.index.placeOf(key) ?? key.toString('latin1');
+    return new Expiries({ store, clock, rowOf }, prefix, signal);
   }
 
   /** Counts a stream or a long poll among the user's watches, until the returned function is called. Throws `too_many_requests`. */
@@ -81,12 +89,12 @@ export class WatchApi extends ApiGroup {
       // Check the key of each change as well. The watched key text may match stored keys under several of the client's prefixes, and the client's right to one
       // of those prefixes may have been revoked during the wait.
       if ('key' in keys && page.changes.some(({ key }) => !view.has(key))) throw rights.refusal('read');
-      return page;
+      return request.expiries?.withoutRepeats(page) ?? page;
     };
-    return async ({ after, query, limit, waitMs, signal }) => {
+    return async ({ after, query, expiries, limit, waitMs, signal }) => {
       checkLimit(limit);
       if ('prefix' in keys && keys.prefix.length > 0) table.kind.refuse?.('prefix', table.name);
-      const request = { keys, after, query, limit, waitMs, signal };
+      const request = { keys, after, query, expiries, limit, waitMs, signal };
       if (!table.kind.hasRecords) return next(request);
       return watchSelected(next, request, table.clock, (changes) =>
         changes.filter(({ gone, record }) => gone === undefined && rights.view('read').seesRecord(record)),

@@ -33,5 +33,5 @@ export async function watchStoredKeys(table: WatchedTable, request: WatchRequest
       scan.check();
     }
   }
-  return changes.next(request);
+  return request.expiries?.next(request, (each) => changes.next(each)) ?? changes.next(request);
 }

@@ -6,6 +6,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, paced } from '../../runtime/turns.ts';
 import type { Change, ChangePage, WatchedKeys } from './change.ts';
 import { Decoded } from './decoded.ts';
+import type { Expiries } from './expiries.ts';
 import type { WatchPosition } from './watch-position.ts';
 
 export interface WatchRequest {
@@ -19,6 +20,8 @@ export interface WatchRequest {
    * value, before or after the change. If this flag is true, no change is skipped in that way. The caller applies the filter in either case.
    */
   readonly needsAll?: boolean;
+  /** Adds the expiry of values whose tombstones have not come. */
+  readonly expiries?: Expiries | undefined;
   /** The most changes in a page. */
   readonly limit: number;
   /** How long to wait for a change before returning an empty page. */

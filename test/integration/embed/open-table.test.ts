@@ -120,6 +120,24 @@ describe(`openTable on ${kafkaName}`, () => {
     expect(seen).to.deep.equal(['put eu/a', 'put eu/b', 'synced', 'delete eu/a']);
   });
 
+  it('tells of an expiry without a node, also if the key has a format', async () => {
+    const brokers = kafka.brokerList.split(',');
+    const table = await openTable({ brokers, topic, key: json<object>(), value: string });
+    open.push(table as unknown as TopicTable<unknown>);
+    const seen: unknown[] = [];
+    for await (const change of table.changes()) {
+      if (change.type === 'synced') await table.put({ id: 1 }, 'session', { ttlMs: 300 });
+      if (change.type !== 'delete') continue;
+      seen.push([change.key, change.reason]);
+      if (change.reason === 'deleted') break;
+      await table.delete({ id: 2 });
+    }
+    expect(seen).to.deep.equal([
+      [{ id: 1 }, 'expired'],
+      [{ id: 2 }, 'deleted'],
+    ]);
+  });
+
   it('shares one Kafka, and forgets what expires', async () => {
     const other = freshTopicName('embed');
     await using shared = new Kafka({ brokers: kafka.brokerList.split(',') });
