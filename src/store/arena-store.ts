@@ -2,6 +2,7 @@ import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
 import { copyBytes } from './chunk-arena.ts';
 import { Compactor, type Room } from './compactor.ts';
 import { bestOf, valuesAmong } from './copies.ts';
+import { copyOfDrops, type Drops, type Forgetting } from './drops.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
 import { copyOf, pairOf, stateOf } from './entry-results.ts';
@@ -76,6 +77,7 @@ export class ArenaStore implements Store {
   tombstoneRetentionMs: number;
   readonly listeners = new Listeners();
   guard: DropGuard | undefined;
+  drops: Drops = { to: [] };
   readonly rows: Rows | undefined;
   readonly expiries: ExpiryTimes;
   readonly #sizes: ArenaSizes;
@@ -97,7 +99,6 @@ export class ArenaStore implements Store {
   /** The number of beaten copies, which lose to a copy of their key in another partition. While it is 0, a write needs only one hash look-up. */
   #beatenCount = 0;
   #splitKeys = 0;
-  #droppedTo: number[] = [];
   #keyBytes = 0;
   #valueBytes = 0;
 
@@ -117,6 +118,7 @@ export class ArenaStore implements Store {
     this.#sweeper = new Sweeper(this.#entries, {
       listeners: this.listeners,
       guard: () => this.guard,
+      extraRetentionMs: () => this.tombstoneRetentionMs - this.#storedRetentionMs,
       hasSplitKeys: () => this.#beatenCount > 0,
       copiesOf: (bytes, start, end) => this.#copiesOf(this.#hash(bytes, start, end), bytes, start, end),
       drop: (reference) => this.#changing(() => this.#drop(reference)),
@@ -218,7 +220,18 @@ export class ArenaStore implements Store {
   }
 
   delete(record: RecordView, nowMs: number): boolean {
-    return this.#changing(() => this.#write(record, true, nowMs + this.tombstoneRetentionMs));
+    return this.#changing(() => this.#write(record, true, nowMs + this.#storedRetentionMs));
+  }
+
+  get #storedRetentionMs(): number {
+    this.drops.retentionMs ??= this.tombstoneRetentionMs;
+    return this.drops.retentionMs;
+  }
+
+  forget(forgetting: Forgetting): boolean {
+    const hasEnded = this.#building === undefined && this.#sweeper.forgetSome(forgetting, this.drops);
+    this.listeners.endBatch();
+    return hasEnded;
   }
 
   sweep(nowMs: number, entriesMax: number, expired?: ExpiredValues): boolean {
@@ -300,7 +313,7 @@ export class ArenaStore implements Store {
     this.#tombstones = 0;
     this.#beatenCount = 0;
     this.#splitKeys = 0;
-    this.#droppedTo = [];
+    this.drops = { to: [] };
     this.#keyBytes = 0;
     this.#valueBytes = 0;
     this.guard?.cleared();
@@ -328,7 +341,7 @@ export class ArenaStore implements Store {
 
   /** Starts a dump, which copies all entries in steps. Clearing the store invalidates the dump. */
   dump(): StoreDump {
-    return new StoreDump(this.#entries, this.#table, this.#isIndexed ? this.#index : undefined);
+    return new StoreDump(this.#entries, this.#table, this.#isIndexed ? this.#index : undefined, this.drops);
   }
 
   /** Clears the store, and returns a `StoreRestore` that fills it from a dump. `hash` must be the function that made the dump's key hashes. */
@@ -341,6 +354,7 @@ export class ArenaStore implements Store {
       this.#hash = hash;
       if (hash.seed !== undefined) this.#share?.tell({ seed: hash.seed });
       table.show();
+      this.drops = copyOfDrops(totals.drops);
       this.#values = valuesAmong(totals);
       this.#tombstones = totals.tombstones;
       this.#beatenCount = totals.beaten;
@@ -390,7 +404,7 @@ export class ArenaStore implements Store {
   }
 
   get droppedTo(): readonly number[] {
-    return this.#droppedTo;
+    return this.drops.to;
   }
 
   get #sorted(): OrderedIndex {
@@ -545,7 +559,7 @@ export class ArenaStore implements Store {
   #drop(reference: number): void {
     const entries = this.#entries;
     const { chunk, keyStart, keyEnd, partition, offset } = entries.read(reference);
-    this.#droppedTo[partition] = Math.max(offset + 1, this.#droppedTo[partition] ?? 0);
+    this.drops.to[partition] = Math.max(offset + 1, this.drops.to[partition] ?? 0);
     const { bytes } = chunk;
     const hash = this.#hash(bytes, keyStart, keyEnd);
     const keyId = entries.read(reference).isBeaten ? -1 : entries.cursor.id;

@@ -1,5 +1,6 @@
 import { Chunk, copyBytes, granuleBytes } from './chunk-arena.ts';
 import { CopyCount } from './copies.ts';
+import type { Drops } from './drops.ts';
 import { type DumpPart, keyOrderName, keyOrderPieces } from './dump-parts.ts';
 import type { Entries } from './entries.ts';
 import { EntryCursor, writeId } from './entry-layout.ts';
@@ -98,6 +99,8 @@ export class EntryBlock {
 export class StoreDump {
   /** Counts the beaten copies among the entries taken so far. */
   readonly copies = new CopyCount();
+  /** The store's own object, which goes on changing during the dump. */
+  readonly drops: Readonly<Drops>;
   readonly #entries: Entries;
   readonly #table: KeyTable;
   /**
@@ -115,7 +118,8 @@ export class StoreDump {
   /** The method `#touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot remove those reads. */
   readonly #touched = new Uint32Array(1);
 
-  constructor(entries: Entries, table: KeyTable, index: OrderedIndex | undefined) {
+  constructor(entries: Entries, table: KeyTable, index: OrderedIndex | undefined, drops: Drops) {
+    this.drops = drops;
     this.#index = entries.freeIdCount > Math.max(freeIdsMax, entries.idEnd / 2) ? undefined : index;
     if (this.#index !== undefined) entries.idHolders += 1;
     this.#entries = entries;

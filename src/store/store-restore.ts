@@ -1,4 +1,5 @@
 import { granuleBytes } from './chunk-arena.ts';
+import type { Drops } from './drops.ts';
 import type { Entries } from './entries.ts';
 import { isBeatenAt, readExpiry, readId } from './entry-layout.ts';
 import type { ExpiryTimes } from './expiry-times.ts';
@@ -15,6 +16,7 @@ const idsPerStep = 131_072;
 
 /** The total counts and sizes of the entries in a snapshot that is being restored. */
 export interface DumpTotals {
+  readonly drops?: Drops | undefined;
   readonly entries: number;
   readonly tombstones: number;
   /** The number of beaten copies, as `CopyCount` counts them. */

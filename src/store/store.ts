@@ -1,5 +1,6 @@
 import type { Memory } from './chunk-arena.ts';
 import type { Copy } from './copies.ts';
+import type { Drops, Forgetting } from './drops.ts';
 import type { ExpiryTimes } from './expiry-times.ts';
 import type { Listeners } from './listeners.ts';
 import type { RecordView, StoredValue } from './record-types.ts';
@@ -78,7 +79,7 @@ export interface Store {
   /** Stores a record's value, copying the key and the value out of its buffer. Returns whether anything changed. */
   put(record: RecordView): boolean;
 
-  /** Deletes a key by storing a tombstone, which stays for at least `tombstoneRetentionMs` from `nowMs`. Returns whether anything changed. */
+  /** Deletes a key by storing a tombstone, which `sweep` keeps for `tombstoneRetentionMs` from `nowMs`. Returns whether anything changed. */
   delete(record: RecordView, nowMs: number): boolean;
 
   /**
@@ -88,6 +89,12 @@ export interface Store {
    * while, so that a node can write tombstones for them.
    */
   sweep(nowMs: number, entriesMax: number, expired?: ExpiredValues): boolean;
+
+  /**
+   * Drops tombstones before their time, continuing where the last call ended. Returns true at the end of the store. The
+   * caller must know that these tombstones hide nothing: unlike `sweep`, this asks neither listeners nor the `guard`.
+   */
+  forget(forgetting: Forgetting): boolean;
 
   /**
    * Drops every copy whose offset is below the start of its partition, in steps of a few milliseconds. The store may change between steps, but must
@@ -103,7 +110,7 @@ export interface Store {
 
   readonly size: StoreSize;
 
-  /** The topic's `delete.retention.ms`. */
+  /** The topic's `delete.retention.ms`. A change also applies to the tombstones that the store has already. */
   tombstoneRetentionMs: number;
 
   /** Whether the store supports scans. */
@@ -138,10 +145,12 @@ export interface Store {
   changes(range: KeyRange, since: readonly number[] | undefined, nowMs: number): ChangedKeys;
 
   /**
-   * For each partition, the offset after the highest one that `sweep` or `dropBefore` has dropped. If `changes` is given a lower position, it may
+   * For each partition, the offset after the highest one that the store has dropped. If `changes` is given a lower position, it may
    * miss some keys.
    */
   readonly droppedTo: readonly number[];
+
+  readonly drops: Readonly<Drops>;
 
   readonly memory: StoreMemory;
 

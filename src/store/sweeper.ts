@@ -1,4 +1,5 @@
 import { rankMs } from './copies.ts';
+import type { Drops, Forgetting } from './drops.ts';
 import { type Entries, EntryWalk } from './entries.ts';
 import type { EntryCursor } from './entry-layout.ts';
 import type { Listeners } from './listeners.ts';
@@ -8,6 +9,8 @@ import type { DropGuard, ExpiredValues } from './store.ts';
 interface Swept {
   readonly listeners: Listeners;
   guard(): DropGuard | undefined;
+  /** Returns by how much the topic's retention now exceeds the one in the stored tombstones. It may be negative. */
+  extraRetentionMs(): number;
   /** Whether any key has copies in several partitions. */
   hasSplitKeys(): boolean;
   /** Returns references to all copies of a key. */
@@ -22,15 +25,18 @@ export class Sweeper {
   readonly #entries: Entries;
   readonly #store: Swept;
   readonly #walk: EntryWalk;
+  readonly #forgettingWalk: EntryWalk;
 
   constructor(entries: Entries, store: Swept) {
     this.#entries = entries;
     this.#store = store;
     this.#walk = new EntryWalk(entries);
+    this.#forgettingWalk = new EntryWalk(entries);
   }
 
   restart(): void {
     this.#walk.restart();
+    this.#forgettingWalk.restart();
   }
 
   /** Sweeps up to `entriesMax` entries. Returns true if it has reached the end of the store. */
@@ -56,9 +62,25 @@ export class Sweeper {
         else expired.pending?.(expiresAtMs);
         if (expiresAtMs > expired.givenUpMs) continue;
       }
-      if (entry.droppableAtMs > nowMs || this.#isNeeded(entry, nowMs)) continue;
+      const dueMs = entry.droppableAtMs + (isTombstone ? this.#store.extraRetentionMs() : 0);
+      if (dueMs > nowMs || this.#isNeeded(entry, nowMs)) continue;
       if (guard === undefined) this.#store.drop(this.#walk.reference);
       else guard.offer(entry);
+    }
+    return false;
+  }
+
+  /** Drops tombstones before their time, and notes that in `drops`. Returns true if it has reached the end of the store. */
+  forgetSome({ before, nowMs, entriesMax, countMax, isNeeded }: Forgetting, drops: Drops): boolean {
+    const walk = this.#forgettingWalk;
+    for (let looked = 0, count = 0; looked < entriesMax && count < countMax; looked += 1) {
+      if (!walk.step()) return true;
+      const { isTombstone, partition, offset, timestampMs, chunk, keyStart, keyEnd } = walk.entry;
+      if (!isTombstone || offset >= (before[partition] ?? 0) || rankMs(timestampMs) > nowMs) continue;
+      if (isNeeded(chunk.bytes.subarray(keyStart, keyEnd))) continue;
+      drops.forgottenMs = Math.max(drops.forgottenMs ?? 0, rankMs(timestampMs));
+      this.#store.drop(walk.reference);
+      count += 1;
     }
     return false;
   }

@@ -5,7 +5,8 @@ interface Held {
   readonly meta: RecordMeta;
   /** In any encoding; undefined in a tombstone. */
   readonly value: string | undefined;
-  readonly droppableAtMs: number;
+  /** When the value expires, or when the tombstone was stored. */
+  readonly goneAtMs: number;
 }
 
 /** What of a value can be compared. */
@@ -29,18 +30,19 @@ export class StoreModel {
   }
 
   put(key: string, value: string, meta: RecordMeta): boolean {
-    return this.#take(key, { meta, value, droppableAtMs: meta.expiresAtMs ?? Number.POSITIVE_INFINITY });
+    return this.#take(key, { meta, value, goneAtMs: meta.expiresAtMs ?? Number.POSITIVE_INFINITY });
   }
 
   delete(key: string, meta: RecordMeta, nowMs: number): boolean {
-    return this.#take(key, { meta, value: undefined, droppableAtMs: nowMs + this.tombstoneRetentionMs });
+    return this.#take(key, { meta, value: undefined, goneAtMs: nowMs });
   }
 
   sweep(nowMs: number): void {
     for (const [key, copies] of [...this.#held]) {
       const isAnyLive = copies.some((copy) => isLive(copy, nowMs));
       const kept = copies.filter((copy, i) => {
-        if (copy.droppableAtMs > nowMs || rank(copy) > nowMs) return true;
+        const keptMs = copy.value === undefined ? this.tombstoneRetentionMs : 0;
+        if (copy.goneAtMs + keptMs > nowMs || rank(copy) > nowMs) return true;
         return isAnyLive && (copy.value !== undefined || i === 0);
       });
       if (kept.length > 0) this.#held.set(key, kept);
@@ -101,8 +103,8 @@ export class StoreModel {
   }
 }
 
-function isLive({ value, droppableAtMs }: Held, nowMs: number): boolean {
-  return value !== undefined && droppableAtMs > nowMs;
+function isLive({ value, goneAtMs }: Held, nowMs: number): boolean {
+  return value !== undefined && goneAtMs > nowMs;
 }
 
 /** From 2109 on, a timestamp is a mistake. */

@@ -1,3 +1,4 @@
+import type { Drops } from '../drops.ts';
 import type { PartName } from '../dump-parts.ts';
 import { entryBytesMin } from '../entry-layout.ts';
 import { blockBytesMax, blockEntriesMax, slotBytes } from '../store-dump.ts';
@@ -9,8 +10,8 @@ import { checksum } from './file-bytes.ts';
  * memory is allocated for it.
  */
 
-const startMagic = Buffer.from('BITASNP\x02', 'latin1');
-const endMagic = Buffer.from('BITAEND\x02', 'latin1');
+const startMagic = Buffer.from('BITASNP\x03', 'latin1');
+const endMagic = Buffer.from('BITAEND\x03', 'latin1');
 /** The oldest version that can be read. Version 1 has no parts and no `idEnd`. */
 const versionMin = 1;
 /** The upper limit for `idEnd`. Entries store ids as signed 32-bit numbers. */
@@ -78,6 +79,8 @@ export interface SnapshotSummary {
   readonly schemas?: string | undefined;
   /** The table's `Overruns`, serialized. It is absent if there are none. */
   readonly overruns?: string | undefined;
+  /** This is absent if the store has had no tombstone and has dropped nothing, and in snapshots of releases before 0.4.0. */
+  readonly drops?: Drops | undefined;
   readonly entries: number;
   readonly tombstones: number;
   /** The number of copies that lose to a copy of their key in another partition. */
@@ -136,9 +139,18 @@ function isMagic(bytes: Buffer, magic: Buffer): boolean {
   return bytes.subarray(0, -1).equals(magic.subarray(0, -1)) && version >= versionMin && version <= magic.at(-1)!;
 }
 
-export function encodeHeader(header: SnapshotHeader): Buffer {
+/**
+ * Returns the version to write. Version 3 differs from 2 only in that tombstones are missing before their time. Earlier
+ * releases must refuse such a file, because their watchers would miss those deletions.
+ */
+function versionFor(drops: Readonly<Drops> | undefined): number {
+  return drops?.forgottenMs === undefined ? 2 : 3;
+}
+
+export function encodeHeader(header: SnapshotHeader, drops?: Readonly<Drops>): Buffer {
   const text = Buffer.from(JSON.stringify(header));
   const bytes = Buffer.concat([startMagic, Buffer.alloc(4), text, Buffer.alloc(checksumBytes)]);
+  bytes[versionAt] = versionFor(drops);
   bytes.writeUInt32LE(text.length, startMagic.length);
   const end = headerStartBytes + text.length;
   bytes.writeUInt32LE(checksum(bytes.subarray(0, end)), end);
@@ -211,6 +223,7 @@ export function encodeTail(rows: readonly BlockRow[], summary: SnapshotSummary):
   at = bytes.writeUInt32LE(text.length, at);
   at = bytes.writeUInt32LE(checksum(bytes.subarray(0, at)), at);
   endMagic.copy(bytes, at);
+  bytes[bytes.length - 1] = versionFor(summary.drops);
   return bytes;
 }
 
@@ -263,6 +276,7 @@ export function decodeTail(
     leaderEpochs: wholeNumbers(fields, 'leaderEpochs', -1, summaryAt),
     ...(fields.schemas !== undefined && { schemas: string(fields, 'schemas', summaryAt) }),
     ...(fields.overruns !== undefined && { overruns: string(fields, 'overruns', summaryAt) }),
+    ...(fields.drops !== undefined && { drops: decodeDrops(fields.drops, summaryAt) }),
     entries: wholeNumber(fields, 'entries', summaryAt),
     tombstones: wholeNumber(fields, 'tombstones', summaryAt),
     // Snapshots with entry layout 1 lack these two counts.
@@ -280,6 +294,17 @@ export function decodeTail(
       throw new SnapshotFault(summaryAt, `the summary’s ${name} do not match the blocks`);
   }
   return { rows, summary };
+}
+
+function decodeDrops(value: unknown, byte: number): Drops {
+  const fields = (value ?? {}) as Fields;
+  const drops: Drops = { to: [...wholeNumbers(fields, 'to', 0, byte)] };
+  for (const name of ['retentionMs', 'forgottenMs'] as const) {
+    const ms = fields[name];
+    if (typeof ms === 'number') drops[name] = ms;
+    else if (ms !== undefined) throw invalidField(name, byte);
+  }
+  return drops;
 }
 
 function decodeParts(fields: Fields, byte: number): Pick<SnapshotSummary, 'idEnd' | 'parts'> {

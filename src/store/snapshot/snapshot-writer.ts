@@ -5,6 +5,7 @@ import { dirname } from 'node:path';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { move, syncFolder } from '../../runtime/files.ts';
 import { valuesAmong } from '../copies.ts';
+import { copyOfDrops } from '../drops.ts';
 import type { DumpPart } from '../dump-parts.ts';
 import type { EntryBlock, StoreDump } from '../store-dump.ts';
 import { checksum, transferFully } from './file-bytes.ts';
@@ -91,7 +92,7 @@ async function writeAll(
     await write([slots, entries]);
     dump.reuse(block);
   };
-  await write([encodeHeader(header)]);
+  await write([encodeHeader(header, dump.drops)]);
   let underway: Promise<void> = Promise.resolve();
   try {
     while (!dump.isDone) {
@@ -111,7 +112,8 @@ async function writeAll(
   await underway;
   const totals = totalsOf(rows);
   const { beaten, splitKeys } = dump.copies;
-  const summary = { ...reach(), ...totals, beaten, splitKeys };
+  const hasDrops = dump.drops.to.length > 0 || dump.drops.retentionMs !== undefined;
+  const summary = { ...reach(), ...totals, beaten, splitKeys, ...(hasDrops && { drops: copyOfDrops(dump.drops) }) };
   const { idEnd } = dump;
   const parts: PartRow[] = [];
   for (const { name, version, pieces } of [...dump.parts, ...others]) {

@@ -18,6 +18,23 @@ const lowShare = 0.8;
  */
 const [recordsShare, withRecordsShare] = [0.5, 0.8];
 
+/**
+ * Tombstones give way while the ordinary tables take more than `usedShare` of the budget, down to `keptShare` of it.
+ * Watchers resume by tombstones, so some always stay. The first step keeps the tables below `lowShare`.
+ */
+const tombstoneSteps = [
+  { usedShare: 0.75, keptShare: 0.05 },
+  { usedShare: 0.85, keptShare: 0.01 },
+] as const;
+/** Messages name tombstones if they take this share of the budget. */
+const namedShare = 0.02;
+/** One search for tombstones examines this many entries, and `entriesPerRecord` more for each record that has led to it. */
+const entriesPerSearch = 500;
+const entriesPerRecord = 20;
+
+const cureOfTombstones =
+  "Lower the topic's delete.retention.ms, which running nodes follow, delete rows, or raise MEMORY_MAX.";
+
 /** The part of the container's or machine's memory that keys and values may take by default. */
 export function defaultMemoryMax(): number {
   // `constrainedMemory` returns 0 or an enormous number if nothing limits the process.
@@ -42,11 +59,22 @@ export interface Indexes {
   giveUpLargest(): void;
 }
 
+/** The tombstones of one table. Their bytes are included in the memory of the table's store. */
+export interface Forgettable {
+  /** An estimate of their memory. */
+  readonly bytes: number;
+  /** Tells users why tombstones cannot be dropped before their time. It is undefined if no reason is known. */
+  readonly whyKept: string | undefined;
+  /** Drops tombstones of about `bytes`, as far as it finds them among `entriesMax` entries. Returns false if none can go. */
+  forget(bytes: number, entriesMax: number): boolean;
+}
+
 /**
  * The memory that the tables of a node may use together. When memory runs short, the budget frees it in this order:
  * 1. It evicts caches.
  * 2. It drops the oldest rows of tables of records.
- * 3. It drops indexes.
+ * 3. It drops the tombstones that nothing needs.
+ * 4. It drops indexes.
  * Nothing is freed for the sake of something earlier in this list. For example, a cache is evicted to make room for an index, but not the reverse. The rows of
  * ordinary tables are never dropped to make room. See docs/adr/0041-one-memory-budget.md.
  */
@@ -63,6 +91,7 @@ export class MemoryBudget {
   readonly builds = new Set<{ readonly runBytes: number }>();
   /** Maps the `rows` object of each store to the store's indexes. */
   readonly indexes = new WeakMap<object, Indexes>();
+  readonly tombstones = new WeakMap<Counted, Forgettable>();
   /**
    * The fraction of the memory that was free at the last check. It is relative to the limit at which writes are refused, 90% of the budget. The smaller the
    * fraction, the sooner stores compact.
@@ -186,6 +215,47 @@ export class MemoryBudget {
     this.freeShare = (this.roomBytes - this.#cachedBytes) / (this.bytesMax * writableShare);
   }
 
+  /**
+   * Drops tombstones if memory is short. A guest drops only its own. Returns whether a further call may drop more. This
+   * changes the stores, so it is not a part of `takeBack`, which indexes call in the middle of their work.
+   */
+  forgetTombstones(grown: Counted, recordCount = 0): boolean {
+    const { bytesMax } = this;
+    if (this.usedBytes <= bytesMax * tombstoneSteps[0].usedShare) return false;
+    const isGuest = this.#guests.has(grown);
+    const counted = isGuest ? this.#keyStores : this.#servedStores;
+    const holders = this.#tombstonesOf(isGuest ? [grown] : counted);
+    let mayDropMore = false;
+    for (const holder of holders) {
+      const usedBytes = bytesOf(counted);
+      const heldBytes = sumOfBytes(holders);
+      const excesses = tombstoneSteps.map(({ usedShare, keptShare }) =>
+        Math.min(usedBytes - bytesMax * usedShare, heldBytes - bytesMax * keptShare),
+      );
+      const bytes = Math.max(...excesses);
+      if (bytes <= 0) return false;
+      // A long search is better than the loss of an index or a table.
+      const isUrgent = usedBytes > bytesMax * this.#limitShare(grown);
+      const entriesMax = isUrgent ? Number.POSITIVE_INFINITY : entriesPerSearch + entriesPerRecord * recordCount;
+      if (holder.forget(bytes, entriesMax)) mayDropMore = true;
+    }
+    return mayDropMore;
+  }
+
+  /** Returns the tombstones of these stores, those that take most memory first. */
+  #tombstonesOf(stores: readonly Counted[]): Forgettable[] {
+    return stores.flatMap((store) => this.tombstones.get(store) ?? []).sort((a, b) => b.bytes - a.bytes);
+  }
+
+  /** Returns a clause on the memory that the tombstones of these stores take, or undefined if that is little. */
+  #aboutTombstones(stores = this.#servedStores): string | undefined {
+    const all = this.#tombstonesOf(stores);
+    if (sumOfBytes(all) < this.bytesMax * namedShare) return undefined;
+    const why = all[0]!.whyKept;
+    const stay = why === undefined ? '' : `, which stay for the topic's delete.retention.ms, because ${why}`;
+    return `about ${mebibytes(sumOfBytes(all))} of that are tombstones of deleted and expired keys${stay}`;
+  }
+
   /** Gives up indexes of the `holders`, the largest first, until the `counted` stores take at most `bytesMax`. */
   #giveUpIndexes(holders: readonly Counted[], counted: readonly Counted[], bytesMax: number): void {
     while (bytesOf(counted) > bytesMax) {
@@ -219,7 +289,10 @@ export class MemoryBudget {
     const bytesMax = Math.floor(this.bytesMax * writableShare);
     if (usedBytes + valueBytes <= bytesMax) return;
     this.#refusedBytes = valueBytes;
-    const detail = `Keys and values take ${mebibytes(usedBytes)}, and new values are taken up to ${mebibytes(bytesMax)}, which is 90% of MEMORY_MAX. Delete some, or raise MEMORY_MAX.`;
+    const tombstones = this.#aboutTombstones();
+    const used = `Keys and values take ${mebibytes(usedBytes)}${tombstones === undefined ? '' : ` (${tombstones})`}`;
+    const cure = tombstones === undefined ? 'Delete some, or raise MEMORY_MAX.' : cureOfTombstones;
+    const detail = `${used}, and new values are taken up to ${mebibytes(bytesMax)}, which is 90% of MEMORY_MAX. ${cure}`;
     throw new BitacoraError('memory_full', detail);
   }
 
@@ -228,10 +301,12 @@ export class MemoryBudget {
     const { bytesMax } = this;
     const usedBytes = this.#rowBytes();
     if (usedBytes < bytesMax * lowShare) return [];
-    const used = `keys and values take ${Math.floor((100 * usedBytes) / bytesMax)}% of MEMORY_MAX (${mebibytes(bytesMax)})`;
+    const tombstones = this.#aboutTombstones();
+    const used = `keys and values take ${Math.floor((100 * usedBytes) / bytesMax)}% of MEMORY_MAX (${mebibytes(bytesMax)}${tombstones === undefined ? '' : `; ${tombstones}`})`;
+    const advice = tombstones && cureOfTombstones;
     return usedBytes + this.#refusedBytes >= Math.floor(bytesMax * writableShare)
-      ? [trouble('memory_full', `${used}, so the node refuses new values`)]
-      : [trouble('memory_low', `${used}. From 90% on, the node refuses new values`)];
+      ? [trouble('memory_full', `${used}, so the node refuses new values`, advice)]
+      : [trouble('memory_low', `${used}. From 90% on, the node refuses new values`, advice)];
   }
 
   /**
@@ -254,7 +329,9 @@ export class MemoryBudget {
     const wholeBytes = (usedBytes + this.#rowBytes([store]) * (1 / readPart - 1)) / this.#limitShare(store);
     const needs = readPart > 0 ? `about ${mebibytes(wholeBytes)}` : `more than ${mebibytes(usedBytes)}`;
     const beside = this.#guests.has(store) ? ' beside those that the node serves' : '';
-    return `the topic does not fit into memory${beside}: the node needs ${needs}, and MEMORY_MAX allows ${mebibytes(bytesMax)}`;
+    const tombstones = this.#aboutTombstones([...new Set([store, ...this.#servedStores])]);
+    const held = tombstones === undefined ? '' : `. It holds ${mebibytes(usedBytes)}, and ${tombstones}`;
+    return `the topic does not fit into memory${beside}: the node needs ${needs}, and MEMORY_MAX allows ${mebibytes(bytesMax)}${held}`;
   }
 }
 
@@ -262,6 +339,10 @@ export function bytesOf(stores: Iterable<Counted>): number {
   let bytes = 0;
   for (const { memory } of stores) bytes += memory.tableBytes + memory.liveBytes + memory.indexBytes;
   return bytes;
+}
+
+function sumOfBytes(all: readonly Forgettable[]): number {
+  return all.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 function mebibytes(bytes: number): string {

@@ -62,8 +62,8 @@ const marginPart = 0.1;
 const marginMsMin = 60_000;
 
 /**
- * Whether `ageMs` is within the topic's `delete.retention.ms`, less a safety margin. If so, neither Kafka nor any node can have dropped a tombstone of that age
- * yet.
+ * Whether `ageMs` is within the topic's `delete.retention.ms`, less a safety margin. If so, Kafka still has every
+ * tombstone of that age. So does a store, except below its `droppedTo`.
  */
 export function tombstonesLast(ageMs: number, deleteRetentionMs: number): boolean {
   return ageMs < deleteRetentionMs - Math.max(marginMsMin, deleteRetentionMs * marginPart);

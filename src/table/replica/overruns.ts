@@ -33,6 +33,9 @@ export class Overruns {
   /** The overruns, oldest first, keyed by the version of the overrun record. */
   readonly #all = new Map<string, Overrun>();
   #bytes = 0;
+  /** The keys of the overruns, also of those that were closed lately. Each has one character for each byte. */
+  #keys = new Set<string>();
+  #keysBytes = 0;
 
   constructor(store: Pick<Store, 'copies'>, logger: Logger) {
     this.#store = store;
@@ -71,6 +74,14 @@ export class Overruns {
     return this.#all.get(versionOf(overrun)) === overrun && last !== undefined && last.offset <= overrun.by;
   }
 
+  /**
+   * Whether the key's tombstone has to stay in memory. An open overrun needs it as the condition of its restore. A
+   * producer's deletion closes the overrun, but a restore may be under way, and `applying` must then find that deletion.
+   */
+  concerns(key: Buffer): boolean {
+    return this.#keys.size > 0 && this.#keys.has(key.toString('latin1'));
+  }
+
   forget(overrun: Overrun): void {
     if (this.#all.get(versionOf(overrun)) !== overrun) return;
     this.#all.delete(versionOf(overrun));
@@ -79,6 +90,8 @@ export class Overruns {
 
   clear(): void {
     this.#all.clear();
+    this.#keys.clear();
+    this.#keysBytes = 0;
     this.#bytes = 0;
   }
 
@@ -108,11 +121,20 @@ export class Overruns {
     this.#all.set(versionOf(overrun), overrun);
     this.#bytes += overrun.key.length + entryBytes;
     this.hasNew = true;
+    this.#noteKey(overrun.key);
     for (const oldest of this.#all.values()) {
       if (this.#bytes <= bytesMax) return;
       if (this.isOpen(oldest)) this.#logger.warn(cannotRestore(oldest, 'too many such records are waiting'));
       this.forget(oldest);
     }
+  }
+
+  #noteKey(key: Buffer): void {
+    this.#keys.add(key.toString('latin1'));
+    this.#keysBytes += key.length + entryBytes;
+    if (this.#keysBytes <= 2 * bytesMax) return;
+    this.#keys = new Set([...this.#all.values()].map((overrun) => overrun.key.toString('latin1')));
+    this.#keysBytes = this.#bytes;
   }
 
   /** Forgets the overruns whose keys have had later records, and returns the others. */

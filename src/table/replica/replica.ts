@@ -30,6 +30,7 @@ import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
 import { SnapshotKeeper, type SnapshotOptions, type StartedFrom } from './snapshot-keeper.ts';
 import { Sweeper } from './sweeper.ts';
+import { Tombstones } from './tombstones.ts';
 import { UnavailableColumns } from './unavailable-columns.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
 
@@ -90,6 +91,7 @@ interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'pre
 
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
+const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
 const sweepEveryMs = 2_000;
 /**
  * The most steps that the periodic sweep for expired values and old tombstones takes before it pauses for `sweepEveryMs`. At this rate, it can drop fifty
@@ -120,6 +122,7 @@ export class Replica implements Service {
   readonly #memoryPrefix: string;
   readonly #follower: Follower;
   readonly #upkeep: Upkeep;
+  readonly #tombstones: Tombstones;
   readonly #waits: OffsetWaits;
   readonly #snapshots: SnapshotKeeper | undefined;
   readonly #counters = new ApplyCounters();
@@ -148,6 +151,9 @@ export class Replica implements Service {
     this.changes = new Changes({ ...options, lineage, coverage, kept, onlyGrows: window !== undefined });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
     this.sweeper = new Sweeper(parts);
+    // A snapshot that is being written has announced in its version that it has all tombstones.
+    this.#tombstones = new Tombstones({ ...parts, onFirstForgotten: () => this.#snapshots?.giveUp() });
+    options.memory?.tombstones.set(store, this.#tombstones);
     this.dropper = new Dropper({
       ...parts,
       waits: this.#waits,
@@ -211,6 +217,7 @@ export class Replica implements Service {
         store.clear();
         homes.clear();
         this.overruns.clear();
+        this.#tombstones.clear();
         window?.clear();
         this.#skipped.restart();
         this.unavailable.restart();
@@ -418,7 +425,11 @@ export class Replica implements Service {
     share?.begin();
     try {
       this.#upkeep.apply(context, records, clock.nowMs());
-      this.checkMemory();
+      if (this.#tombstones.isMisledBy(records)) {
+        lineage.lose(misled);
+        this.look();
+      }
+      this.checkMemory(records.count);
     } catch (error) {
       this.#fail(error);
     } finally {
@@ -480,11 +491,19 @@ export class Replica implements Service {
           if (this.#upkeep.sweep(this.#follower.lineage)) break;
           await yieldToEventLoop();
         }
+        await this.#forgetTombstones();
         await pause(this.#options.clock, sweepEveryMs, this.#stopping.signal);
       }
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  /** Frees the memory of tombstones while no records arrive, as after a start from a snapshot or a refused write. */
+  async #forgetTombstones(): Promise<void> {
+    const { memory, store } = this.#options;
+    for (let left = sweepsPerRound; left > 0 && !this.#hasEnded && memory?.forgetTombstones(store); left -= 1)
+      await yieldToEventLoop();
   }
 
   #snapshotSource(): Lineage | undefined {
@@ -510,15 +529,17 @@ export class Replica implements Service {
 
   /**
    * Enforces the memory limits. If the topic exceeds MEMORY_MAX, it gives the table up and logs an error. The node stays up, because a restart would end
-   * the same way.
+   * the same way. `recordCount` says how many records have just been applied.
    */
-  checkMemory(): void {
+  checkMemory(recordCount = 0): void {
     const { memory, store } = this.#options;
     const { lineage } = this.#follower;
     // A store that has content without a lineage is being filled from a snapshot.
     if (lineage === undefined && store.memory.liveBytes === 0) return;
     if (memory === undefined) this.dropper.trim();
-    if (this.#hasFailed || !memory?.isExceededBy(store)) return;
+    if (this.#hasFailed) return;
+    memory?.forgetTombstones(store, recordCount);
+    if (!memory?.isExceededBy(store)) return;
     const { offsetsDone = 0, offsetsTotal = 1 } = lineage?.progress ?? {};
     const excess = memory.excess(store, lineage?.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
     this.#options.logger.error(`${excess}; raise MEMORY_MAX or make the topic smaller, then restart the node`);

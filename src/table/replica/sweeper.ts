@@ -43,6 +43,7 @@ export class Sweeper {
     const { store, clock, changes, overruns } = this.#parts;
     this.#startedMs ??= clock.monotonicMs();
     if (!lineage?.hasCaughtUp) return true;
+    store.tombstoneRetentionMs = lineage.deleteRetentionMs;
     const nowMs = clock.nowMs();
     // An expired value that gets no tombstone is dropped `expiredKeptMs` after its expiry. During the first `expiredKeptMs` after its start, the node drops
     // none, so that it has time to write tombstones for values that expired long ago.

@@ -72,7 +72,7 @@ export class Positions {
       store.droppedTo.some(isMissed) ||
       !tombstonesLast(clock.nowMs() - timeMs, lineage()!.deleteRetentionMs)
     ) {
-      throw gone('Kafka may have removed tombstones since then');
+      throw gone('Kafka or this node may have removed tombstones since then');
     }
   }
 

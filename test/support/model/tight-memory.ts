@@ -12,6 +12,8 @@ const events = 100;
 const crowdedRows = 1_650;
 /** Then rows and index grow to these parts of the memory. Rows alone take about two thirds of each. */
 const shares = [0.95, 1.015, 1.1];
+/** The tombstones of so many keys take more memory than the rows leave at the end. */
+const deletedKeys = 15_000;
 /** A node drops no index because of a table of records, which takes some memory even without records. */
 const emptyTableBytes = 64 * 1024;
 
@@ -33,7 +35,7 @@ async function memoryAt(doors: Doors) {
 
 type Memory = Awaited<ReturnType<typeof memoryAt>>;
 
-/** The crowd grows until the nodes have taken back columns, old records and an index. Its rows always fit. */
+/** The crowd grows until the nodes have taken back columns, old records, an index and tombstones. Its rows always fit. */
 export const tightMemory: Strain = async (world) => {
   const { cluster, scenario, model, random } = world;
   const parts = scenario.shard ? strainedNodes.length : 1;
@@ -76,6 +78,17 @@ export const tightMemory: Strain = async (world) => {
     return settledAt(number);
   };
 
+  /** Deletes a row, and then so many other keys that the nodes must forget its tombstone. The row has to stay deleted. */
+  const deleteMany = async (): Promise<void> => {
+    const { item } = random.pick(crowd.members);
+    await crowd.produce([item, ...Array.from({ length: deletedKeys }, (_, i) => 1_000_000 + i)]);
+    for (const number of strainedNodes) {
+      await crowd.lookUp(number, item);
+      await examine(number);
+      await crowd.write(cluster.doors(number), crowd.newMember());
+    }
+  };
+
   return async ({ step, check }) => {
     const rounds = [await Promise.all(strainedNodes.map(examine))];
     const growTo = async (rows: number): Promise<void> => {
@@ -93,7 +106,13 @@ export const tightMemory: Strain = async (world) => {
       await growTo(Math.ceil((crowd.members.length * share * memoryMax) / usedBytes));
       if (share < 1) await check('with full memory');
     }
+    // A node with SHARD keeps all tombstones.
     if (scenario.shard) await crowd.ask(random.pick(strainedNodes), groupsByColor);
+    else {
+      await deleteMany();
+      await step();
+      await check('with forgotten tombstones');
+    }
     for (const number of strainedNodes) {
       const seen = rounds.map((memories) => memories[number]!);
       const [first, last] = [seen[0]!, seen.at(-1)!];

@@ -126,7 +126,8 @@ describe('bytes of a snapshot', () => {
         }
         expect(bytes.at).to.equal(indexAt);
         const { entries, tombstones, keyBytes, valueBytes, ...rest } = JSON.parse(index.text(summaryLength));
-        expect(rest).to.deep.equal({ ...reach(), beaten: 0, splitKeys: 0, ...orders });
+        const drops = { to: [], retentionMs: 1_000 };
+        expect(rest).to.deep.equal({ ...reach(), beaten: 0, splitKeys: 0, drops, ...orders });
         expect([entries, tombstones]).to.deep.equal([keyCount, 5]);
         const all = [...found];
         expect(keyBytes).to.equal(all.reduce((total, [key]) => total + key.length, 0));

@@ -1,0 +1,146 @@
+import type { Lineage } from '../../kafka/follow/lineage.ts';
+import type { RecordSlices } from '../../kafka/log.ts';
+import { rankMs } from '../../store/copies.ts';
+import type { Homes } from '../homes.ts';
+import type { Forgettable } from '../memory/memory-budget.ts';
+import type { Basics } from '../parts.ts';
+import type { Overruns } from './overruns.ts';
+
+interface TombstonesParts extends Pick<Basics, 'store' | 'shard' | 'clock'>, Partial<Pick<Basics, 'format'>> {
+  readonly homes: Homes;
+  readonly overruns: Overruns;
+  readonly lineage: () => Lineage | undefined;
+  /** Called when the store has dropped its first tombstone before its time. */
+  readonly onFirstForgotten: () => void;
+}
+
+/** One walk through the store. */
+interface Pass {
+  /** For each partition, the offset below which the pass drops tombstones. */
+  readonly before: readonly number[];
+  /** Whether the pass covers all offsets that had been applied at its start. */
+  readonly isWhole: boolean;
+  hasDropped: boolean;
+}
+
+/** The approximate memory of a tombstone besides its key. */
+const tombstoneBytes = 60;
+/** After a pass has found only tombstones that must stay, the next one waits until their number has grown by this factor. */
+const retryFactor = 1.125;
+
+/**
+ * Drops a table's tombstones before their time when the memory budget asks for it, the oldest first. It drops only those
+ * that can hide nothing, whatever the unread records are, so it also works while the node reads the topic from its
+ * beginning. docs/adr/0041-one-memory-budget.md lists what rests on tombstones.
+ */
+export class Tombstones implements Forgettable {
+  readonly #parts: TombstonesParts;
+  #pass: Pass | undefined;
+  #formerPass: Pass | undefined;
+  /** The number of tombstones that were left when a whole pass last found none to drop. */
+  #neededCount = 0;
+  #hasMetSpellings = false;
+  /** The last batch that was applied. The lineage's position moves past it only after the memory has been checked. */
+  #latest = { partition: 0, nextOffset: 0 };
+  /** Whether a record has come that a forgotten tombstone might have hidden. The table forgets no more after that. */
+  #wasMisled = false;
+
+  constructor(parts: TombstonesParts) {
+    this.#parts = parts;
+  }
+
+  get bytes(): number {
+    return this.#parts.store.size.tombstones * this.#bytesEach;
+  }
+
+  get whyKept(): string | undefined {
+    if (this.#parts.shard !== undefined) return 'with SHARD they may hide values at other nodes';
+    if (!this.#hasOnePlace)
+      return 'they may hide values in other partitions, unless PARTITIONER names the partitioner of all records';
+    return this.#hasMetSpellings ? 'they may hide values under other spellings of their keys' : undefined;
+  }
+
+  forget(bytes: number, entriesMax: number): boolean {
+    const { store, shard, clock, lineage, onFirstForgotten } = this.#parts;
+    const applied = lineage()?.positions;
+    if (applied === undefined || shard !== undefined || !this.#hasOnePlace) return false;
+    const count = (): number => store.size.tombstones;
+    const isUrgent = entriesMax === Number.POSITIVE_INFINITY;
+    this.#neededCount = Math.min(this.#neededCount, count());
+    if (count() <= this.#neededCount * (isUrgent ? 1 : retryFactor)) return false;
+    const target = count() - Math.ceil(bytes / this.#bytesEach);
+    const hadForgotten = store.drops.forgottenMs !== undefined;
+    // A bounded call takes one step. An urgent one cannot wait for many passes: it ends the present one, and adds one over all offsets.
+    for (let steps = isUrgent ? 2 : 1; steps > 0 && count() > target; steps -= 1) {
+      const countBefore = count();
+      this.#pass ??= this.#newPass(applied, isUrgent);
+      const limits = { before: this.#pass.before, entriesMax, countMax: countBefore - target, nowMs: clock.nowMs() };
+      const hasEnded = store.forget({ ...limits, isNeeded: (key) => this.#isNeeded(key) });
+      if (count() < countBefore) this.#pass.hasDropped = true;
+      if (hasEnded) this.#endPass(this.#pass);
+    }
+    if (!hadForgotten && store.drops.forgottenMs !== undefined) onFirstForgotten();
+    return true;
+  }
+
+  /**
+   * Call this after a batch has been applied. Returns true if a forgotten tombstone might have hidden one of its values,
+   * so that the topic has to be read again. That takes a value that is no newer than such a tombstone, after partitions
+   * were added, or a producer has broken the promise of PARTITIONER.
+   */
+  isMisledBy({ partition, nextOffset, count, timestampsMs, valueLengths }: RecordSlices): boolean {
+    this.#latest = { partition, nextOffset };
+    const { forgottenMs } = this.#parts.store.drops;
+    if (forgottenMs === undefined || this.#hasOnePlace) return false;
+    for (let i = 0; i < count; i += 1)
+      this.#wasMisled ||= valueLengths[i]! >= 0 && rankMs(timestampsMs[i]!) < forgottenMs;
+    return this.#wasMisled;
+  }
+
+  clear(): void {
+    this.#pass = undefined;
+    this.#formerPass = undefined;
+    this.#neededCount = 0;
+    this.#hasMetSpellings = false;
+    this.#latest = { partition: 0, nextOffset: 0 };
+  }
+
+  get #bytesEach(): number {
+    const { values, tombstones, keyBytes } = this.#parts.store.size;
+    return tombstoneBytes + keyBytes / Math.max(1, values + tombstones);
+  }
+
+  /** Whether all records with the same key bytes lie in one partition, where the offset alone orders them. */
+  get #hasOnePlace(): boolean {
+    const { homes, lineage } = this.#parts;
+    const partitions = lineage()?.positions.length ?? 1;
+    return partitions === 1 || (!this.#wasMisled && homes.areKept(partitions));
+  }
+
+  #isNeeded(key: Buffer): boolean {
+    const { format, overruns } = this.#parts;
+    const maySpell = format?.keyValues?.areUnique === false && format.keyValues.mayHaveValue(key);
+    this.#hasMetSpellings ||= maySpell;
+    return maySpell || overruns.concerns(key);
+  }
+
+  /**
+   * A pass covers the older half of the offsets that earlier passes have left, so that watchers can still resume from
+   * the newer half. It covers all if the previous pass has found nothing.
+   */
+  #newPass(applied: readonly number[], isUrgent: boolean): Pass {
+    const { partition, nextOffset } = this.#latest;
+    const ends = applied.with(partition, Math.max(applied[partition]!, nextOffset));
+    const former = this.#formerPass;
+    if (isUrgent || former?.hasDropped === false) return { before: ends, isWhole: true, hasDropped: false };
+    const { droppedTo } = this.#parts.store;
+    const before = ends.map((end, each) => Math.min(end, Math.ceil(((droppedTo[each] ?? 0) + end) / 2)));
+    return { before, isWhole: false, hasDropped: false };
+  }
+
+  #endPass(pass: Pass): void {
+    if (pass.isWhole && !pass.hasDropped) this.#neededCount = this.#parts.store.size.tombstones;
+    this.#formerPass = pass;
+    this.#pass = undefined;
+  }
+}
