@@ -339,7 +339,7 @@ export const errorTable = {
   memory_full: {
     status: 507,
     title: 'The memory of this node is full; nothing was written',
-    cure: 'Delete keys, or raise `MEMORY_MAX`. Deletions still work.',
+    cure: 'Delete keys, or raise `MEMORY_MAX`. If the error names tombstones, lower the topic’s `delete.retention.ms`. Deletions still work.',
   },
   write_outcome_unknown: {
     status: 504,
