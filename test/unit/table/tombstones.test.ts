@@ -216,13 +216,13 @@ describe('tombstones', () => {
   it('follow a delete.retention.ms that is lowered or raised, also after a restart', async () => {
     await start(withSnapshots(), 10 * minuteMs);
     produce('row old', null);
-    log.describedAs.deleteRetentionMs = 86_400_000;
+    log.describedAs = { ...log.describedAs, deleteRetentionMs: 86_400_000 };
     await clock.pass(15 * minuteMs);
     produce('row new', null);
     await read();
     await table.close(true).then(() => start(withSnapshots()));
     expect(table.store.size.tombstones).to.equal(2);
-    log.describedAs.deleteRetentionMs = 5 * minuteMs;
+    log.describedAs = { ...log.describedAs, deleteRetentionMs: 5 * minuteMs };
     await clock.pass(2 * minuteMs);
     expect(['row old', 'row new'].map((key) => table.store.copies(Buffer.from(key), 0).length)).to.deep.equal([0, 1]);
   });
