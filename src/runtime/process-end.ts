@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { standardOutput } from './log-output.ts';
 
-/** The time limit for stopping. Even with the final flush of the log, a process ends within 15 s of a signal. Kubernetes kills it after 30 s. */
+/** The time limit for stopping. Even with the final flush of the log, a process ends within 15 s of a signal, unless `delayExit` holds it. */
 const endWithinMs = 14_000;
 const lookEveryMs = 20;
 
@@ -9,17 +9,29 @@ const lookEveryMs = 20;
 export const stopSignals: readonly NodeJS.Signals[] =
   process.platform === 'win32' ? ['SIGINT', 'SIGBREAK', 'SIGHUP'] : ['SIGINT', 'SIGTERM'];
 
+const delays = new Set<Promise<unknown>>();
+
+/** Keeps `limitStopping` and `exitWhenIdle` from ending the process until `work` settles. The work needs a time limit of its own. */
+export function delayExit(work: Promise<unknown>): void {
+  if (delays.has(work)) return;
+  const end = (): void => void delays.delete(work);
+  delays.add(work);
+  work.then(end, end);
+}
+
 /** Ends the process after `timeoutMs`, unless it has ended by then. The timer does not keep it alive. */
 export function limitStopping(timeoutMs = endWithinMs): NodeJS.Timeout {
-  return setTimeout(() => {
+  const timer = setTimeout(() => {
+    if (delays.size > 0) return void timer.refresh();
     standardOutput('stderr').write(`bitacora: could not stop in good order within ${timeoutMs / 1000} s; ending now\n`);
     exitNow(1);
-  }, timeoutMs).unref();
+  }, timeoutMs);
+  return timer.unref();
 }
 
 /** Exits once no file operation or DNS look-up is pending. Call `limitStopping` first, because such an operation may never finish. */
 export async function exitWhenIdle(code: number): Promise<void> {
-  while (waitsForSystem()) await sleep(lookEveryMs);
+  while (delays.size > 0 || waitsForSystem()) await sleep(lookEveryMs);
   process.exit(code);
 }
 

@@ -34,6 +34,8 @@ export interface SnapshotWriting {
   /** Returns the fields of the snapshot's summary that are known only at the end. The writer calls it after taking the last entry from the store. */
   readonly reach: () => SnapshotReach;
   readonly signal: AbortSignal;
+  /** Is called whenever the disk has taken another piece. */
+  readonly onProgress?: (() => void) | undefined;
   readonly disk?: SnapshotDisk;
 }
 
@@ -45,6 +47,8 @@ export interface WrittenSnapshot {
 
 /** The name of an unfinished snapshot contains this text. */
 export const unfinishedInfix = '.tmp-';
+/** The writer syncs the file after this many bytes. A single sync of a large file would take so long that the disk would seem to hang. */
+const syncEveryBytes = 128 * 1024 * 1024;
 
 /**
  * Writes a snapshot in the background. It does one step of the dump per turn of the event loop, and writes one block while it fills the next. The
@@ -76,7 +80,7 @@ export async function writeSnapshot(writing: SnapshotWriting): Promise<WrittenSn
 
 async function writeAll(
   handle: FileHandle,
-  { header, dump, parts: others = [], reach, signal }: SnapshotWriting,
+  { header, dump, parts: others = [], reach, signal, onProgress }: SnapshotWriting,
 ): Promise<WrittenSnapshot> {
   const rows: BlockRow[] = [];
   let position = 0;
@@ -84,6 +88,8 @@ async function writeAll(
     const start = position;
     position += parts.reduce((sum, { length }) => sum + length, 0);
     await transferFully(async (left, at) => (await handle.writev(left, at)).bytesWritten, parts, start);
+    if (Math.floor(position / syncEveryBytes) > Math.floor(start / syncEveryBytes)) await handle.datasync();
+    onProgress?.();
   };
   const writeBlock = async (block: EntryBlock): Promise<void> => {
     const { slots, entries, count, tombstones, keyBytes, valueBytes } = block;

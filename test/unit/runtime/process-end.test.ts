@@ -8,7 +8,7 @@ import { typeScriptFlags } from '../../support/typescript/flags.ts';
 const source = new URL('../../../src/runtime/process-end.ts', import.meta.url).href;
 
 function run(program: string) {
-  const code = `import { exitWhenIdle, limitStopping } from '${source}'; ${program}`;
+  const code = `import { delayExit, exitWhenIdle, limitStopping } from '${source}'; ${program}`;
   const argv = [...typeScriptFlags, '--input-type=module', '-e', code];
   const { status, signal, stderr, error } = spawnSync(process.execPath, argv, {
     timeout: 40_000,
@@ -23,6 +23,14 @@ describe('the end of a process', () => {
     expect(run('setInterval(() => {}, 1000); limitStopping(100);')).to.deep.equal({
       end: 1,
       stderr: 'bitacora: could not stop in good order within 0.1 s; ending now\n',
+    });
+  });
+
+  it('waits beyond the limit for work that delays it', () => {
+    const work = "new Promise((resolve) => setTimeout(resolve, 250)).then(() => console.error('written'))";
+    expect(run(`delayExit(${work}); limitStopping(200); exitWhenIdle(0);`)).to.deep.equal({
+      end: 0,
+      stderr: 'written\n',
     });
   });
 
