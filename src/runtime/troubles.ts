@@ -92,6 +92,12 @@ export const troubleTable = {
     title: 'The node cannot write the snapshot of a table',
     advice: 'Make room on the disk of DATA_DIR, and let the node write there. It tries again at its next snapshot.',
   },
+  snapshot_kept: {
+    severity: 'error',
+    title: 'A snapshot was set aside, because it may have rows that Kafka has lost',
+    advice:
+      'The node’s log says what is missing. If Kafka has lost rows, write them back with "bitacora snapshot load FILE". Then delete the file.',
+  },
   writes_fail: {
     severity: 'error',
     title: 'Kafka refuses the writes of a table',

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { ArenaStore, sizesFor } from '../store/arena-store.ts';
 import { type HashSeed, keyHash } from '../store/key-hash.ts';
+import type { SnapshotPaths } from '../store/snapshot/kept-snapshots.ts';
 import { SnapshotFile } from '../store/snapshot/snapshot-file.ts';
 import { Homes, type PartitionerChoice } from './homes.ts';
 import { IndexKeeper } from './index/index-keeper.ts';
@@ -26,7 +27,7 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
   /** Where and how often to write snapshots. Without them, every start reads the whole topic. */
-  readonly snapshots?: { readonly path: string; readonly intervalMs: number } | undefined;
+  readonly snapshots?: (SnapshotPaths & { readonly intervalMs: number }) | undefined;
   readonly missLookup?: MissLookupPolicy;
 }
 
@@ -50,6 +51,7 @@ export function openTable(options: OpenTableOptions): Table {
   const window = records && new RecordWindow({ ...records, log, store, memory, clock });
   const kept = snapshots && {
     file: new SnapshotFile({ path: snapshots.path, store, seed }),
+    keptPath: snapshots.keptPath,
     intervalMs: snapshots.intervalMs,
   };
   const replica = new Replica({

@@ -68,6 +68,8 @@ export class TableKeeper implements Service {
   readonly #newcomers = new WeakSet<Slot>();
   /** The promise of each table that is being closed, by topic. */
   readonly #closing = new Map<string, Promise<void>>();
+  /** Aborting a topic's controller ends the comparison of its snapshot, which would delay a stop or a new reading. */
+  readonly #hurries = new Map<string, AbortController>();
   #cancel: () => void = () => {};
   #isRetired = false;
   #isStopped = false;
@@ -142,6 +144,7 @@ export class TableKeeper implements Service {
     this.#isStopped = true;
     this.#options.source?.stop();
     this.#cancel();
+    for (const hurry of this.#hurries.values()) hurry.abort();
     await Promise.all([...this.#readings.map((reading) => reading.stop()), ...this.#closing.values()]);
     await this.#options.register?.stop();
   }
@@ -289,6 +292,7 @@ export class TableKeeper implements Service {
       onMemoryFull: () => queueMicrotask(() => this.#readInTurns(reading)),
       onFatal: (error) => this.#fail(reading, error),
     });
+    this.#hurries.get(settings.topic)?.abort();
     const vacated = this.#closing.get(settings.topic);
     const reading: Reading = new Reading({ settings, opened, vacated, logger });
     if (occasion === 'start') return reading;
@@ -320,10 +324,16 @@ export class TableKeeper implements Service {
   #close(reading: Reading, snapshot: 'keep' | 'remove'): void {
     const { topic } = reading.table;
     this.#late.delete(reading.table);
+    const hurry = new AbortController();
+    this.#hurries.set(topic, hurry);
     const closed = reading
-      .close(snapshot)
+      .close(snapshot, hurry.signal)
       .catch((error: unknown) => this.#options.logger.warn({ err: error }, `topic "${topic}" was not closed cleanly`))
-      .finally(() => this.#closing.get(topic) === closed && this.#closing.delete(topic));
+      .finally(() => {
+        if (this.#closing.get(topic) !== closed) return;
+        this.#closing.delete(topic);
+        this.#hurries.delete(topic);
+      });
     this.#closing.set(topic, closed);
   }
 

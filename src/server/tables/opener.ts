@@ -1,11 +1,10 @@
-import { rm } from 'node:fs/promises';
 import type { LocalBroker } from '../../broker/local-broker.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { tableFormat } from '../../formats/formats.ts';
 import { recordsFormat } from '../../formats/records/record-format.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
-import { type Clock, pause } from '../../runtime/clock.ts';
+import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
 import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -15,6 +14,7 @@ import { Share } from '../../store/share.ts';
 import { snapshotPath } from '../../store/snapshot/snapshot-file.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import { type OpenTableOptions, openTable } from '../../table/open-table.ts';
+import { SnapshotGuard } from '../../table/replica/snapshot-guard.ts';
 import type { Table } from '../../table/table.ts';
 import type { Config } from '../config.ts';
 import { defaultTopic } from '../options.ts';
@@ -51,8 +51,13 @@ export interface OpenRequest {
 export interface OpenTable {
   readonly table: Table;
   readonly metrics: Pick<Metrics, 'isHidden'>;
-  /** Stops the table, and frees all that it holds. */
-  close(snapshot: 'keep' | 'remove'): Promise<void>;
+  /** Notes that a swap has taken the table's name from this topic. The user may delete the topic from now on. */
+  leave(): void;
+  /**
+   * Stops the table, and frees all that it holds. With `remove`, the snapshot is deleted only if Kafka has all its rows.
+   * That comparison reads the topic. It ends early, and leaves the snapshot, if `signal` aborts.
+   */
+  close(snapshot: 'keep' | 'remove', signal?: AbortSignal): Promise<void>;
 }
 
 export type Opener = (request: OpenRequest) => OpenTable;
@@ -70,7 +75,12 @@ export function tableOpener(parts: OpenerParts): Opener {
     const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
     const metrics = parts.metrics.labelled({ table: name });
     const log = kafka.topic(topic, { metrics });
-    const path = snapshotPath(config.dataDir, { topic, nodename, apiPort });
+    const logger = mayBeSeveral ? parts.logger.child({ table: name }) : parts.logger;
+    const retention = { isAllowed: settings.allowRetention, option: 'ALLOW_RETENTION=true' };
+    const paths = {
+      path: snapshotPath(config.dataDir, { topic, nodename, apiPort }),
+      keptPath: snapshotPath(config.dataDir, { topic: name, nodename, apiPort }),
+    };
     const table = openTable({
       name,
       topic,
@@ -78,13 +88,13 @@ export function tableOpener(parts: OpenerParts): Opener {
       log,
       partitions: settings.kafkaPartitions,
       whyNotCreate: () => whyNotCreate(parts, settings),
-      retention: { isAllowed: settings.allowRetention, option: 'ALLOW_RETENTION=true' },
+      retention,
       readOnly: settings.readOnly,
       partitioner: settings.partitioner,
       ordered: settings.orderedIndex === 'on',
       indexes: settings.indexes,
       columns: settings.columns,
-      snapshots: intervalMs === 0 ? undefined : { path, intervalMs },
+      snapshots: intervalMs === 0 ? undefined : { ...paths, intervalMs },
       peers: cluster,
       operations: redisOperations({ msMax: config.redisTransactionMaxMs, valueBytesMax: config.valueBytesMax }),
       recordsAuthors: config.recordAuthor,
@@ -97,7 +107,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       readyLagMaxMs: config.readyLagMaxMs,
       readyFromSnapshot: config.readyFromSnapshot,
       clock,
-      logger: mayBeSeveral ? parts.logger.child({ table: name }) : parts.logger,
+      logger,
       metrics,
       share: config.readThreads > 0 ? new Share() : undefined,
       ...(settings.rows === 'records' && {
@@ -109,15 +119,26 @@ export function tableOpener(parts: OpenerParts): Opener {
       }),
       ...request,
     });
+    let wasInOrder = Promise.resolve(false);
     return {
       table,
       metrics,
-      async close(snapshot) {
+      leave() {
+        const isUsable = table.replica.refusal === undefined;
+        wasInOrder = log.describe().then(
+          (found) => isUsable && found !== undefined,
+          () => false,
+        );
+      },
+      async close(snapshot, signal = new AbortController().signal) {
         metrics.remove();
         await table.close(snapshot === 'keep');
         memory.remove(table.store);
         collectGarbageSoon(clock);
-        if (snapshot === 'remove' && intervalMs > 0) await rm(path, { force: true });
+        if (snapshot === 'keep' || intervalMs === 0) return;
+        // The table has stopped its own log.
+        const guard = new SnapshotGuard({ ...paths, log: kafka.topic(topic), retention, clock, logger });
+        await guard.release((await unlessAborted(wasInOrder, signal)) ?? false, signal);
       },
     };
   };

@@ -133,12 +133,18 @@ export class Reading {
     await this.table.stop();
   }
 
-  async close(snapshot: 'keep' | 'remove'): Promise<void> {
+  /** Notes that a swap has given the table another topic. */
+  leave(): void {
+    this.hasMetrics = false;
+    this.#options.opened.leave();
+  }
+
+  async close(snapshot: 'keep' | 'remove', signal?: AbortSignal): Promise<void> {
     this.hasMetrics = false;
     this.#ending.abort();
     await this.#starting;
     await this.#options.vacated;
-    await this.#options.opened.close(snapshot);
+    await this.#options.opened.close(snapshot, signal);
   }
 
   get #spare(): NonNullable<Table['indexes']>['all'] {

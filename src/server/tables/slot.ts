@@ -362,7 +362,7 @@ export class Slot {
     const { topic, rowCountText } = incoming.table;
     const detail = `The table has switched to topic "${topic}". Forget all entries, and start again without a position.`;
     serving.table.replica.withdraw(new BitacoraError('position_gone', detail));
-    serving.hasMetrics = false;
+    serving.leave();
     this.#outgoing.set(serving, clock.monotonicMs());
     [this.serving, this.#incoming] = [incoming, undefined];
     this.#handover!.begin();

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ignoresCase, move } from '../../runtime/files.ts';
+import { ignoresCase } from '../../runtime/files.ts';
 import type { ArenaStore } from '../arena-store.ts';
 import { keyOrderName, type PartKeeper, type PartName } from '../dump-parts.ts';
 import { entryLayoutVersion } from '../entry-layout.ts';
@@ -143,14 +143,19 @@ export class SnapshotFile {
   }
 
   /** Writes a new snapshot. Rejects with the error of the system, or when `signal` aborts. The previous snapshot then remains. */
-  async write(subject: SnapshotSubject, reach: () => SnapshotReach, signal: AbortSignal): Promise<WrittenSnapshot> {
+  async write(
+    subject: SnapshotSubject,
+    reach: () => SnapshotReach,
+    signal: AbortSignal,
+    onProgress?: () => void,
+  ): Promise<WrittenSnapshot> {
     const { headersKnownFrom, keepsOrder: ordered } = this.#store;
     const header = { ...subject, entryLayout: entryLayoutVersion, ordered, seed: this.#seed, headersKnownFrom };
     await mkdir(dirname(this.path), { recursive: true });
     const [dump, orders] = [this.#store.dump(), this.#orders];
     // Saved indexes refer to rows by id, so they are left out if the dump gives the rows new ids.
     const kept = dump.idEnd === undefined ? undefined : this.keeper?.beginDump();
-    const writing = { path: this.path, header, dump, parts: kept?.parts, reach, signal };
+    const writing = { path: this.path, header, dump, parts: kept?.parts, reach, signal, onProgress };
     try {
       const written = await writeSnapshot(this.#disk === undefined ? writing : { ...writing, disk: this.#disk });
       this.#savedOrders = orders;
@@ -161,11 +166,8 @@ export class SnapshotFile {
     }
   }
 
-  /** Gives the file another name, so that no later snapshot replaces it. Returns its new path. */
-  async moveAside({ header }: SnapshotReader): Promise<string> {
-    const path = `${this.path}.kept-${header.createdAtMs}`;
-    await move(this.path, path);
-    return path;
+  async exists(): Promise<boolean> {
+    return (await stat(this.path).catch(() => undefined)) !== undefined;
   }
 
   async discard(): Promise<void> {

@@ -105,6 +105,10 @@ export class SnapshotReader {
     return this.#rows.length;
   }
 
+  get #blocksEnd(): number {
+    return this.#rows.reduce((end, row) => end + blockBytes(row), this.#blocksStart);
+  }
+
   /** Copies all blocks into a store, one block per turn of the event loop. Later blocks are read from the file in the background meanwhile. */
   async restoreTo(restore: StoreRestore, signal: AbortSignal): Promise<void> {
     while (!restore.prepare()) await yieldToEventLoop();
@@ -138,7 +142,7 @@ export class SnapshotReader {
 
   /** Returns the pieces of a part after checking their checksums, or undefined if the snapshot has no such part. */
   async readPart({ name, version }: PartName): Promise<Buffer[] | undefined> {
-    let byte = this.#rows.reduce((end, row) => end + blockBytes(row), this.#blocksStart);
+    let byte = this.#blocksEnd;
     for (const part of this.summary.parts ?? []) {
       if (part.name !== name || part.version !== version) {
         byte += partBytes(part);
@@ -157,30 +161,37 @@ export class SnapshotReader {
     return undefined;
   }
 
-  /** Checks the whole file. Rejects with the first fault. */
-  async verify(): Promise<void> {
-    const { seed, ordered, entryLayout } = this.header;
+  /** Yields the blocks one by one, after checking their checksums. `byte` is where a block begins in the file. */
+  async *readBlocks(): AsyncGenerator<{ row: BlockRow; byte: number; slots: Buffer; entries: Buffer }> {
+    const { entryLayout } = this.header;
     if (entryLayout !== entryLayoutVersion) {
       const what = `this version can only check snapshots with entry layout ${entryLayoutVersion}, not ${entryLayout}`;
       throw new SnapshotFault(headerStartBytes, what);
     }
-    const check = new DumpCheck(keyHash(seed), ordered, this.summary.idEnd);
     let byte = this.#blocksStart;
     for (const row of this.#rows) {
       const slots = await read(this.#handle, byte, row.count * slotBytes);
-      const entriesAt = byte + slots.length;
-      const entries = await read(this.#handle, entriesAt, row.entryBytes);
+      const entries = await read(this.#handle, byte + slots.length, row.entryBytes);
       if (checksum(slots, entries) !== row.checksum) throw new SnapshotFault(byte, 'a block’s checksum is wrong');
+      yield { row, byte, slots, entries };
+      byte += blockBytes(row);
+    }
+  }
+
+  /** Checks the whole file. Rejects with the first fault. */
+  async verify(): Promise<void> {
+    const { seed, ordered } = this.header;
+    const check = new DumpCheck(keyHash(seed), ordered, this.summary.idEnd);
+    for await (const { row, byte, slots, entries } of this.readBlocks()) {
       const found = check.check(slots, entries);
-      if ('what' in found) throw new SnapshotFault(entriesAt + found.at, found.what);
+      if ('what' in found) throw new SnapshotFault(byte + slots.length + found.at, found.what);
       for (const name of ['tombstones', 'keyBytes', 'valueBytes'] as const) {
         if (found[name] !== row[name]) throw new SnapshotFault(byte, `the ${name} of a block do not match the index`);
       }
-      byte += blockBytes(row);
     }
     for (const name of ['beaten', 'splitKeys'] as const) {
       if (check.copies[name] !== this.summary[name])
-        throw new SnapshotFault(byte, `the summary’s ${name} do not match the blocks`);
+        throw new SnapshotFault(this.#blocksEnd, `the summary’s ${name} do not match the blocks`);
     }
     for (const part of this.summary.parts ?? []) await this.readPart(part);
   }

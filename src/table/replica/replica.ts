@@ -185,9 +185,9 @@ export class Replica implements Service {
         return early;
       },
       whyNotCreate: async () => this.#snapshots?.whyNotCreate(),
-      startOver: (opening) => {
+      startOver: () => {
         this.#isOutdated = false;
-        this.#snapshots?.startOver(opening);
+        this.#snapshots?.startOver();
       },
       prepare: options.prepare ?? this.#upkeep.prepare,
       appliesOwnWrites: options.prepare === undefined,
@@ -204,11 +204,15 @@ export class Replica implements Service {
         if (homes.objection !== undefined) logger.warn(homes.objection);
         this.#logLosses(this.#follower.lineage!);
         this.#share();
+        this.#snapshots?.caughtUp();
         caughtUp.resolve();
         this.sorting = this.#orderKeys();
         this.overruns.review();
       },
-      dropBefore: (starts, lineage) => this.dropper.moveStarts(() => starts, lineage),
+      dropBefore: (starts, lineage) => {
+        this.#snapshots?.startsMoved();
+        return this.dropper.moveStarts(() => starts, lineage);
+      },
       clear: (reason) => {
         this.#counters.rebuilds += 1;
         this.#snapshots?.discard(reason);
@@ -404,7 +408,7 @@ export class Replica implements Service {
     if (this.#hasFailed) return this.#failure === undefined ? [] : [this.#failure];
     if (this.delay !== undefined) return [trouble('table_waits', `the table waits: ${this.delay}`)];
     const schema = this.#schemaDelay === undefined ? [] : [trouble('schema_unavailable', this.#schemaDelay)];
-    return [...this.#follower.troubles, ...schema];
+    return [...this.#follower.troubles, ...schema, ...(this.#snapshots?.troubles ?? [])];
   }
 
   #logLosses({ topic }: Lineage): void {
@@ -459,6 +463,7 @@ export class Replica implements Service {
     if (resumed === undefined) return undefined;
     const starts = opening.ends.map(({ earliest }) => earliest);
     const hasMoved = resumed.logStarts.some((start, partition) => start < starts[partition]!);
+    if (hasMoved) this.#snapshots?.startsMoved();
     // Drop the records that Kafka has deleted since the snapshot, and then wake all watchers, because no record will tell them of these deletions. Watchers may
     // be waiting already if the node has served the snapshot while Kafka was unreachable.
     if (hasMoved && (await this.dropper.drop(starts))) this.changes.endRemovals();

@@ -107,15 +107,6 @@ export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = 
   return { code: 'other_settings', reason: `the snapshot is of a node with ${then}, and this one has ${now}` };
 }
 
-/**
- * Whether the snapshot was written with the same partitions and table settings as `now` names. The settings text may have markers such as ` (paths 3)`, which
- * change when a release decodes rows differently. They are ignored here, because the user has not set them.
- */
-export function hasSameSettings({ coverage: then = whole }: SnapshotHeader, now = whole): boolean {
-  const ruleVersions = / \((?:paths|columns) \d+\)/g;
-  return then.replace(ruleVersions, '') === now.replace(ruleVersions, '');
-}
-
 /** Returns a refusal if Kafka may already have removed tombstones that were written after the snapshot. */
 export function tooOld(header: SnapshotHeader, deleteRetentionMs: number, nowMs: number): Refusal | undefined {
   const ageMs = nowMs - header.caughtUpAtMs;

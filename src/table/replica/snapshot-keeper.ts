@@ -1,35 +1,34 @@
 import type { Format } from '../../formats/format.ts';
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
-import type { Log, PartitionEnds } from '../../kafka/log.ts';
+import type { PartitionEnds } from '../../kafka/log.ts';
 import { pause, unlessAborted } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import { delayExit } from '../../runtime/process-end.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { valuesAmong } from '../../store/copies.ts';
+import { keptSnapshots, type SnapshotPaths } from '../../store/snapshot/kept-snapshots.ts';
 import type { SnapshotFile } from '../../store/snapshot/snapshot-file.ts';
 import { SnapshotFault, type SnapshotHeader } from '../../store/snapshot/snapshot-format.ts';
 import type { SnapshotReader } from '../../store/snapshot/snapshot-reader.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
 import type { Overruns } from './overruns.ts';
-import {
-  hasSameSettings,
-  otherCoverage,
-  otherSchemas,
-  type Refusal,
-  refusalOf,
-  tooOld,
-  unrecognized,
-} from './resume.ts';
+import { otherCoverage, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
 import type { SkippedRecords } from './skipped.ts';
+import { type Comparison, SnapshotGuard, type SnapshotGuardOptions } from './snapshot-guard.ts';
 import type { UnavailableColumns } from './unavailable-columns.ts';
 
-export interface SnapshotOptions {
+export interface SnapshotOptions extends Pick<SnapshotPaths, 'keptPath'> {
   readonly file: SnapshotFile;
   readonly intervalMs: number;
 }
 
-export interface SnapshotKeeperOptions extends SnapshotOptions, Pick<Basics, 'log' | 'clock' | 'logger' | 'metrics'> {
+export interface SnapshotKeeperOptions
+  extends SnapshotOptions,
+    Pick<SnapshotGuardOptions, 'retention'>,
+    Pick<Basics, 'log' | 'clock' | 'logger' | 'metrics'> {
   readonly homes: Homes;
   readonly skipped: SkippedRecords;
   readonly unavailable?: UnavailableColumns;
@@ -58,18 +57,26 @@ type Restored = Pick<SnapshotReader, 'header' | 'summary'>;
 /** Placeholder settings for a topic that is known only from a snapshot. */
 const unknownSettings = { cleanupPolicy: undefined, maxMessageBytes: 0, minInsyncReplicas: 1, replicationFactor: 1 };
 
-/** The time limit for writing the final snapshot when the node stops. */
-const lastWriteMsMax = 12_000;
+/** When the node stops, it gives the final snapshot up if the disk has taken nothing for this long. */
+const stalledMsMax = 12_000;
+/** The log says why the node is still running if the final snapshot takes longer than this. */
+const noticeAfterMs = 5_000;
+/** How often the node looks which kept snapshots exist. Users delete them, and a swap may add one. */
+const listEveryMs = 2_000;
 /** If the topic gets no records, the snapshot is rewritten after this fraction of `delete.retention.ms`, so that it never becomes too old to use. */
 const refreshPart = 0.25;
+/** A table with this many kept snapshots gets no further one. That bounds their number without deleting any. */
+const keptMax = 3;
 
 /** Resumes from the last snapshot at the start, and writes a new one at intervals. */
 export class SnapshotKeeper {
   /** Where memory was filled from, or undefined until that is decided. */
   startedFrom: StartedFrom | undefined;
   readonly #options: SnapshotKeeperOptions;
+  readonly #guard: SnapshotGuard;
   readonly #stopping = new AbortController();
   #writing = new AbortController();
+  #comparing = new AbortController();
   #isLate = false;
   /** Resolves when no file is being written or removed. */
   #idle: Promise<void> = Promise.resolve();
@@ -77,14 +84,26 @@ export class SnapshotKeeper {
   #saved: Pick<SnapshotHeader, 'topicId' | 'positions' | 'logStarts' | 'caughtUpAtMs'> | undefined;
   /** The snapshot that `resumeEarly` loaded before Kafka answered. */
   #early: Restored | undefined;
+  /** Whether the file is known not to match the topic, so that no start may resume from it. */
   #isDistrusted = false;
+  /** Counts the events after which the file may have rows that memory lacks. */
+  #doubts = 0;
+  /** How many of `#doubts` a comparison has settled. The file must not be replaced until all are settled. */
+  #settledDoubts = 0;
   #outcome: Refusal['code'] | 'resumed' | undefined;
+  /** The paths of the snapshots that were set aside. */
+  #kept: readonly string[] = [];
+  /** Is called whenever the disk has taken another piece of a snapshot. */
+  #onProgress: (() => void) | undefined;
   #restored = 0;
   #failures = 0;
+  /** Why the last snapshot could not be written, or undefined if it could. */
+  #failure: string | undefined;
   #last = { atMs: 0, durationMs: 0, bytes: 0 };
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
+    this.#guard = new SnapshotGuard({ ...options, path: options.file.path });
     this.#registerMetrics(options.metrics);
   }
 
@@ -150,23 +169,55 @@ export class SnapshotKeeper {
     });
   }
 
-  /** Call this when the topic is read from its beginning. A snapshot with records that the topic lacks is moved aside. */
-  startOver(opening: Opening): void {
-    const { file, log, coverage, logger } = this.#options;
+  /** Call this when the topic is read from its beginning. A snapshot with rows that the topic lacks is set aside. */
+  startOver(): void {
+    this.#doubts += 1;
+    // Reading the topic twice at once would delay the start, so the rows normally wait for `caughtUp`. A distrusted
+    // file cannot wait, because a restart might resume from it.
+    this.#compareSoon(this.#isDistrusted ? 'rows' : 'offsets');
+  }
+
+  /** Call this when memory has the whole topic. */
+  caughtUp(): void {
+    this.#compareSoon('rows');
+  }
+
+  /** Call this before memory drops the records that Kafka has deleted from the beginning of a partition. */
+  startsMoved(): void {
+    if (this.#options.retention?.isAllowed) return;
+    this.#writing.abort();
+    this.#doubts += 1;
+    this.#compareSoon('rows');
+  }
+
+  #compareSoon(comparison: Comparison): void {
+    const { file, logger } = this.#options;
     this.#idle = this.#idle.then(async () => {
-      const isDistrusted = this.#isDistrusted;
-      this.#isDistrusted = false;
-      await this.#withSnapshot(async (snapshot) => {
-        // A snapshot with other settings may cover partitions that this node no longer keeps, so it cannot be compared with the topic.
-        if (hasSameSettings(snapshot.header, coverage) && (await isAhead(snapshot, opening, log))) {
-          const path = await file.moveAside(snapshot);
-          const advice = hasOnlyRows(coverage)
-            ? 'it has only their rows, so their producer has to write them again'
-            : `to write them back, run "bitacora snapshot load ${path}"`;
-          logger.error(`the snapshot has records that the topic does not have, so it is kept as ${path}; ${advice}`);
-        } else if (isDistrusted) await file.discard();
+      await this.#compare(comparison).catch((error: unknown) => {
+        if (this.#comparing.signal.aborted) return;
+        logger.warn(`cannot compare the snapshot ${file.path} with the topic yet: ${rootMessage(error)}`);
       });
     });
+  }
+
+  /** Sets the file aside if it has rows that the topic lacks. If this rejects, the file must not be replaced yet. */
+  async #compare(comparison: Comparison): Promise<void> {
+    const doubts = this.#doubts;
+    if (doubts === this.#settledDoubts || this.#isLate) return;
+    this.#comparing = new AbortController();
+    const isKept = await this.#guard.protect(comparison, this.#comparing.signal);
+    if (isKept) this.#saved = undefined;
+    else if (comparison === 'offsets') return;
+    else if (this.#isDistrusted) await this.#options.file.discard();
+    this.#settledDoubts = doubts;
+  }
+
+  /** Rejects if a new snapshot would destroy the only copy of some rows, or would take disk space without a bound. */
+  async #makeRoom(): Promise<void> {
+    await this.#compare('rows');
+    await this.#listKept();
+    if (this.#kept.length >= keptMax && !(await this.#options.file.exists()))
+      throw new Error(`the table has too many kept snapshots, so delete one of ${this.#kept.join(', ')}`);
   }
 
   /** Opens the snapshot and passes it to `use`. Returns undefined if there is no snapshot or it cannot be used. */
@@ -228,20 +279,54 @@ export class SnapshotKeeper {
   /** Starts to write snapshots. */
   run(): void {
     this.#done = this.#writeAtIntervals();
+    void this.#listAtIntervals();
   }
 
-  /** Writes a last snapshot, if there is time. The caller must have stopped applying records. */
+  get troubles(): Trouble[] {
+    const kept = `the node has set aside ${this.#kept.join(' and ')}, which may have rows that Kafka has lost`;
+    return [
+      ...(this.#kept.length === 0 ? [] : [trouble('snapshot_kept', kept)]),
+      ...(this.#failure === undefined ? [] : [trouble('snapshots_fail', this.#failure)]),
+    ];
+  }
+
+  async #listAtIntervals(): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      await this.#listKept();
+      await pause(this.#options.clock, listEveryMs, signal);
+    }
+  }
+
+  async #listKept(): Promise<void> {
+    const { file, keptPath } = this.#options;
+    this.#kept = await keptSnapshots({ path: file.path, keptPath });
+  }
+
+  /** Writes a last snapshot, for as long as that makes progress. The caller must have stopped applying records. */
   async stop(): Promise<void> {
+    const { clock, logger } = this.#options;
     this.#stopping.abort();
     this.#writing.abort();
     const late = new AbortController();
-    const cancel = this.#options.clock.after(lastWriteMsMax, () => late.abort());
-    await unlessAborted(this.#done, late.signal);
+    const ended = unlessAborted(this.#done, late.signal);
+    let cancel = clock.after(stalledMsMax, () => late.abort());
+    const cancelNotice = clock.after(noticeAfterMs, () =>
+      logger.info('the node is still writing a snapshot, and ends when that is complete'),
+    );
+    this.#onProgress = () => {
+      cancel();
+      cancel = clock.after(stalledMsMax, () => late.abort());
+      delayExit(ended);
+    };
+    await ended;
+    this.#onProgress = undefined;
+    cancelNotice();
     cancel();
     if (!late.signal.aborted) return;
     this.#isLate = true;
-    this.#writing.abort();
-    this.#options.logger.warn(`final snapshot timed out; ${this.#effectOfFailure}`);
+    this.giveUp();
+    logger.warn(`final snapshot timed out; ${this.#effectOfFailure}`);
   }
 
   /** Says, for a log line, what follows if a snapshot could not be written. */
@@ -254,11 +339,12 @@ export class SnapshotKeeper {
   /** Aborts the snapshot that is being written, because memory can no longer be trusted. The previous snapshot stays. */
   giveUp(): void {
     this.#writing.abort();
+    this.#comparing.abort();
   }
 
-  /** Marks the snapshot as invalid, because it and memory no longer match the topic. `startOver` later deletes the file or moves it aside. */
+  /** Marks the snapshot as invalid, because it and memory no longer match the topic. `startOver` later deletes the file or sets it aside. */
   discard(reason: string): void {
-    this.#writing.abort();
+    this.giveUp();
     this.#saved = undefined;
     this.startedFrom = { place: 'beginning', because: reason };
     this.#isDistrusted = true;
@@ -295,6 +381,20 @@ export class SnapshotKeeper {
     if (this.#isLate || source === undefined || !this.#isDue(source)) return;
     this.#writing = new AbortController();
     const { signal } = this.#writing;
+    const { file, logger } = this.#options;
+    try {
+      await this.#makeRoom();
+      // The comparison may have taken long, and the topic may have changed meanwhile.
+      if (!signal.aborted && this.#options.source() === source) await this.#save(source, signal);
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#failures += 1;
+      this.#failure = `could not write the snapshot ${file.path}: ${rootMessage(error)}; ${this.#effectOfFailure}`;
+      logger.warn(this.#failure);
+    }
+  }
+
+  async #save(source: Lineage, signal: AbortSignal): Promise<void> {
     const { file, homes, coverage, schemas, clock, logger } = this.#options;
     const { deleteRetentionMs, logStarts, caughtUpAtMs, landmarksText: landmarks } = source;
     const { topic, topicId, clusterId } = source.topic;
@@ -320,20 +420,17 @@ export class SnapshotKeeper {
       schemas: schemas?.toText(),
       overruns: this.#options.overruns.toText(),
     });
-    try {
-      const { bytes, keys } = await file.write({ ...about, createdAtMs: clock.nowMs() }, reach, signal);
-      // The write may have been aborted just after the file was complete. Do not count the file as saved then. The abort may come from a rebuild of the table,
-      // which later deletes the file or moves it aside.
-      if (signal.aborted) return;
-      const durationMs = clock.monotonicMs() - startedMs;
-      this.#saved = saved;
-      this.#last = { atMs: clock.nowMs(), durationMs, bytes };
-      logger.info(`wrote a snapshot: ${keys} keys, ${bytes} bytes, ${(durationMs / 1000).toFixed(1)} s`);
-    } catch (error) {
-      if (signal.aborted) return;
-      this.#failures += 1;
-      logger.warn(`could not write the snapshot ${file.path}: ${rootMessage(error)}; ${this.#effectOfFailure}`);
-    }
+    const subject = { ...about, createdAtMs: clock.nowMs() };
+    const { bytes, keys } = await file.write(subject, reach, signal, () => this.#onProgress?.());
+    // The write may have been aborted just after the file was complete. Do not count the file as saved then. The abort may come from a rebuild of the table,
+    // which later deletes the file or sets it aside.
+    if (signal.aborted) return;
+    const durationMs = clock.monotonicMs() - startedMs;
+    this.#saved = saved;
+    this.#failure = undefined;
+    this.#isDistrusted = false;
+    this.#last = { atMs: clock.nowMs(), durationMs, bytes };
+    logger.info(`wrote a snapshot: ${keys} keys, ${bytes} bytes, ${(durationMs / 1000).toFixed(1)} s`);
   }
 
   #registerMetrics({ gauge, counter }: Metrics): void {
@@ -357,15 +454,6 @@ export class SnapshotKeeper {
       'outcome',
     );
   }
-}
-
-/** Returns whether the snapshot has records that the topic lacks, because the topic was recreated or has lost records. */
-async function isAhead({ header, summary }: Restored, { topic, ends }: Opening, log: Log): Promise<boolean> {
-  if (summary.entries === 0) return false;
-  const hasIds = header.topicId !== undefined && topic.topicId !== undefined;
-  if ((hasIds && header.topicId !== topic.topicId) || header.clusterId !== topic.clusterId) return true;
-  if (summary.knownTo.some((position, partition) => position > (ends[partition]?.end ?? 0))) return true;
-  return (await unrecognized(header, log))?.code === 'other_topic';
 }
 
 /** Returns where to continue reading after the snapshot. Partitions that were added since are read from their beginning. */

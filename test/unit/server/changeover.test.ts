@@ -63,7 +63,7 @@ describe('a change of relations', () => {
         return !slow.has(topic);
       },
     };
-    return { table: opened, metrics: {}, close: async () => {} } as unknown as OpenTable;
+    return { table: opened, metrics: {}, leave: () => {}, close: async () => {} } as unknown as OpenTable;
   }
 
   /** Returns the topics and the index that a read of an order would use, or the reason why it would fail. */

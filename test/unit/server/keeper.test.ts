@@ -78,7 +78,7 @@ class TestNode {
       reads: { reach: nothing },
       writes: { lastLoad: nothing, retire: nothing },
     };
-    return { table, metrics: {}, close: async () => {} } as unknown as OpenTable;
+    return { table, metrics: {}, leave: () => {}, close: async () => {} } as unknown as OpenTable;
   }
 }
 

@@ -83,6 +83,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     ],
     ...['memory/memory-budget.ts', 'replica/apply-records.ts', 'write/side-topic.ts', 'write/write-checks.ts'],
     ...['protocol/operation.ts', 'protocol/records.ts', 'protocol/side-records.ts', 'protocol/old-records.ts'],
+    'replica/snapshot-guard.ts',
   ],
   cluster: [
     'cluster.ts',

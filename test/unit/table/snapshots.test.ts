@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { LogReader, ReadFrom, ReadHandler } from '../../../src/kafka/log.ts';
-import type { FatalError } from '../../../src/runtime/errors.ts';
+import { BitacoraError, type FatalError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { type HashSeed, keyHash } from '../../../src/store/key-hash.ts';
@@ -49,6 +49,7 @@ interface NodeOptions {
   readonly ordered?: boolean;
   readonly shard?: Shard;
   readonly disk?: SnapshotDisk;
+  readonly allowsRetention?: boolean;
   /** Else it is a failure of the test. */
   readonly onFatal?: (error: FatalError) => void;
 }
@@ -71,7 +72,7 @@ class Run {
     path: string,
     log: SteeredLog,
     clock: FakeClock,
-    { ordered = true, shard, disk, onFatal = failTest }: NodeOptions,
+    { ordered = true, shard, disk, allowsRetention = false, onFatal = failTest }: NodeOptions,
   ) {
     seeds += 1;
     const seed: HashSeed = [seeds, -seeds];
@@ -82,6 +83,7 @@ class Run {
       log,
       store: this.store,
       snapshots: { file, intervalMs },
+      retention: { isAllowed: allowsRetention },
       shard,
       homes,
       settings: { partitions: 1, maxMessageBytes },
@@ -535,6 +537,112 @@ describe('snapshots of a replica', () => {
     }
   });
 
+  describe('that may have the only copy of some rows', () => {
+    beforeEach(stopped);
+
+    const keptFiles = async () => (await readdir(join(folder, 'snapshots'))).filter((name) => name.includes('.kept-'));
+    /** Runs a node until it has replaced its snapshot. */
+    const cycle = async (options?: NodeOptions): Promise<Run> => {
+      const run = await ready(options);
+      await run.replica.stop();
+      return run;
+    };
+
+    /** Replaces the log by one with these records. A dot is an offset without a record. */
+    async function remake(records: string): Promise<void> {
+      const other = new MemoryLog('topic');
+      await other.create({ partitions: 1, maxMessageBytes });
+      for (const key of records) {
+        if (key === '.') other.appendGap(0, 1);
+        else other.appendForeign(0, Buffer.from(key), Buffer.from('2'), clock.nowMs());
+      }
+      await log.remake(other);
+    }
+
+    const losses: [how: string, arrange: () => unknown, options: NodeOptions, reason: string][] = [
+      ['the log has a gap, and the node has other settings', () => remake('a.c'), { ordered: false }, 'lacks 1 of'],
+      ['a lost row has only an older record', () => remake('bac'), { ordered: false }, 'lacks 1 of'],
+      [
+        'the log has a gap, and the snapshot is too old',
+        () => remake('a.cd').then(() => clock.leap(retentionMs)),
+        {},
+        'either lost, or deleted',
+      ],
+      [
+        'the topic was recreated, and the node keeps other partitions',
+        () => Object.assign(log.describedAs, { topicId: 'second' }),
+        { shard: new Shard(1, 2, 2) },
+        'another topic',
+      ],
+      ['the log begins later', () => Object.assign(log, { earliest: 2 }), {}, 'lacks 2 of'],
+      ['the file is damaged', () => appendFile(snapshot(), 'x'), {}, 'cannot be compared'],
+    ];
+    for (const [how, arrange, options, reason] of losses) {
+      it(`are kept if ${how}`, async () => {
+        await arrange();
+        const before = await files.readFile(snapshot());
+        const run = await cycle(options);
+        const [kept] = await keptFiles();
+        expect(run.lines.find((line) => line.startsWith('error')))
+          .to.include(kept)
+          .and.include(reason);
+        expect(await files.readFile(join(folder, 'snapshots', kept!))).to.deep.equal(before);
+        expect(written(run)).to.equal(1);
+      });
+    }
+
+    for (const [how, arrange] of [
+      [
+        'the log has replaced records, and is as long as before',
+        () => remake('axyz').then(() => log.loseLineage('an election')),
+      ],
+      ['the log loses its beginning', () => Object.assign(log, { earliest: 1 })],
+    ] as const) {
+      it(`are kept by a running node if ${how}`, async () => {
+        const run = await ready();
+        await arrange();
+        const isKept = () => run.lines.some((line) => line.includes('is kept as'));
+        await until(isKept, { pause: () => clock.pass(2_000).then(idle) });
+        await run.replica.stop();
+        expect(await keptFiles()).to.have.length(1);
+      });
+    }
+
+    it('are replaced if their rows were only overwritten, deleted, or removed by an allowed retention', async () => {
+      write('b', '2');
+      write('c', null);
+      log.inner.compact([5], 0);
+      log.earliest = 1;
+      expect(written(await cycle({ ordered: false, allowsRetention: true }))).to.equal(1);
+      expect(await keptFiles()).to.deep.equal([]);
+    });
+
+    it('are not replaced until Kafka has answered the comparison', async () => {
+      await remake('a.c');
+      const before = await files.readFile(snapshot());
+      log.readStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'No answer.'));
+      expect(written(await cycle({ ordered: false }))).to.equal(0);
+      expect(await files.readFile(snapshot())).to.deep.equal(before);
+    });
+
+    it('are at most three: no further snapshot is written until the user deletes one', async () => {
+      for (const topicId of ['second', 'third']) {
+        log.describedAs = { topicId, clusterId };
+        expect(written(await cycle())).to.equal(1);
+      }
+      log.describedAs = { topicId: 'fourth', clusterId };
+      const run = await ready();
+      await clock.pass(intervalMs + 5_000);
+      await until(() => run.lines.some((line) => line.includes('too many kept snapshots')));
+      expect(await readdir(join(folder, 'snapshots')))
+        .to.deep.equal(await keptFiles())
+        .and.have.length(3);
+      await rm(join(folder, 'snapshots', (await keptFiles())[0]!));
+      await run.replica.stop();
+      expect(written(run)).to.equal(1);
+    });
+  });
+
   describe('while a node runs', () => {
     it('are written now and then, if anything has changed', async () => {
       write('a', '1');
@@ -732,6 +840,19 @@ describe('snapshots of a replica', () => {
       runs.splice(0);
       release();
       await until(async () => (await readdir(join(folder, 'snapshots'))).length === 0);
+    });
+
+    it('are completed at a stop, however long a slow disk takes', async () => {
+      write('a', '1');
+      const open = (async (path: string, flags: string, mode: number) => {
+        const handle = await files.open(path, flags, mode);
+        const writev = handle.writev.bind(handle);
+        handle.writev = (buffers, position) => clock.pass(10_000).then(() => writev(buffers, position));
+        return handle;
+      }) as SnapshotDisk['open'];
+      const run = await ready({ disk: { ...files, open } });
+      await run.replica.stop();
+      expect(run.lines.at(-1)).to.match(/^info: wrote a snapshot: 1 keys, \d+ bytes, [3-9]\d\.0 s/);
     });
 
     it('that fail say that the previous one stays, if there is one', async () => {
