@@ -47,6 +47,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
       const names = new Set([...tables.all.map(({ name }) => name), ...views, ...((await unopened?.names()) ?? [])]);
       return [...names].filter(allows).map((name) => ({ name, isOpen: isOpen(name) }));
     },
+    view: (name) => (tables.views.includes(name) ? tables.named(name) : undefined),
     noticesOf(name) {
       const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
       const hidden = tables.all.find((table) => table.name === name)?.status().hiddenOffsets;

@@ -27,6 +27,11 @@ export interface SqlResult extends Omit<ResultHead, 'positions'> {
    * Values of the types in `binaryForms` may come as text even if the client asked for binary form. The caller must then convert them.
    */
   next(): Promise<Cell[][] | undefined>;
+  /**
+   * Throws if the client's rights or one of the statement's views have changed. `next` checks that itself. A caller
+   * that keeps rows for later must call this method before it hands them out.
+   */
+  checkRights(): void;
   /** Frees the result, and cancels a call of `next` that is under way. */
   close(): void;
 }
@@ -137,7 +142,14 @@ export class SqlService {
       return batch?.length ? batch : undefined;
     };
     const all = [...tables.flatMap(({ name }) => client.noticesOf?.(name) ?? []), ...notices];
-    return { columns, tables, notices: all, next: () => next().catch(fail), close: () => job.close() };
+    return {
+      columns,
+      tables,
+      notices: all,
+      next: () => next().catch(fail),
+      checkRights: () => job.checkRights(),
+      close: () => job.close(),
+    };
   }
 
   async stop(): Promise<void> {

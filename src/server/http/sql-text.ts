@@ -20,7 +20,7 @@ const kinds: Readonly<Record<number, 'boolean' | 'number' | 'json' | 'time'>> = 
 /** Maps a SQLSTATE to an error code. The first matching pattern wins. A state that matches none becomes `sql_invalid`. */
 const codes: readonly (readonly [RegExp, ErrorCode])[] = [
   [/^(0A|25006|55P02)/, 'sql_unsupported'],
-  [/^(53300|57P)/, 'sql_unavailable'],
+  [/^(40001|53300|57P)/, 'sql_unavailable'],
   [/^5[347]/, 'sql_limit_exceeded'],
   [/^(XX|58)/, 'internal'],
 ];

@@ -5,6 +5,8 @@ export interface RowSource {
   readonly columns: readonly ResultColumn[];
   /** Returns the next batch of rows. At the end of the result, it returns undefined or an empty batch. */
   next(signal: AbortSignal): Promise<Cell[][] | undefined>;
+  /** Throws if the client may no longer see the rows that `next` has returned. */
+  checkRights?(): void;
   close?(): void;
 }
 
@@ -32,7 +34,8 @@ export class Rows {
   /** Returns up to `count` rows. It returns none only at the end, or if `count` is 0. */
   async take(count: number, signal: AbortSignal): Promise<Cell[][]> {
     signal.throwIfAborted();
-    if (this.#batch.length === 0 && count > 0) {
+    if (this.#batch.length > 0) this.checkRights();
+    else if (count > 0) {
       this.#batch = (await this.#source.next(signal)) ?? [];
       this.#batchBytes = undefined;
     }
@@ -46,6 +49,10 @@ export class Rows {
     const start = this.position;
     while ((await this.take(start + count - this.position, signal)).length > 0);
     return this.position - start;
+  }
+
+  checkRights(): void {
+    this.#source.checkRights?.();
   }
 
   close(): void {

@@ -45,8 +45,6 @@ export interface Portal {
   readonly step: number;
   readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean };
   rows?: Rows | undefined;
-  /** The client's rights when the portal was first opened. If they change, the client gets no more of the portal's rows. */
-  rights?: string;
   /** Whether the client has asked for the portal's columns. */
   isDescribed?: boolean;
   /** Whether the portal's command, which returns no rows, has already run. */
@@ -180,11 +178,6 @@ export class Session {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
     if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'fetch') return undefined;
-    // Refuse to continue if the client's rights have changed. `SqlService` checks them for each new batch, but the portal may still hold an older batch.
-    const rights = this.#options.client.rights();
-    portal.rights ??= rights;
-    if (portal.rights !== rights)
-      throw failure('42501', 'The rights of the token have changed. Run the statement again.');
     if (parsed.kind === 'fetch') portal.rows ??= await this.#fetch(parsed, binary, signal);
     else if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
       const columns = [{ name: parsed.name, ...textColumn }];
@@ -288,7 +281,7 @@ export class Session {
         .finally(() => current.removeEventListener('abort', abort));
     };
     const options = { consistency: () => ({ level }), signal: ending.signal };
-    const { columns, notices, tables, next, close, first } = await during(signal, async () => {
+    const { columns, notices, tables, next, checkRights, close, first } = await during(signal, async () => {
       const result = await sql.run(client, statement, options);
       // The first batch is already in the node's memory. Take it now, so that it is counted in `heldBytes`.
       return { ...result, first: await result.next() };
@@ -297,7 +290,7 @@ export class Session {
     for (const { name, staleMs } of tables) {
       if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);
     }
-    return new Rows({ columns, next: (current) => during(current, next), close }, first);
+    return new Rows({ columns, next: (current) => during(current, next), checkRights, close }, first);
   }
 
   /**
@@ -342,7 +335,7 @@ export class Session {
       }
       return batch;
     };
-    return new Rows({ columns, next });
+    return new Rows({ columns, next, checkRights: () => rows.checkRights() });
   }
 
   /** Converts one column of the rows from text to binary form, in place. PostgreSQL does the conversion, in a VALUES statement. */

@@ -19,6 +19,8 @@ export interface SqlClient {
   tables(): Promise<readonly ListedTable[]>;
   /** Rejects with `table_unknown` or `access_denied` unless the table is one of `tables`. */
   table(name: string, signal: AbortSignal): Promise<TableApi>;
+  /** Returns the named view that has this name now, or undefined if the name is a table's or is unknown. */
+  view(name: string): TableApi | undefined;
   /** Returns further notices for a result that has read the table. */
   noticesOf?(name: string): readonly string[];
   /** Counts a statement among the user's running queries, until the returned function is called. Throws `too_many_requests`. */
@@ -57,6 +59,8 @@ interface JobOptions extends RunOptions {
 export class Job implements JobEvents {
   /** The topic and staleness of each table that the SQL process has opened for this job, by name. */
   readonly tables = new Map<string, Omit<ReadTable, 'positions'>>();
+  /** Holds the result of `definitionOf` for each name that the job has opened, from the time when it was first opened. */
+  readonly #definitions = new Map<string, string | undefined>();
   readonly #options: JobOptions;
   readonly #id: number;
   readonly #ending = new AbortController();
@@ -85,12 +89,17 @@ export class Job implements JobEvents {
     });
   }
 
-  /** Closes the job and throws if the client's rights have changed from those for which the SQL process was started. */
+  /**
+   * Closes the job and throws if the client may no longer see what the job has read, because its rights or one of the
+   * statement's views have changed. It also works after the job has ended.
+   */
   checkRights(): void {
     const { client, rights } = this.#options;
     try {
-      if (client.rights() === rights) return;
-      throw new BitacoraError('access_denied', 'The rights of the token have changed. Run the statement again.');
+      if (client.rights() !== rights)
+        throw new BitacoraError('access_denied', 'The rights of the token have changed. Run the statement again.');
+      for (const [name, definition] of this.#definitions)
+        if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
     } catch (error) {
       this.onEnd(error as Error);
       throw error;
@@ -117,6 +126,12 @@ export class Job implements JobEvents {
   }
 
   onReply(outcome: Outcome): void {
+    // The rights may have changed while the SQL process worked. An error is withheld too, because it may quote a value.
+    try {
+      this.checkRights();
+    } catch {
+      return; // The job has ended, and its pending call has got the error.
+    }
     if (!('value' in outcome)) {
       this.onEnd(errorOf(outcome));
       return;
@@ -158,6 +173,7 @@ export class Job implements JobEvents {
       this.#topics ??= Promise.all(tables.map(async (each) => (await find(each)).topic));
       const topics = await this.#topics;
       const found = await find(name);
+      if (!this.#definitions.has(name)) this.#definitions.set(name, definitionOf(found));
       this.tables.set(name, {
         name,
         topic: found.topic,
@@ -195,6 +211,17 @@ export class Job implements JobEvents {
       };
     }
   }
+}
+
+/** Returns a text that changes if a view shows other rows or fields. Returns undefined for anything but a view. */
+function definitionOf(table: TableApi | undefined): string | undefined {
+  const settings = table?.view?.settings;
+  return settings && JSON.stringify([table.tableName, settings.where, settings.fields]);
+}
+
+function viewChanged(name: string): SqlError {
+  const message = `The result was closed, because the view "${name}" was changed or removed.`;
+  return new SqlError({ state: '40001', message, hint: 'Run the statement again.' });
 }
 
 function tooSlow(timeoutMs: number): SqlError {

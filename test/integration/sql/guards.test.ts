@@ -36,6 +36,7 @@ describe('the guards of SQL', function () {
     });
   const clientWith = (rights: () => string): SqlClient => ({
     rights,
+    view: () => undefined,
     tables: async () => ['t', 'starting'].map((name) => ({ name, isOpen: true })),
     async table(name) {
       if (name === 't') return new TableApi(topic.table);

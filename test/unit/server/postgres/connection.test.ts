@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { Access } from '../../../../src/server/access/access.ts';
 import { message } from '../../../../src/server/postgres/messages.ts';
@@ -44,7 +45,7 @@ class ScriptedSql implements Sql {
     return [{ kind: 'query', text, offset: 0 }];
   };
 
-  run: Sql['run'] = async (_client, statement, options) => {
+  run: Sql['run'] = async (client, statement, options) => {
     const { text } = statement;
     const { signal } = options;
     this.last = { statement, options };
@@ -63,7 +64,12 @@ class ScriptedSql implements Sql {
     const close = (): void => {
       this.open -= 1;
     };
-    return { columns, tables: [], notices: text === 'noticed' ? ['Some rows are left out.'] : [], next, close };
+    const rights = client.rights();
+    const checkRights = (): void => {
+      if (client.rights() !== rights) throw new BitacoraError('access_denied', 'The rights have changed.');
+    };
+    const notices = text === 'noticed' ? ['Some rows are left out.'] : [];
+    return { columns, tables: [], notices, next, checkRights, close };
   };
 }
 
