@@ -16,7 +16,8 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
  * - `stored`: the stored bytes, which should be JSON but have not been checked.
  * - `typed`: the decoded value, as the JSON that queries compare (see `Documents.comparable`).
  * - `partial`: JSON with only `$record`, which has the metadata and the raw value. This occurs in a table of records, if the value cannot be decoded.
- * - `text`, `bytes`: the raw value of a table with the format `string` or `bytes`, if it is not a JSON object.
+ * - `text`, `bytes`: the raw value of a table with the format `string` or `bytes`, if it is not a JSON object. With
+ *   the format `auto`, plain text that is not JSON has the form `text` too.
  * - `undecoded`: nothing, because the value cannot be decoded.
  */
 type RowForm = 'stored' | 'typed' | 'partial' | 'text' | 'bytes' | 'undecoded';
@@ -107,6 +108,11 @@ export class BatchWriter {
       form = names.value === 'bytes' ? 'bytes' : isUtf8(value) ? 'text' : 'undecoded';
       document = form === 'undecoded' ? undefined : { ...documentOf(value), start: 0 };
     }
+    const mayBeText = form === 'undecoded' && names.value === 'auto';
+    if (mayBeText && isPlainText(values, bytes.subarray(start, end), contentType)) {
+      form = 'text';
+      document = { bytes, start, end, isTyped: false };
+    }
     const lists = this.#lists;
     lists.ids.push(id);
     lists.forms.push(form);
@@ -129,6 +135,16 @@ export class BatchWriter {
     lists.valueEnds.push(this.#end);
     return true;
   }
+}
+
+/**
+ * Whether a value of the format `auto` that is not JSON is plain text. Damaged JSON objects and binary values are not,
+ * because they may have fields that the client should be told are missing. Avro and Protobuf can be valid UTF-8, but
+ * then nearly always have a byte below the tab.
+ */
+function isPlainText({ documents }: Format, value: Buffer, contentType: string | undefined): boolean {
+  if (documents?.isAsStored(value[0] ?? -1, contentType) === false) return false;
+  return isUtf8(value) && !/^\s*\{|[^\t-\uffff]/.test(value.toString());
 }
 
 /** Returns the key as reads show it. A key with a character that SQL's texts cannot hold is returned in base64, like other binary keys. */

@@ -58,14 +58,14 @@ const crowdedRow = JSON.stringify({ city: cities[0], tags: Array.from({ length: 
 
 /** The records of two tables that differ only outside the prefixes. The first has few foreign rows or none, and the second many. */
 export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [Message[], Message[]] {
-  // The last row is no JSON, so that `notJson` has something to count.
+  // The last row is damaged JSON, so that `notJson` and SQL's notice have something to count.
   const own = items.stored.map((item) => ({
     key: keys.own(item).bytes,
-    value: item === items.stored.at(-1) ? `${unkept}, and no JSON` : JSON.stringify(person(random, 'north.org')),
+    value: item === items.stored.at(-1) ? ` {${unkept}, and no JSON` : JSON.stringify(person(random, 'north.org')),
   }));
   const foreignRecord = (key: Buffer): Message => ({
     key,
-    value: random.below(4) === 0 ? `a secret, ${unkept}, and no JSON` : JSON.stringify(foreignPerson(random)),
+    value: random.below(4) === 0 ? ` {a secret, ${unkept}, and no JSON` : JSON.stringify(foreignPerson(random)),
   });
   const foreign = (count: number): Buffer[] =>
     shuffled(random, foreignItems)

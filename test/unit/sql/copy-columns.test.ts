@@ -176,6 +176,18 @@ describe('the columns of a table in SQL', () => {
     expect((await rig.see('k')).rows).to.deep.equal([]);
   });
 
+  it('have plain text in _value with the format auto, but neither damaged JSON nor binary values', async () => {
+    const texts = ['Sevilla', ' C\u00e1diz\n', '', '[12:00] started', '\u001b[1mbold'];
+    const others = ['{"a":', ' {"a":}', Buffer.of(0xff), '\0\0\0\0\u0001\u0002', '\n\u0003Ana'];
+    await rig.add([...texts, ...others]);
+    const seen = await rig.see();
+    expect(fieldsOf(seen)).to.deep.equal(texts.map((_value) => ({ _value })));
+    expect(seen.notices.join()).to.include('5 rows of "t" cannot be decoded');
+    expect(fieldsOf(await rig.see('k0'))).to.deep.equal([{ _value: 'Sevilla' }]);
+    await rig.add(['Sevilla'], { value: 'json' });
+    expect((await rig.see()).notices.join()).to.include('1 row of "t" cannot be decoded');
+  });
+
   it('have values that are no objects in _value', async () => {
     await rig.add(['5', ' 6 ', 'null', '{"a":1}']);
     expect(fieldsOf(await rig.see())).to.deep.equal([{ _value: '5' }, { _value: '6' }, {}, { a: '1' }]);
@@ -385,6 +397,11 @@ describe('the columns of a table in SQL', () => {
         const seen = await rig.see();
         expect([fieldsOf(seen), seen.notices]).to.deep.equal([[{ [name]: '1' }], []]);
       }
+    });
+
+    it('have plain text beside values with a schema', async () => {
+      await rig.add(['Sevilla', avro(1, { a: 'int' })({ a: 1 })], { registry });
+      expect(fieldsOf(await rig.see())).to.deep.equal([{ _value: 'Sevilla' }, { a: '1' }]);
     });
 
     it('are refused while the registry does not return a schema', async () => {
