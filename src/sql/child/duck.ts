@@ -1,4 +1,5 @@
 import { DuckDBInstance } from '@duckdb/node-api';
+import type { Clock } from '../../runtime/clock.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { Copies, type OpenTables } from '../copy/copies.ts';
 import type { Ask, FeedReply, FeedRequest } from '../copy/messages.ts';
@@ -8,6 +9,7 @@ import { type Health, outOfMemory, type Phase, type Question, type ResultHead } 
 import { shortName } from '../routing/names.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
+import { OpenResults } from './open-results.ts';
 
 /** A job of the node, as the code in the SQL process sees it. */
 export interface Task {
@@ -21,6 +23,7 @@ export interface DuckOptions {
   /** The memory limit of the whole process. */
   readonly bytesMax: number;
   readonly postgres: Promise<Postgres>;
+  readonly clock: Clock;
   /** Called if a table does not fit into memory beside the existing copies, or if DuckDB has had a fatal error. */
   onUnwell(health: Health): void;
 }
@@ -43,20 +46,26 @@ const baseBytes = 448 * 2 ** 20;
  * it needs a margin to report its own error before the watchdog kills the process.
  */
 const countedShare = 0.75;
-/** Interrupts are repeated at this interval, because DuckDB forgets one that comes before a query has begun. */
-const interruptEveryMs = 20;
+/**
+ * DuckDB gets one thread for each so many bytes of its memory limit. Each thread has buffers of its own, so with one
+ * thread for each processor, a statement that fits on a small machine would fail on a large one.
+ */
+const threadBytes = 64 * 2 ** 20;
 
 /** Holds DuckDB with the copies of tables, and runs statements there. */
 export class Duck {
   readonly started: Promise<unknown>;
   readonly #options: DuckOptions;
   readonly #copies: Promise<Copies>;
+  readonly #results: OpenResults;
   readonly #dialect: Promise<Dialect>;
   #hasStarted = false;
 
   constructor(options: DuckOptions) {
     this.#options = options;
-    const starting = startInstance(options.bytesMax);
+    const duckBytesMax = Math.floor((options.bytesMax - baseBytes) * countedShare);
+    const starting = startInstance(duckBytesMax);
+    this.#results = new OpenResults(() => starting.then(workBytesOf), duckBytesMax, options.clock);
     this.#copies = starting.then((instance) => new Copies(instance));
     this.#dialect = Promise.all([options.postgres, starting]).then((parts) => Dialect.start(...parts));
     this.started = this.#dialect.then(() => {
@@ -70,18 +79,23 @@ export class Duck {
   }
 
   /** Runs a statement on the copies of its tables. The result is freed when the task ends. */
-  async run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
+  run(run: DuckRun, task: Task): Promise<DuckResult> {
+    return this.#results.withRoom(() => this.#run(run, task)).catch(this.#fail);
+  }
+
+  async #run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
     const copies = await this.#copies;
+    const copy = (): Promise<OpenTables> => copying(task, tables, (ask) => copies.open(tables, ask, key, task.signal));
     const openTables = (): Promise<OpenTables> =>
-      copying(task, tables, (ask) => copies.open(tables, ask, key, task.signal)).catch((error: unknown) => {
+      this.#results.withRoom(copy).catch((error: unknown) => {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
-        return this.#fail(error);
+        throw error;
       });
     // Opening the tables copies their rows into DuckDB, and begins a transaction. The copying need not wait for the translator from PostgreSQL's SQL
     // (`Dialect`) to start. But the translator registers functions in DuckDB when it starts, and an earlier transaction cannot see them. So copy the rows now,
     // end that transaction, and open the tables again once the translator has started.
     if (!this.#hasStarted) {
-      (await openTables()).close();
+      await (await openTables()).close();
       await this.started;
     }
     const open = await openTables();
@@ -92,20 +106,8 @@ export class Duck {
       const named = open.tables.map((table) => ({ ...table, name: shortName(table.name) }));
       return dialect.run(statement, named, open.connection);
     });
-    let work: Promise<unknown> = running;
-    let isRead = false;
-    const end = (): void => void closeAfter(work, running, open, isRead);
-    if (task.signal.aborted) end();
-    else task.signal.addEventListener('abort', end);
-    const rows = await running.catch(this.#fail);
-    const next: Rows['next'] = async () => {
-      task.signal.throwIfAborted();
-      const chunk = rows.next();
-      work = chunk;
-      const batch = await chunk.catch(this.#fail);
-      isRead = batch === undefined;
-      return batch;
-    };
+    const rows = await this.#results.add(open, running, task.signal);
+    const next: Rows['next'] = () => rows.next().catch(this.#fail);
     return { columns: rows.columns, positions: open.positions, notices: open.notices, next };
   }
 
@@ -117,14 +119,19 @@ export class Duck {
   };
 }
 
-async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
+/** Starts DuckDB with this memory limit. */
+export async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
   const instance = await DuckDBInstance.create(':memory:', {
-    memory_limit: `${Math.floor((bytesMax - baseBytes) * countedShare)}B`,
+    memory_limit: `${bytesMax}B`,
     temp_directory: '',
     autoinstall_known_extensions: 'false',
     autoload_known_extensions: 'false',
   });
+  const connection = await instance.connect();
+  // DuckDB's default is the number of processors that the machine or container allows.
+  const processors = Number((await connection.runAndReadAll(`select current_setting('threads')`)).getRows()[0]![0]);
   const settings = {
+    threads: Math.min(processors, Math.max(1, Math.floor(bytesMax / threadBytes))),
     // Without these three allocator settings, DuckDB would not release the memory that it used to copy a table.
     allocator_background_threads: 'true',
     allocator_flush_threshold: '8MB',
@@ -133,11 +140,21 @@ async function startInstance(bytesMax: number): Promise<DuckDBInstance> {
     enable_external_access: 'false',
     lock_configuration: 'true',
   };
-  const connection = await instance.connect();
   const statements = Object.entries(settings).map(([name, value]) => `set global ${name} = '${value}'`);
   await connection.run(statements.join(';'));
   connection.closeSync();
   return instance;
+}
+
+/** Returns how much memory DuckDB uses for anything but the rows of tables. */
+export async function workBytesOf(instance: DuckDBInstance): Promise<number> {
+  const connection = await instance.connect();
+  try {
+    const sql = `select sum(memory_usage_bytes) from duckdb_memory() where tag not in ('BASE_TABLE', 'IN_MEMORY_TABLE')`;
+    return Number((await connection.runAndReadAll(sql)).getRows()[0]![0]);
+  } finally {
+    connection.closeSync();
+  }
 }
 
 /**
@@ -155,20 +172,4 @@ function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => P
     return (await replies)[index]!;
   };
   return work(ask).finally(() => task.enter('working'));
-}
-
-/** Interrupts the work if it is under way, and then frees the result and its transaction. */
-async function closeAfter(
-  work: Promise<unknown>,
-  running: Promise<Rows>,
-  open: OpenTables,
-  isRead: boolean,
-): Promise<void> {
-  const timer = setInterval(() => open.connection.interrupt(), interruptEveryMs);
-  const [, rows] = await Promise.allSettled([work, running]);
-  clearInterval(timer);
-  // Interrupt once more. DuckDB's threads may still be working on a streaming result, and closing the result would block this thread until they finish.
-  open.connection.interrupt();
-  if (rows.status === 'fulfilled') rows.value.close();
-  open.close(isRead);
 }

@@ -1,4 +1,5 @@
 import { loadModule } from 'libpg-query';
+import { systemClock } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { binaryForms } from '../binary-forms.ts';
@@ -45,7 +46,7 @@ export class Engine {
     };
     const starting = Postgres.start(() => onUnwell('broken'));
     this.#parts = starting.then((postgres) => ({ postgres, catalogue: new Catalogue(postgres) }));
-    this.#duck = new Duck({ bytesMax, postgres: starting, onUnwell });
+    this.#duck = new Duck({ bytesMax, postgres: starting, clock: systemClock, onUnwell });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
   }
 

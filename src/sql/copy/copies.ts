@@ -12,6 +12,8 @@ export interface OpenTables extends Snapshot {
   readonly tables: readonly CopiedTable[];
   readonly positions: Readonly<Record<string, readonly number[]>>;
   readonly notices: readonly string[];
+  /** Estimates the size of the copies that have since been replaced or dropped. DuckDB keeps them until `close`. */
+  outdatedBytes(): number;
 }
 
 const noticesMax = 20;
@@ -51,16 +53,17 @@ export class Copies {
 
   async #openRow(name: string, key: string, ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
     const connection = await this.#snapshots.instance.connect();
-    const close = (): void => void disconnect(connection);
+    const close = (): Promise<void> => disconnect(connection);
     return this.#withCopy(name, ask, signal, async (copy) => {
       const relation = 'found';
       const moment = await copy.find(key, ask, connection, relation);
       const { shape, storedNames } = copy;
       const notices = noticesOf([copy]);
       const tables = [{ ...shape, relation, storedNames }];
-      return moment && { tables, positions: { [name]: moment.positions }, notices, connection, close };
-    }).catch((error: unknown) => {
-      close();
+      const outdatedBytes = (): number => 0;
+      return moment && { tables, positions: { [name]: moment.positions }, notices, outdatedBytes, connection, close };
+    }).catch(async (error: unknown) => {
+      await close();
       throw error;
     });
   }
@@ -107,8 +110,12 @@ export class Copies {
       for (const [i, copy] of copies.entries())
         if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
       for (const copy of copies) await copy.flush(true);
+      const relations = copies.map(({ relation }) => relation!);
+      const sizes = copies.map(({ storedBytes }) => storedBytes);
       return {
-        ...(await this.#snapshots.take()),
+        ...(await this.#snapshots.take(relations)),
+        outdatedBytes: () =>
+          sizes.reduce((sum, bytes, i) => sum + (copies[i]!.relation === relations[i] ? 0 : bytes), 0),
         tables: names.map((name) => {
           const { shape, relation, storedNames } = this.#copy(name);
           return { ...shape, relation: relation!, storedNames };

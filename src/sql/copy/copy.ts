@@ -68,6 +68,10 @@ export class Copy {
     return this.#stored?.relation;
   }
 
+  get storedBytes(): number {
+    return this.#stored?.bytes ?? 0;
+  }
+
   get columnNotices(): string[] {
     return this.#reader.noticesFor(this.name);
   }

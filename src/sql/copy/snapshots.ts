@@ -4,7 +4,7 @@ import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
 export interface Snapshot {
   readonly connection: DuckDBConnection;
   /** Releases the connection. Pass `isClean` if its last result was read to the end without an error and is closed; a later statement may then reuse it. */
-  close(isClean?: boolean): void;
+  close(isClean?: boolean): Promise<void>;
 }
 
 /**
@@ -13,32 +13,34 @@ export interface Snapshot {
  */
 export class Snapshots {
   readonly instance: DuckDBInstance;
-  #spare: Snapshot | undefined;
+  /** The connection that is kept for reuse. `opening` is the SQL that began its transaction. */
+  #spare: { readonly connection: DuckDBConnection; readonly opening: string } | undefined;
   #changeCount = 0;
 
   constructor(instance: DuckDBInstance) {
     this.instance = instance;
   }
 
-  async take(): Promise<Snapshot> {
+  /** Returns a transaction on these tables. It keeps no rows of other tables in memory. */
+  async take(relations: readonly string[]): Promise<Snapshot> {
     const spare = this.#spare;
     this.#spare = undefined;
-    if (spare !== undefined) return spare;
     const changeCount = this.#changeCount;
-    const connection = await this.instance.connect();
-    const snapshot: Snapshot = {
-      connection,
-      close: (isClean) => {
-        if (isClean && changeCount === this.#changeCount && this.#spare === undefined) this.#spare = snapshot;
-        else void disconnect(connection);
-      },
+    const connection = spare?.connection ?? (await this.instance.connect());
+    // DuckDB takes its snapshot of a database only when the transaction first uses it. These statements force that now.
+    const opening = ['begin', ...relations.map((relation) => `select 1 from ${relation} limit 0`)].join(';');
+    const close: Snapshot['close'] = async (isClean) => {
+      const mayBeKept = isClean && changeCount === this.#changeCount && this.#spare === undefined;
+      if (mayBeKept) this.#spare = { connection, opening };
+      else await disconnect(connection);
     };
-    // DuckDB takes a transaction's snapshot only when the transaction first uses the database. `txid_current()` forces that now.
-    await connection.run('begin; select txid_current()').catch((error: unknown) => {
-      snapshot.close();
-      throw error;
-    });
-    return snapshot;
+    if (spare?.opening !== opening) {
+      await connection.run(spare === undefined ? opening : `rollback;${opening}`).catch(async (error: unknown) => {
+        await close();
+        throw error;
+      });
+    }
+    return { connection, close };
   }
 
   /**

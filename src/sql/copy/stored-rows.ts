@@ -11,14 +11,22 @@ const deletedBytesSlack = 8 * 1024 * 1024;
 /** Pending changes are flushed to DuckDB when they exceed this many bytes, or when a statement needs them. */
 const waitingBytesMax = 8 * 1024 * 1024;
 
-let relationCount = 0;
+let databaseCount = 0;
 
 /** A statement for DuckDB. One with a `purpose` stays prepared, because planning it takes longer than writing a thousand rows. */
 type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: DuckDBValue[]];
 
-/** Stores the rows of one table in DuckDB. Changes are buffered until `flush`. */
+/**
+ * Stores the rows of one table in DuckDB. Changes are buffered until `flush`.
+ *
+ * The table has a database of its own, and each rebuild moves it to a new one. While a transaction is open, DuckDB frees
+ * nothing that is dropped in a database that the transaction has used. In a shared database, one idle cursor would
+ * therefore keep every later version of every table in memory. This way, it keeps only the versions that it reads.
+ */
 export class StoredRows {
-  readonly relation = `copy${++relationCount}`;
+  #database = newDatabaseName();
+  /** The database before the last rebuild. It is still attached if that rebuild has failed. */
+  #formerDatabase: string | undefined;
   readonly #snapshots: Snapshots;
   readonly #connection: Promise<DuckDBConnection>;
   /** Maps each column's name in DuckDB to its type there. The map already includes the changes of statements that DuckDB is still running. */
@@ -42,6 +50,16 @@ export class StoredRows {
   constructor(snapshots: Snapshots) {
     this.#snapshots = snapshots;
     this.#connection = snapshots.instance.connect();
+  }
+
+  /** The name of the table in DuckDB. A `flush` may change it. */
+  get relation(): string {
+    return `${this.#database}.t`;
+  }
+
+  /** Estimates the memory of the table in DuckDB, with the deleted rows that it still holds. */
+  get bytes(): number {
+    return this.#liveBytes + this.#deletedBytes;
   }
 
   /** The row number that the caller must use when it writes the next row's values into the columns' buffers. */
@@ -99,8 +117,9 @@ export class StoredRows {
   async drop(): Promise<void> {
     await this.#writing.catch(() => {});
     const connection = await this.#connection;
+    const names = [this.#formerDatabase ?? [], this.#database].flat();
     try {
-      await this.#snapshots.changing(() => connection.run(`drop table if exists ${this.relation}`));
+      await this.#snapshots.changing(() => this.#write(names.map((name) => [`detach database if exists ${name}`])));
     } finally {
       connection.closeSync();
     }
@@ -110,6 +129,9 @@ export class StoredRows {
     const connection = await this.#connection;
     for (const [sql, purpose, parameters = []] of writes) {
       if (purpose === undefined) {
+        // The statement changes the table or its database, so the prepared statements are of no further use.
+        for (const { statement } of this.#prepared.values()) statement.destroySync();
+        this.#prepared.clear();
         await connection.run(sql);
         continue;
       }
@@ -125,32 +147,41 @@ export class StoredRows {
   }
 
   #statements(columns: readonly ReadColumn[]): Write[] {
-    const table = this.relation;
     const [added, removed] = [this.#addedIds, this.#removedIds];
     const statements = this.#reshaping(columns).map((sql): Write => [sql]);
     if (removed.length > 0) {
       const ids = `select ${cellsSql('ids')}::integer from (select $1::blob ids)`;
       statements.push([
-        `delete from ${table} where id in (${ids})`,
+        `delete from ${this.relation} where id in (${ids})`,
         'delete',
         [blobValue(cellsOf(removed).take(removed.length))],
       ]);
     }
-    if (this.#deletedBytes > this.#liveBytes + deletedBytesSlack) {
-      statements.push([`create or replace table ${table} as from ${table}`]);
-      this.#deletedBytes = 0;
-    }
+    if (this.#deletedBytes > this.#liveBytes + deletedBytesSlack) statements.push(...this.#rebuilding());
     if (added.length > 0) {
       const all: ReadColumn[] = [...columns, { name: '', storedName: 'id', type: 'integer', cells: cellsOf(added) }];
       const names = all.map(({ storedName }) => storedName);
       const blobs = `select ${names.map((name, i) => `$${i + 1}::blob ${name}`)}`;
       const cells = `select ${names.map((name) => `${cellsSql(name)} ${name}`)} from (${blobs})`;
       const values = all.map(({ storedName, type, cellType = type }) => valueSql(storedName, cellType));
-      const sql = `insert into ${table} (${names}) select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
+      const sql = `insert into ${this.relation} (${names}) select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
       statements.push([sql, 'insert', all.map((column) => blobValue(column.cells.take(added.length)))]);
     }
     [this.#addedIds, this.#removedIds, this.#waitingBytes] = [[], [], 0];
     return statements;
+  }
+
+  /** Returns the statements that move the live rows to a new database, and changes `relation` to their new place. */
+  #rebuilding(): Write[] {
+    const former = this.relation;
+    this.#formerDatabase = this.#database;
+    this.#database = newDatabaseName();
+    this.#deletedBytes = 0;
+    return [
+      [attachSql(this.#database)],
+      [`create table ${this.relation} as from ${former}`],
+      [`detach ${this.#formerDatabase}`],
+    ];
   }
 
   /**
@@ -164,7 +195,8 @@ export class StoredRows {
     const changed = columns.filter(({ storedName, type }) => types?.get(storedName) !== type);
     if (changed.length === 0) return [];
     this.#types = new Map(columns.map(({ storedName, type }) => [storedName, type]));
-    if (types === undefined) return [`create table ${table} (id integer, ${columns.map(definition)})`];
+    if (types === undefined)
+      return [attachSql(this.#database), `create table ${table} (id integer, ${columns.map(definition)})`];
     const alter = (column: ReadColumn): string => {
       const { storedName: name, type } = column;
       const before = types.get(name);
@@ -176,6 +208,14 @@ export class StoredRows {
     };
     return changed.map(alter);
   }
+}
+
+function newDatabaseName(): string {
+  return `copy${++databaseCount}`;
+}
+
+function attachSql(database: string): string {
+  return `attach ':memory:' as ${database}`;
 }
 
 function cellsOf(ids: readonly number[]): Cells {

@@ -15,7 +15,7 @@ import { type CopiedTopic, CopyRig } from '../../support/copy-rig.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
 import { procFile, sqlProcessesOf } from '../../support/sql-processes.ts';
-import { until } from '../../support/until.ts';
+import { patiently, until } from '../../support/until.ts';
 
 describe('the guards of SQL', function () {
   this.timeout(120_000);
@@ -231,6 +231,21 @@ describe('the guards of SQL', function () {
     expect(await busy).to.match(/^57014 The statement was canceled after/);
     await clock.pass(graceMs);
     await until(() => sqlProcessesOf(process.pid).length === 0);
+  });
+
+  it('close idle results whose sorted rows leave no memory for another statement [nightly]', async () => {
+    await sql.stop();
+    sql = serviceWith({ bytesMax: processBytesMin });
+    const text = 'select a._key || b._key from t a, t b order by 1';
+    const open = (): Promise<SqlResult> => sql.run(client, { text }, { signal: new AbortController().signal });
+    const first = await open();
+    // The SQL process has its own clock. Until the open results count as idle there, a statement may lack memory.
+    for (let opened = 0; opened < 12; opened += 1)
+      await until(async () => (await failure(open())) === 'no failure', patiently);
+    const readAll = async (): Promise<void> => {
+      while ((await first.next()) !== undefined);
+    };
+    expect(await failure(readAll())).to.match(/^40001 .* another statement needed its memory/);
   });
 
   it('name the setting if DuckDB or PGlite takes too much memory [nightly]', async () => {
