@@ -79,7 +79,7 @@ strictReadiness: false
 # Port for clients of Redis (docs/REDIS.md), usually 6379. 0: none.
 redisPort: 0
 
-# Port for clients of PostgreSQL (docs/SQL.md), usually 5432. 0: none. See `memory` for what SQL needs.
+# Port for clients of PostgreSQL (docs/SQL.md), usually 5432. 0: none. SQL also needs `sqlMemory`.
 sqlPort: 0
 
 # The identity of the nodes, for example for an IAM role. By default, it is the default account of the namespace.
@@ -109,9 +109,13 @@ podSecurityContext:
   runAsGroup: 1000
   fsGroup: 1000
 
-# Memory of each node. Keys and values may take three quarters of it. A SQL process starts with 4Gi, or with a lower MEMORY_MAX in
-# `envFrom`. Its copies of large tables need more (docs/PRODUCTION.md#memory-for-sql).
+# Memory of each node. Keys and values may take three quarters of it.
 memory: 2Gi
+# Memory for a SQL process, such as 1Gi, and at least 768Mi. The container gets it on top of `memory`. Clients with different rights
+# take turns in one process, unless options.BITACORA_SQL_PROCESSES_MAX asks for more: each then adds this much. With this value, the
+# chart sets MEMORY_MAX itself, whatever `envFrom` says. Without it, SQL gets only what `memory` leaves, which with 2Gi is too little
+# (docs/PRODUCTION.md#memory-for-sql).
+sqlMemory: ""
 # Processors that each node is sure to get. It may use more.
 cpu: 500m
 # Disk of each node for two snapshots, which make a restart quick.

@@ -27,9 +27,10 @@ import { type Config, sharedSettings, topicsOf } from './config.ts';
 import { exploreHint } from './explore/hint.ts';
 import { HttpServer } from './http/http-server.ts';
 import { membershipOf } from './membership.ts';
+import { MemoryPlan } from './memory-plan.ts';
 import { PostgresServer } from './postgres/postgres-server.ts';
 import { RedisServer } from './redis/redis-server.ts';
-import { sqlServiceOf } from './sql.ts';
+import { expectedSql, sqlServiceOf } from './sql.ts';
 import { namesIn } from './table-settings.ts';
 import { TableKeeper } from './tables/keeper.ts';
 import { tableOpener } from './tables/opener.ts';
@@ -124,7 +125,8 @@ export function createNode(
   }
   const tls = config.tls && new ServerTls({ ...config.tls, clock, logger });
   const guard = { anyHost: allowAnonymous || access !== undefined, allowedOrigins: config.allowedOrigins ?? [] };
-  const sql = sqlServiceOf({ config, memory, clock, logger, metrics });
+  const plan = new MemoryPlan({ config, tablesBytesMax: memory.bytesMax, hasBroker: () => !!broker?.isHost, logger });
+  const sql = sqlServiceOf({ config, memory, onGrowth: (demand) => plan.check(demand), clock, logger, metrics });
   let isStopping = false;
   const troubles = (): Trouble[] =>
     isStopping
@@ -196,6 +198,7 @@ export function createNode(
         : [step('reader threads', { run: () => threads.run(), stop: () => threads.stop() })]),
       step('own address', { run: () => cluster.checkOwnAddress() }),
       ...(broker === undefined ? [] : [broker]),
+      step('memory plan', { run: async () => plan.check(expectedSql(sql, config)) }),
       kafka,
       // Begin to list Kafka's topics, for the log line that suggests `bitacora explore`. The start does not wait for the list. This step precedes the tables so
       // that the line normally appears before "ready".

@@ -19,7 +19,8 @@ export const sqlOptions = {
   sqlMemoryMax: {
     env: 'BITACORA_SQL_MEMORY_MAX',
     type: byteSize(processBytesMin),
-    defaultNote: 'a quarter of the machine or container for all SQL processes, and 1 GiB each if that is more and fits',
+    defaultNote:
+      'a quarter of the machine or container divided by BITACORA_SQL_PROCESSES_MAX, or 1 GiB if that is more. In a container, it is at most what MEMORY_MAX and 192 MiB leave',
     help: 'Memory for each process that runs SQL, with its copies of tables. It is not a part of MEMORY_MAX. A container must have room for both.',
   },
   sqlProcessesMax: {

@@ -1,25 +1,34 @@
 import { maySql, prefixesOf, sqlRightsOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { withCommas } from '../runtime/with-commas.ts';
-import { type SqlClient, SqlService, type SqlServiceOptions } from '../sql/service.ts';
+import { type SqlClient, type SqlDemand, SqlService, type SqlServiceOptions } from '../sql/service.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import type { Config } from './config.ts';
 import type { ClientTables, Tables } from './tables.ts';
 
-interface SqlParts extends Pick<SqlServiceOptions, 'clock' | 'logger' | 'metrics'> {
+interface SqlParts extends Pick<SqlServiceOptions, 'onGrowth' | 'clock' | 'logger' | 'metrics'> {
   readonly config: Config;
   readonly memory: MemoryBudget;
 }
 
-export function sqlServiceOf({ config, memory, clock, logger, metrics }: SqlParts): SqlService {
+export function sqlServiceOf({ config, memory, onGrowth, clock, logger, metrics }: SqlParts): SqlService {
   return new SqlService({
     processesMax: config.sqlProcessesMax,
     bytesMax: config.sqlMemoryMax,
     tablesBytesMax: memory.bytesMax,
     timeoutMs: config.sqlTimeoutMs,
     idleMs: config.sqlIdleMs,
-    ...{ clock, logger, metrics },
+    ...{ onGrowth, clock, logger, metrics },
   });
+}
+
+/**
+ * Returns the SQL processes that a node should expect from its start on. Without a SQL port or a setting for its memory,
+ * SQL may never be used. Without an access file, all clients have the same rights and share one process.
+ */
+export function expectedSql(sql: SqlService, { sqlPort, sqlMemoryMax, accessFile }: Config): SqlDemand | undefined {
+  if (sqlPort === undefined && sqlMemoryMax === undefined) return undefined;
+  return sql.demandOf(accessFile === undefined ? 1 : Number.POSITIVE_INFINITY);
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Clock } from '../runtime/clock.ts';
-import { BitacoraError } from '../runtime/errors.ts';
+import { BitacoraError, orError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import { onDemand } from '../runtime/on-demand.ts';
@@ -36,7 +36,15 @@ export interface SqlResult extends Omit<ResultHead, 'positions'> {
   close(): void;
 }
 
+/** A number of SQL processes, and the memory that each may take. */
+export interface SqlDemand {
+  readonly processes: number;
+  readonly bytesMax: number;
+}
+
 export interface SqlServiceOptions extends MemoryFacts {
+  /** Called before a process starts, with all processes that will then run. */
+  readonly onGrowth?: ((demand: SqlDemand) => void) | undefined;
   readonly timeoutMs: number;
   readonly idleMs: number;
   readonly clock: Clock;
@@ -100,6 +108,13 @@ export class SqlService {
     } catch (error) {
       this.#options.logger.warn(`the SQL port will refuse every statement with ${(error as Error).message}`);
     }
+  }
+
+  /** Returns what SQL may take for this many different sets of rights, or undefined if no process may run. */
+  demandOf(rightsCount: number): SqlDemand | undefined {
+    const room = orError(() => roomFor(this.#options));
+    if (room instanceof BitacoraError) return undefined;
+    return { processes: Math.min(rightsCount, room.processesMax), bytesMax: room.bytesMax };
   }
 
   /** Splits a text into its statements, and omits empty ones. Rejects on a syntax error. A statement that writes is returned with the kind `refused`. */
@@ -178,6 +193,7 @@ export class SqlService {
     const room = roomFor(this.#options);
     this.#checkPackages();
     if (this.#processes.size >= room.processesMax) this.#makeRoom(room);
+    this.#options.onGrowth?.({ processes: this.#processes.size + 1, bytesMax: room.bytesMax });
     const onEnd = (reason: EndReason): void => {
       this.#processes.delete(rights);
       this.#ends[reason] += 1;

@@ -43,6 +43,7 @@ interface StatefulSet extends KubernetesObject {
 
 interface Container {
   readonly env: readonly { readonly name: string; readonly value?: string }[];
+  readonly resources: Readonly<Record<'requests' | 'limits', { readonly memory: string }>>;
   readonly readinessProbe: { readonly httpGet: { readonly path: string } };
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
 }
@@ -356,6 +357,23 @@ describe('the Helm chart', function () {
     for (const memory of ['3840Mi', '4Gi', '1Ti'])
       expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(false);
     expect(await warns({})).to.equal(false);
+    expect(await warns({ sqlPort: 5432, sqlMemory: '1Gi' })).to.equal(false);
+  });
+
+  it('adds sqlMemory to the container for each SQL process, and leaves the tables their share of memory', async () => {
+    const sizesOf = async (values: object): Promise<unknown[]> => {
+      const [{ env, resources }] = (await podOf(values)).containers;
+      const settings = env.filter(({ name }) => /MEMORY_MAX|PROCESSES/.test(name));
+      return [resources.requests.memory, resources.limits.memory, ...settings.map(({ value }) => value)];
+    };
+    expect(await sizesOf({})).to.deep.equal(['2Gi', '2Gi']);
+    expect(await sizesOf({ sqlMemory: '1Gi' })).to.deep.equal(['3072Mi', '3072Mi', '1536MiB', '1024MiB', '1']);
+    const three = { memory: '4Gi', sqlMemory: '800Mi', options: { BITACORA_SQL_PROCESSES_MAX: 3 } };
+    expect(await sizesOf(three)).to.deep.equal(['6496Mi', '6496Mi', '3072MiB', '800MiB', '3']);
+    expect(await failureOf(podOf({ sqlMemory: '767Mi' }))).to.include('set sqlMemory to 768Mi or more');
+    expect(await failureOf(podOf({ sqlMemory: '1Gi', memory: '767Mi' }))).to.include('set memory to 768Mi or more');
+    const twice = { sqlMemory: '1Gi', options: { BITACORA_SQL_MEMORY_MAX: '2GiB' } };
+    expect(await failureOf(podOf(twice))).to.include('either sqlMemory or');
   });
 
   it('refuses values that it would have to ignore, and passwords among them', async () => {

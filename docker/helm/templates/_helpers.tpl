@@ -18,6 +18,24 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{ .Values.serviceAccount.name | default (ternary .Release.Name "" .Values.serviceAccount.create) }}
 {{- end }}
 
+{{/* Converts a size such as 2Gi to a number of MiB. */}}
+{{- define "mebibytes" -}}
+{{ mul (regexFind "^[0-9]+" . | atoi) (get (dict "Mi" 1 "Gi" 1024 "Ti" 1048576) (trunc -2 .)) }}
+{{- end }}
+
+{{/* The number of SQL processes for which the container gets sqlMemory. */}}
+{{- define "sqlProcesses" -}}
+{{ dig "BITACORA_SQL_PROCESSES_MAX" 1 .Values.options | int }}
+{{- end }}
+
+{{- define "containerMemory" -}}
+{{- if .Values.sqlMemory -}}
+{{ add (include "mebibytes" .Values.memory) (mul (include "mebibytes" .Values.sqlMemory) (include "sqlProcesses" .)) }}Mi
+{{- else -}}
+{{ .Values.memory }}
+{{- end }}
+{{- end }}
+
 {{/* "helm upgrade --reuse-values" from an earlier chart leaves newer values out, so templates must work without them. */}}
 {{- define "hasNetworkPolicy" -}}
 {{ if dig "enabled" true (.Values.networkPolicy | default dict) }}true{{ end }}

@@ -8,7 +8,18 @@
 {{- fail "set either rackFromZone or options.KAFKA_RACK, not both" }}
 {{- end }}
 {{- if hasKey .Values.options "MEMORY_MAX" }}
-{{- fail "remove options.MEMORY_MAX, and set memory: MEMORY_MAX is three quarters of that. To leave more for SQL, put MEMORY_MAX into a ConfigMap, and name that in envFrom (docs/PRODUCTION.md#kubernetes)" }}
+{{- fail "remove options.MEMORY_MAX, and set memory: MEMORY_MAX is three quarters of that. To add memory for SQL, set sqlMemory. For another share, put MEMORY_MAX into a ConfigMap, and name that in envFrom (docs/PRODUCTION.md#kubernetes)" }}
+{{- end }}
+{{- with .Values.sqlMemory }}
+{{- if hasKey $.Values.options "BITACORA_SQL_MEMORY_MAX" }}
+{{- fail "set either sqlMemory or options.BITACORA_SQL_MEMORY_MAX, not both" }}
+{{- end }}
+{{- if lt (include "mebibytes" . | atoi) 768 }}
+{{- fail "set sqlMemory to 768Mi or more: no SQL process starts with less" }}
+{{- end }}
+{{- if lt (include "mebibytes" $.Values.memory | atoi) 768 }}
+{{- fail "with sqlMemory, set memory to 768Mi or more: a quarter of it has to hold the node's own 192 MiB" }}
+{{- end }}
 {{- end }}
 {{- range $name, $_ := include "selector" . | fromYaml }}
 {{- if hasKey $.Values.podLabels $name }}
@@ -126,6 +137,16 @@ spec:
             - name: BITACORA_SQL_PORT
               value: {{ . | quote }}
             {{- end }}
+            {{- with .Values.sqlMemory }}
+            - name: MEMORY_MAX
+              value: {{ div (mul (include "mebibytes" $.Values.memory) 3) 4 }}MiB
+            - name: BITACORA_SQL_MEMORY_MAX
+              value: {{ include "mebibytes" . }}MiB
+            {{- if not (hasKey $.Values.options "BITACORA_SQL_PROCESSES_MAX") }}
+            - name: BITACORA_SQL_PROCESSES_MAX
+              value: {{ include "sqlProcesses" $ | quote }}
+            {{- end }}
+            {{- end }}
             {{- if .Values.rackFromZone }}
             - name: KAFKA_RACK
               valueFrom:
@@ -202,10 +223,10 @@ spec:
           resources:
             requests:
               cpu: {{ .Values.cpu }}
-              memory: {{ .Values.memory }}
-            # The node derives MEMORY_MAX from this limit.
+              memory: {{ include "containerMemory" . }}
+            # Without sqlMemory, the node derives MEMORY_MAX from this limit.
             limits:
-              memory: {{ .Values.memory }}
+              memory: {{ include "containerMemory" . }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -3,6 +3,7 @@ import type { Clock } from '../clock.ts';
 import { BitacoraError } from '../errors.ts';
 import type { Logger } from '../logger.ts';
 import { getOrAdd } from '../maps.ts';
+import { loginCacheBytesMax } from '../memory-limits.ts';
 import { type Trouble, troublesOf } from '../troubles.ts';
 import { entryOfLogin, warningsOf } from './entry.ts';
 import { IssuerKeys } from './keys.ts';
@@ -40,8 +41,6 @@ interface Verified extends Signed {
   made?: { readonly lines: readonly JwtLine[]; readonly entry: Entry };
 }
 
-/** The default size of the cache of verified JWTs. About 18,000 tokens of 1 KiB fit. */
-const cacheBytesPreset = 64 * 1024 * 1024;
 const bytesBesideClaims = 1_500;
 const checkEveryMs = 1_000;
 /** The most requests that may wait for a verification. Beyond that, a JWT with an unknown key gets 503 at once, so that strangers cannot fill the memory. */
@@ -194,7 +193,7 @@ export class Logins {
   }
 
   #remember(key: string, verified: Verified): Verified {
-    const { cacheBytesMax = cacheBytesPreset } = this.#options;
+    const { cacheBytesMax = loginCacheBytesMax } = this.#options;
     this.#cacheBytes += verified.bytes - (this.#cache.get(key)?.bytes ?? 0);
     this.#cache.set(key, verified);
     for (const [oldKey, old] of this.#cache) {

@@ -1,5 +1,6 @@
 import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { nodeBytes } from '../../runtime/memory-limits.ts';
 import { processBytesMin } from '../limits.ts';
 
 export interface MemoryFacts {
@@ -21,8 +22,6 @@ export interface Room {
 
 const mebibyte = 2 ** 20;
 const defaultBytesMin = 1024 * mebibyte;
-/** The node needs this much memory besides its tables. */
-const nodeBytes = 192 * mebibyte;
 
 /** Returns how many SQL processes may run, and how much memory each may have. Throws `sql_disabled` if none may run. */
 export function roomFor(
@@ -42,7 +41,7 @@ export function roomFor(
   const [needed, free] = [bytesMax, Math.max(0, freeBytes)].map((bytes) => Math.round(bytes / mebibyte));
   const tablesMax = Math.floor((containerBytes - nodeBytes - bytesMax) / mebibyte);
   const enough = tablesMax > 0 ? ` MEMORY_MAX=${tablesMax}MiB would leave enough.` : '';
-  const detail = `SQL needs ${needed} MiB, and this container has ${free} MiB besides the node and its MEMORY_MAX: ${setting}.${enough}`;
+  const detail = `SQL needs ${needed} MiB, and this container has ${free} MiB besides the node and its MEMORY_MAX: ${setting}.${enough} With the Helm chart, set sqlMemory.`;
   throw new BitacoraError('sql_disabled', detail);
 }
 

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { liveResultBytesMax } from '../../runtime/memory-limits.ts';
 import { paced } from '../../runtime/turns.ts';
 import { limitOf } from '../../runtime/user-limits.ts';
 import { local, timed } from '../consistency.ts';
@@ -17,7 +18,7 @@ import { type Charge, type User, UserShares } from './user-shares.ts';
 const mebibyte = 1024 * 1024;
 
 /** These limits apply to all tables of a node together. docs/QUERIES.md states them. */
-const defaultLimits = { queries: 10_000, textBytes: 4 * mebibyte, resultBytes: 128 * mebibyte };
+const defaultLimits = { queries: 10_000, textBytes: 4 * mebibyte, resultBytes: liveResultBytesMax };
 
 export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<Basics, 'metrics'>> {
   readonly logger: Pick<Logger, 'error'>;

@@ -1,11 +1,11 @@
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { queryPoolBytes } from '../../runtime/memory-limits.ts';
 import { deferred } from '../../runtime/promises.ts';
 import type { Deadline } from '../consistency.ts';
 
 /** A query that uses at most this much memory never has to wait for memory. */
 const lightBytesMax = 64 * 1024;
-const mebibyte = 1024 * 1024;
 
 /** Returns whether a query may go on while it holds this many bytes. */
 export type Fits = (bytes: number) => boolean;
@@ -21,7 +21,7 @@ export class Allowance {
 
   /** Queries share a sixteenth of `memoryMax`, within the bounds that docs/QUERIES.md states. */
   constructor(memoryMax = Number.POSITIVE_INFINITY) {
-    this.#freeBytes = Math.min(Math.max(memoryMax / 16, 4 * mebibyte), 128 * mebibyte);
+    this.#freeBytes = queryPoolBytes(memoryMax);
   }
 
   /**

@@ -1,0 +1,77 @@
+import { totalmem } from 'node:os';
+import type { Logger } from '../runtime/logger.ts';
+import { liveResultBytesMax, loginCacheBytesMax, nodeBytes, queryPoolBytes } from '../runtime/memory-limits.ts';
+import type { SqlDemand } from '../sql/service.ts';
+import type { Config } from './config.ts';
+
+export interface MemoryPlanOptions {
+  readonly config: Pick<Config, 'readThreads' | 'issuers'>;
+  /** The setting MEMORY_MAX, or its default. */
+  readonly tablesBytesMax: number;
+  readonly hasBroker: () => boolean;
+  readonly logger: Pick<Logger, 'warn'>;
+  /** The memory of the container or the machine. The default is what the system reports. */
+  readonly machineBytes?: number;
+}
+
+const mebibyte = 2 ** 20;
+const readerThreadBytes = 24 * mebibyte;
+const brokerBytes = 88 * mebibyte;
+/** The advice gives tables at most this share of what SQL leaves, as the default does for a node without SQL. */
+const tablesShareMax = 0.75;
+/** A smaller MEMORY_MAX is of no use, so the warning does not suggest it. */
+const usefulBytesMin = 16 * mebibyte;
+
+/** Warns if the parts of a node may together take more memory than its container or machine has. */
+export class MemoryPlan {
+  readonly #options: MemoryPlanOptions;
+  #warnedBytes = 0;
+
+  constructor(options: MemoryPlanOptions) {
+    this.#options = options;
+  }
+
+  /** Adds up the parts, with these SQL processes. After a warning, only a larger sum causes another one. */
+  check(sql: SqlDemand | undefined): void {
+    const { config, tablesBytesMax, hasBroker, logger } = this.#options;
+    const { machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) } =
+      this.#options;
+    const sqlBytes = sql === undefined ? 0 : sql.processes * sql.bytesMax;
+    const parts = Object.entries({
+      'tables (MEMORY_MAX)': tablesBytesMax,
+      'the process': nodeBytes,
+      queries: queryPoolBytes(tablesBytesMax),
+      'live results': liveResultBytesMax,
+      'verified JWTs': config.issuers?.length ? loginCacheBytesMax : 0,
+      'reader threads': config.readThreads * readerThreadBytes,
+      'the embedded broker': hasBroker() ? brokerBytes : 0,
+      SQL: sqlBytes,
+    }).filter(([, bytes]) => bytes > 0);
+    const totalBytes = parts.reduce((sum, [, bytes]) => sum + bytes, 0);
+    if (totalBytes <= Math.max(machineBytes, this.#warnedBytes)) return;
+    this.#warnedBytes = totalBytes;
+    const fittingBytes = Math.min(
+      tablesBytesMax - (totalBytes - machineBytes),
+      (machineBytes - sqlBytes) * tablesShareMax,
+    );
+    const list = parts.map(([name, bytes]) => `${inMiB(bytes)} for ${name}`).join(', ');
+    logger.warn(
+      `this node may take ${inMiB(totalBytes)} MiB of memory, but its container or machine has ${inMiB(machineBytes)} MiB, ` +
+        `so the system may kill it when the tables grow. The MiB are ${list}. ${adviceFor(fittingBytes, sql)}`,
+    );
+  }
+}
+
+function adviceFor(tablesBytes: number, sql: SqlDemand | undefined): string {
+  if (tablesBytes < usefulBytesMin)
+    return `Give it more memory${sql ? ', or lower BITACORA_SQL_PROCESSES_MAX or BITACORA_SQL_MEMORY_MAX' : ''}.`;
+  // The advice fixes SQL's settings too, because in a container their defaults take whatever MEMORY_MAX leaves.
+  const ofSql = sql
+    ? ` BITACORA_SQL_PROCESSES_MAX=${sql.processes} BITACORA_SQL_MEMORY_MAX=${inMiB(sql.bytesMax)}MiB`
+    : '';
+  return `Give it more memory, or set MEMORY_MAX=${inMiB(tablesBytes)}MiB${ofSql}.`;
+}
+
+function inMiB(bytes: number): number {
+  return Math.floor(bytes / mebibyte);
+}
