@@ -111,6 +111,12 @@ describe('the Helm chart', function () {
     }
   });
 
+  it('gives a pod stopSeconds to stop', async () => {
+    const { objects } = await render({ brokers: 'kafka:9092', stopSeconds: 300 });
+    const set = objects.find(({ kind }) => kind === 'StatefulSet');
+    expect(set).to.nested.include({ 'spec.template.spec.terminationGracePeriodSeconds': 300 });
+  });
+
   it('gives the pods their account, place, Redis port and SQL port', async () => {
     const annotations = { 'eks.amazonaws.com/role-arn': 'arn:aws:iam::123456789012:role/db' };
     const tolerations = [{ key: 'memory', operator: 'Exists', effect: 'NoSchedule' }];

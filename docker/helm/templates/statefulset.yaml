@@ -106,8 +106,7 @@ spec:
             matchLabels: {{- include "selector" $ | nindent 14 }}
         {{- end }}
         {{- end }}
-      # The preStop hook takes 5 s, and the node then stops within 15 s, with its last snapshot. The rest is spare.
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ .Values.stopSeconds }}
       containers:
         - name: node
           image: {{ .Values.image | quote }}
