@@ -214,6 +214,13 @@ export class Cluster implements Service, Peers {
     return undefined;
   }
 
+  hasOwnerByBytes(topic: string): boolean {
+    for (const { health } of this.#peers.values()) {
+      if (health !== undefined && !health.judgesRows && !health.readOnly && health.tables.has(topic)) return true;
+    }
+    return false;
+  }
+
   /** Returns the peers that have the topic. They are sorted by shard, starting at this node's shard, so that not all nodes ask the same peer first. */
   holders(topic: string): readonly Holder[] {
     let holders = this.#holders.get(topic);

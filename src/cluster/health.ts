@@ -31,6 +31,8 @@ export interface Health {
   readonly areHomesKept: boolean;
   /** Whether the node runs release 0.1.0. */
   readonly isOld: boolean;
+  /** Whether the node takes row terms with forwarded writes, as releases from 0.4.0 on do. */
+  readonly judgesRows?: boolean;
 }
 
 export interface NamedTable {
@@ -75,6 +77,7 @@ export function parseHealth(text: string): Health | undefined {
       shard: shard === undefined ? undefined : shardOf(shard, replicas),
       areHomesKept: keysAtHome === true,
       isOld: fields.writeProtocol === undefined,
+      ...(Number(fields.writeProtocol) >= 3 && { judgesRows: true }),
     };
   } catch {
     return undefined;

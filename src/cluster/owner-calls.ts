@@ -13,6 +13,7 @@ import {
   type Condition,
   type NamedCall,
   type OwnedWrite,
+  type RowTerms,
   resultBytesMax,
   type WriteGroup,
   type WrittenRecord,
@@ -24,8 +25,8 @@ import { fromJson, toJson } from './plain-data.ts';
 // Encodes and parses the messages of `POST /rpc/cluster`, by which a node forwards operations to the owner of a partition. Writes and their outcomes are
 // JSON arrays, as in release 0.1.0. Other operations and their outcomes are JSON objects.
 
-/** The value of `writeProtocol` in `/health/ready`. Release 0.1.0 does not report one. */
-export const writeProtocol = 2;
+/** The value of `writeProtocol` in `/health/ready`. Release 0.1.0 reports none, and owners take row terms from 3 on. */
+export const writeProtocol = 3;
 
 /** The bytes that a response may use for each outcome. The longest error fits. */
 const outcomeBytesMax = 2_048;
@@ -44,9 +45,39 @@ export function encodeCalls({ topic, partition, calls, ticket, timeoutMs }: Owne
   const groups = calls.map(({ name, args }) =>
     name === writeName ? (args as WriteGroup).map(encodeWrite) : { name, args: toJson(args) },
   );
-  // Older nodes ignore the members `authors` and `ticket`.
+  // Older nodes ignore the members `authors`, `rows` and `ticket`.
   const authors = calls.some(({ author }) => author !== undefined) ? calls.map(({ author }) => author) : undefined;
-  return Buffer.from(JSON.stringify({ topic, partition, timeoutMs, groups, authors, ticket }));
+  const rows = calls.some((call) => call.rows)
+    ? calls.map((call) => call.rows && encodeRowTerms(call.rows))
+    : undefined;
+  return Buffer.from(JSON.stringify({ topic, partition, timeoutMs, groups, authors, rows, ticket }));
+}
+
+function encodeRowTerms({ anchor, astray, readable, writable, isBurial }: RowTerms): Fields {
+  const texts = (keys: readonly Buffer[] | undefined) => keys?.map((key) => key.toString('base64'));
+  return {
+    anchor: anchor?.toString('base64'),
+    astray: texts(astray),
+    readable: texts(readable),
+    writable: texts(writable),
+    isBurial,
+  };
+}
+
+/** Parses the row terms of a call. Throws if they are invalid. */
+function parseRowTerms({ anchor, astray, readable, writable, isBurial }: Fields): RowTerms {
+  const key = (text: unknown): Buffer => {
+    if (typeof text !== 'string') throw new TypeError('a key is no text');
+    return Buffer.from(text, 'base64');
+  };
+  const keys = (texts: unknown) => (texts === undefined ? undefined : (texts as unknown[]).map(key));
+  return {
+    anchor: anchor === undefined ? undefined : key(anchor),
+    astray: keys(astray),
+    readable: keys(readable),
+    writable: keys(writable),
+    isBurial: isBurial === true,
+  };
 }
 
 function encodeWrite(write: OwnedWrite): Fields {
@@ -60,13 +91,15 @@ function encodeWrite(write: OwnedWrite): Fields {
 
 /** Parses the body of a request with forwarded operations. Returns undefined if it is invalid. */
 export function parseCalls(body: Fields): OwnerCall | undefined {
-  const { topic, partition, groups, authors, ticket, timeoutMs } = body;
+  const { topic, partition, groups, authors, rows, ticket, timeoutMs } = body;
   if (typeof topic !== 'string' || !isCount(partition) || !isCount(timeoutMs)) return undefined;
   if (!Array.isArray(groups) || groups.length > callsMax) return undefined;
   if (ticket !== undefined && ticket !== null && !isShownTicket(ticket)) return undefined;
   try {
     const calls = groups.map((group, i) => {
-      const [call, author] = [parseCall(group), Array.isArray(authors) ? authors[i] : undefined];
+      const parsed = parseCall(group);
+      const call = parsed && Array.isArray(rows) && rows[i] ? { ...parsed, rows: parseRowTerms(rows[i]) } : parsed;
+      const author = Array.isArray(authors) ? authors[i] : undefined;
       return call && typeof author === 'string' ? { ...call, author } : call;
     });
     return calls.every((call) => call !== undefined) ? { topic, partition, timeoutMs, calls, ticket } : undefined;
@@ -141,7 +174,15 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
       return { code, detail, current: current && { partition: current.partition, offset: current.offset }, ticket };
     }
     const { result, records } = outcome;
-    if (calls[i]!.name === writeName) return records.map(({ offset, timestampMs }) => [offset, timestampMs]);
+    const { name, args } = calls[i]!;
+    if (name === writeName) {
+      // The sender knows the keys of its writes, unless the owner has kept the bytes that a row had.
+      return records.map(({ offset, timestampMs, key }, at) =>
+        key.equals((args as WriteGroup)[at]!.key)
+          ? [offset, timestampMs]
+          : [offset, timestampMs, key.toString('base64')],
+      );
+    }
     const rows = records.map((each) => [each.offset, each.timestampMs, each.key.toString('base64'), each.isDeletion]);
     return { result: toJson(result), records: rows };
   });
@@ -153,7 +194,8 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
  * of each operation may contain a value.
  */
 export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, valueBytesMax: number): number {
-  const results = calls.filter(({ name }) => name !== writeName).length;
+  // A call with row terms may be answered with other spellings, which can be much longer than those of the request.
+  const results = calls.filter(({ name, rows }) => name !== writeName || rows !== undefined).length;
   return (
     (calls.length + 1) * outcomeBytesMax +
     writesMax * 40 +
@@ -200,7 +242,7 @@ function outcomeOf(outcome: unknown, partition: number, { name, args }: NamedCal
   if (group !== undefined && rows.length !== group.length) return undefined;
   const records = rows.map((row: unknown, i): WrittenRecord | undefined => {
     const [offset, timestampMs, text, isDeletion] = Array.isArray(row) ? (row as unknown[]) : [];
-    const key = group?.[i]?.key ?? (typeof text === 'string' ? Buffer.from(text, 'base64') : undefined);
+    const key = typeof text === 'string' ? Buffer.from(text, 'base64') : group?.[i]?.key;
     if (!isCount(offset) || !isCount(timestampMs) || key === undefined) return undefined;
     return { partition, offset, timestampMs, key, isDeletion: group ? group[i]!.value === null : isDeletion === true };
   });

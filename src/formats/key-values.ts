@@ -68,6 +68,9 @@ const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
  */
 const [spellingsMax, onlyFieldsMax] = [256, 8];
 
+/** These orders never learn from a key, so they always take its fields in the order of their names. */
+const byFieldName = new FieldOrders();
+
 /**
  * Finds and compares a table's keys by their decoded values, instead of by their bytes. It learns from the stored keys how producers spell them. See
  * docs/adr/0025-keys-by-value.md.
@@ -152,9 +155,13 @@ export class KeyValues {
     return this.#spellings.of(key) !== undefined;
   }
 
+  lacksSchema(key: Buffer): boolean {
+    return this.#spellings.of(key) === 'unknown';
+  }
+
   /** Fetches the key's schema. Returns undefined if there is nothing to fetch. Rejects with `schema_unavailable` while the registry is down. */
   prepare(key: Buffer): Promise<void> | undefined {
-    return this.#spellings.of(key) === 'unknown' ? this.#spellings.prepare!(key) : undefined;
+    return this.lacksSchema(key) ? this.#spellings.prepare!(key) : undefined;
   }
 
   /**
@@ -176,6 +183,33 @@ export class KeyValues {
     } catch {
       return undefined;
     }
+  }
+
+  /**
+   * Returns a text that all spellings of the key share. Unlike the result of `valueOf`, it stays the same when the
+   * table learns another order of fields. Returns undefined if the key cannot be decoded, and null if `prepare` must
+   * fetch its schema first.
+   */
+  rowNameOf(key: Buffer): string | undefined | null {
+    const spelling = this.#spellings.of(key);
+    if (spelling === undefined) return this.#plainValue(key, false, byFieldName);
+    if (spelling === 'unknown') return null;
+    return attempt(() => keySortText(sortedValue(spelling.read(key), byFieldName, false)));
+  }
+
+  /**
+   * Encodes a key again, with the schema, order of fields and spacing of the key `like`. All spellings of a row give
+   * the same bytes. Returns undefined if the row has no such spelling.
+   */
+  respell(key: Buffer, like: Buffer): Buffer | undefined {
+    const own = this.#spellings.of(key);
+    const wanted = this.#spellings.of(like);
+    if (typeof wanted !== 'object') return undefined;
+    const other =
+      typeof own === 'object' ? attempt(() => wanted.write(own.read(key), like, true)) : this.spell(key, like, true);
+    if (other === undefined || other.equals(key)) return other;
+    // A schema may add fields or drop them, and the bytes then name another row.
+    return this.rowNameOf(other) === this.rowNameOf(key) ? other : undefined;
   }
 
   /**
@@ -342,12 +376,11 @@ export class KeyValues {
    * Returns the sortable encoding of a plain-text key, in a table whose other keys have a schema. Returns undefined in other tables, and for a key that is not
    * text. If `learns` is set and the key is a JSON object, the table also learns the order of the key's fields.
    */
-  #plainValue(key: Buffer, learns: boolean): string | undefined {
+  #plainValue(key: Buffer, learns: boolean, orders = this.orders): string | undefined {
     if (!this.takesText || !this.hasAny || key[0]! < 2 || !isUtf8(key)) return undefined;
     const text = key.toString();
-    const asJson =
-      this.#hasOthers && isShownJson(text) ? attempt(() => sortedValue(text, this.orders, learns)) : undefined;
-    return keySortText(asJson ?? sortedValue(JSON.stringify(text), this.orders, false));
+    const asJson = this.#hasOthers && isShownJson(text) ? attempt(() => sortedValue(text, orders, learns)) : undefined;
+    return keySortText(asJson ?? sortedValue(JSON.stringify(text), orders, false));
   }
 
   /**

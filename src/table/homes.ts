@@ -29,6 +29,8 @@ export class Homes {
   readonly records = new OldRecords();
   /** Returns the agreement that is stored in the side topic, or undefined if there is none. */
   agreedInSide: () => Generation | undefined = () => undefined;
+  /** Returns whether the nodes have agreed on a spelling for new keys. */
+  isSpellingAgreed: () => boolean = () => false;
   readonly #store: Pick<Store, 'sample' | 'size'>;
   /** The partitioner that the user has named, or undefined for `auto`. */
   readonly #chosen: PartitionerName | undefined;
@@ -89,6 +91,8 @@ export class Homes {
     // After a rehome, report that keys may be outside their homes. A key may still be in its former home, of which this node may not have read all records yet.
     // Only a rehome sets the agreement's `markers` field, so that field shows whether one has happened.
     if (this.agreedInSide()?.markers !== undefined) return false;
+    // Nodes write a new row to the home of its agreed spelling, which need not be the home of its bytes.
+    if (partitions > 1 && this.isSpellingAgreed()) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
     return this.#chosen !== undefined && !isOther && (this.#keptPartitionCount ?? partitions) === partitions;
   }

@@ -26,6 +26,8 @@ export interface Peers {
   ranked(topic: string, partition: number): readonly (Peer | 'self')[];
   /** Returns the `host:port` of a node of release 0.1.0 that writes to the topic, or undefined if there is none. */
   oldNode(topic: string): string | undefined;
+  /** Whether a node that writes to the topic runs a release before 0.4.0, and so judges conditions by a key's bytes. */
+  hasOwnerByBytes?(topic: string): boolean;
   /** With SHARD, returns the nodes that keep other parts of the topic, in the order in which to ask them. Some may not respond. */
   holders?(topic: string): readonly Holder[];
   /** Tells users why this node cannot find other nodes. It is undefined if the node can, even if there are no others. */

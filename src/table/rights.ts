@@ -2,6 +2,7 @@ import type { NamedView } from '../formats/query/named-view.ts';
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Place } from '../runtime/user-limits.ts';
+import type { RowTerms } from './protocol/operation.ts';
 import type { Table } from './table.ts';
 import { View, withoutOverlap } from './view.ts';
 
@@ -59,6 +60,13 @@ export class Rights {
   /** Returns the name to put into the author header of the client's records, or undefined if they get no such header. */
   get author(): string | undefined {
     return this.table.recordsAuthors && !this.client?.isNode ? this.#entry?.name : undefined;
+  }
+
+  /** The prefixes by which an owner judges a row's other spellings. They are undefined if none limit the client. */
+  get rowRights(): RowTerms | undefined {
+    const readable = this.view('read').granted;
+    const writable = this.view('write').granted;
+    return readable === undefined && writable === undefined ? undefined : { readable, writable };
   }
 
   /** Reloads the client's rights, which may have changed. */

@@ -103,7 +103,7 @@ describe('a rule holds at every door', () => {
     expect(await rawRecords(stage.broker, topic)).to.deep.equal([]);
   });
 
-  it('refuses bytes that would hide a row, or that would miss its value', async () => {
+  it('refuses bytes that would hide a row, and changes a row under the bytes that it has', async () => {
     const doors = await start([{ key: connectKey(42), value: '{"price":5}' }], { KEY_FORMAT: 'connect' });
     const [{ redis }, avro] = [doors, await doors.avro()];
     const hiding = [
@@ -111,18 +111,17 @@ describe('a rule holds at every door', () => {
       redis.set('42', 'x'),
       redis.eval("redis.call('set',KEYS[1],1)", 1, '42'),
     ];
-    const missing = [redis.hset('{"id":42}', 'price', 6), redis.incr('{"id":42}'), redis.setnx('{"id":42}', 'x')];
-    for (const error of await Promise.all([...hiding, ...missing].map(failureOf)))
-      expect(String(error)).to.include('WRONGTYPE');
-    for (const write of [avro.put('42', 'x'), avro.delete('42'), avro.put('{"id":42}', 'x', { onlyIf: 'absent' })].map(
-      failureOf,
-    )) {
+    for (const error of await Promise.all(hiding.map(failureOf))) expect(String(error)).to.include('WRONGTYPE');
+    for (const write of [avro.put('42', 'x'), avro.delete('42')].map(failureOf))
       expect(await write).to.include({ code: 'key_ambiguous' });
-    }
+    expect(await redis.setnx('{"id":42}', 'x')).to.equal(0);
+    expect(await failureOf(avro.put('{"id":42}', 'x', { onlyIf: 'absent' }))).to.include({ code: 'condition_failed' });
     expect(await redis.hgetall('42')).to.deep.equal({ price: '5' });
     expect(await rawRecords(stage.broker, topic)).to.have.length(1);
-    await redis.set(connectKey(42), '{"price":6}');
+    await redis.set('{"id":42}', '{"price":6}', 'XX');
     expect(await redis.hgetall('42')).to.deep.equal({ price: '6' });
+    const keys = (await rawRecords(stage.broker, topic)).map(({ key }) => String(key));
+    expect(keys).to.deep.equal(Array(2).fill(String(connectKey(42))));
   });
 
   it('keeps a hash a JSON object', async () => {

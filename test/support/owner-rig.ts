@@ -1,4 +1,5 @@
 import { encodeCalls, encodeOutcomes, parseCalls, parseOutcomes } from '../../src/cluster/owner-calls.ts';
+import { plain, type TableFormat } from '../../src/formats/format.ts';
 import type { Clock } from '../../src/runtime/clock.ts';
 import { Metrics } from '../../src/runtime/metrics.ts';
 import { redisOperations } from '../../src/server/redis/operations.ts';
@@ -26,10 +27,12 @@ export class OwnerNode {
   isClockOff = false;
   /** Others take it for a node of release 0.1.0. */
   isOld = false;
+  /** If false, others take it for a node of a release before 0.4.0. */
+  judgesRows = true;
   /** Others cannot reach it, or do not hear its answers. */
   reach: 'well' | 'away' | 'mute' = 'well';
 
-  constructor(id: string, topic: MemoryLog, nodes: readonly OwnerNode[], clock: Clock) {
+  constructor(id: string, topic: MemoryLog, nodes: readonly OwnerNode[], clock: Clock, format = plain) {
     this.id = id;
     this.log = new SteeredLog(topic);
     const { log } = this;
@@ -49,6 +52,7 @@ export class OwnerNode {
       ...common,
       ...limits,
       topic: 'topic',
+      format,
       replica: this.replica,
       missLookup: 'never',
       operations: redisOperations(),
@@ -76,6 +80,7 @@ export class OwnerNode {
       ownId: this.id,
       reachable: () => [],
       oldNode: () => nodes.find(({ isOld }) => isOld)?.id,
+      hasOwnerByBytes: () => nodes.some(({ judgesRows }) => !judgesRows),
       isClockOff: this.isClockOff,
       ranked: () =>
         nodes.flatMap((node) =>
@@ -93,12 +98,13 @@ export class OwnerNode {
 export async function ownerNodes(
   count: number,
   partitions = 1,
+  format?: () => TableFormat,
 ): Promise<{ topic: MemoryLog; nodes: OwnerNode[]; clock: Clock }> {
   const topic = new MemoryLog('topic');
   await topic.create({ partitions, maxMessageBytes });
   const clock = new SkippingClock(factor);
   const nodes: OwnerNode[] = [];
-  for (let i = 1; i <= count; i += 1) nodes.push(new OwnerNode(`node${i}:1`, topic, nodes, clock));
+  for (let i = 1; i <= count; i += 1) nodes.push(new OwnerNode(`node${i}:1`, topic, nodes, clock, format?.()));
   await Promise.all(nodes.map(({ table }) => table.run().then(() => table.replica.caughtUp)));
   return { topic, nodes, clock };
 }

@@ -43,7 +43,11 @@ export class RedisServer extends SocketServer<Connection> {
       held: { bytes: 0, bytesMax: heldBytesMax, connections: this.connections },
       shared: new Shared(
         clock,
-        { listen: (prefix, listener) => tables.first.listen(prefix, listener), valueBytesMax },
+        {
+          listen: (prefix, listener) => tables.first.listen(prefix, listener),
+          rowNameOf: (key) => tables.first.keys.rowNameOf(key),
+          valueBytesMax,
+        },
         { splitsTransactions, allowsFlush, transactionMsMax, use },
       ),
       counts: new Float64Array(served.length),

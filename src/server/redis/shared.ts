@@ -4,7 +4,7 @@ import type { Table } from '../../table/table.ts';
 import { defaultTransactionMsMax } from './data/keyspace.ts';
 import { runOperationOf } from './operations.ts';
 import { Scripts } from './scripts.ts';
-import { Tracker } from './tracking.ts';
+import { type TrackedTable, Tracker } from './tracking.ts';
 
 export interface SharedOptions {
   /** Whether a transaction may have keys in several partitions. It is then atomic within each partition. */
@@ -27,7 +27,7 @@ export class Shared {
   readonly transactionMsMax: number;
   readonly runOperation: ReturnType<typeof runOperationOf>;
 
-  constructor(clock: Clock, table: Pick<Table, 'listen' | 'valueBytesMax'>, options: SharedOptions) {
+  constructor(clock: Clock, table: TrackedTable & Pick<Table, 'valueBytesMax'>, options: SharedOptions) {
     this.options = options;
     this.transactionMsMax = options.transactionMsMax ?? defaultTransactionMsMax;
     this.runOperation = runOperationOf({ msMax: this.transactionMsMax, valueBytesMax: table.valueBytesMax });

@@ -1,3 +1,4 @@
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { KeyListener, Table, Written } from '../../table/table.ts';
 import { Push } from './resp.ts';
 
@@ -24,17 +25,31 @@ export interface CachingClient {
   destroy(): void;
 }
 
+export interface TrackedTable extends Pick<Table, 'listen'> {
+  /** Returns the name of the key's row, as `Keys.rowNameOf` does. */
+  rowNameOf?(key: string): string | undefined | null;
+}
+
+/** The clients that have read one key. */
+interface Readers {
+  readonly clients: Set<Tracking>;
+  /** The name of the key's row. It is null if the key's schema was missing, and undefined if the key has one spelling. */
+  readonly rowName: string | undefined | null;
+}
+
 /** Records which clients have read each key, and notifies them when the key changes. */
 export class Tracker implements KeyListener {
-  readonly #table: Pick<Table, 'listen'>;
+  readonly #table: TrackedTable;
   readonly #bytesMax: number;
   readonly #clients = new Set<Tracking>();
-  readonly #readers = new Map<string, Set<Tracking>>();
+  readonly #readers = new Map<string, Readers>();
+  /** For each row, the spellings by which clients have read it. A change under any spelling concerns them all. */
+  readonly #spellings = new Map<string | null, Set<string>>();
   #woken = new Set<Tracking>();
   #bytes = 0;
   #stopListening: (() => void) | undefined;
 
-  constructor(table: Pick<Table, 'listen'>, bytesMax = trackedBytesMax) {
+  constructor(table: TrackedTable, bytesMax = trackedBytesMax) {
     this.#table = table;
     this.#bytesMax = bytesMax;
   }
@@ -52,8 +67,26 @@ export class Tracker implements KeyListener {
   }
 
   changed(key: string, record: Pick<Written, 'partition' | 'offset'> | undefined): void {
+    this.#tell(key, record);
+    const rowName = this.#spellings.size === 0 ? undefined : this.#table.rowNameOf!(key);
+    if (typeof rowName !== 'string') return;
+    // A key whose schema was missing when it was read may belong to any row.
+    for (const name of [rowName, null]) for (const other of this.#spellings.get(name) ?? []) this.#tell(other, record);
+  }
+
+  /** Any key may now name another row than when it was read. */
+  keysChanged(): void {
+    if (this.#readers.size > 0) this.cleared();
+  }
+
+  /** Whether a change under other bytes may concern the key. */
+  hasSpellings(key: string): boolean {
+    return this.#table.rowNameOf?.(key) !== undefined;
+  }
+
+  #tell(key: string, record: Pick<Written, 'partition' | 'offset'> | undefined): void {
     const readers = this.#readers.get(key);
-    if (readers !== undefined) for (const tracking of readers) tracking.changed(key, record);
+    if (readers !== undefined) for (const tracking of readers.clients) tracking.changed(key, record);
   }
 
   cleared(): void {
@@ -63,13 +96,23 @@ export class Tracker implements KeyListener {
   /** Registers the client to be told when the key changes. */
   remember(key: string, tracking: Tracking): void {
     const readers = this.#readers.get(key);
-    if (readers === undefined) this.#readers.set(key, new Set([tracking]));
-    else readers.add(tracking);
+    if (readers !== undefined) return void readers.clients.add(tracking);
+    const rowName = this.#table.rowNameOf?.(key);
+    this.#readers.set(key, { clients: new Set([tracking]), rowName });
+    if (rowName === undefined) return;
+    getOrAdd(this.#spellings, rowName, () => new Set<string>()).add(key);
+    this.#bytes += costOf(rowName ?? '');
   }
 
   forget(key: string, tracking: Tracking): void {
     const readers = this.#readers.get(key);
-    if (readers?.delete(tracking) && readers.size === 0) this.#readers.delete(key);
+    if (!readers?.clients.delete(tracking) || readers.clients.size > 0) return;
+    this.#readers.delete(key);
+    const { rowName } = readers;
+    if (rowName === undefined) return;
+    const spellings = this.#spellings.get(rowName)!;
+    if (spellings.delete(key) && spellings.size === 0) this.#spellings.delete(rowName);
+    this.#bytes -= costOf(rowName ?? '');
   }
 
   /** Adds `bytes`, which may be negative, to the memory in use. Above the limit, the client that takes most is told to drop its whole cache. */
@@ -143,8 +186,10 @@ export class Tracking implements KeyListener {
   begins(readKeys: readonly Buffer[]): void {
     const isCached = this.#isNextCached ?? this.options.reads !== 'optin';
     this.#isNextCached = undefined;
-    if (isCached && this.options.prefixes === undefined) {
-      for (const key of readKeys) this.#remember(key.toString('latin1'));
+    for (const key of isCached ? readKeys : []) {
+      const name = key.toString('latin1');
+      // With BCAST, the prefixes cover the changes under a key's own bytes, but not those under its other spellings.
+      if (this.options.prefixes === undefined || this.#tracker.hasSpellings(name)) this.#remember(name);
     }
   }
 

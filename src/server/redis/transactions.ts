@@ -138,7 +138,7 @@ async function exec(call: Call): Promise<Reply> {
 /** Runs the commands of each partition as one transaction. A command with keys in several partitions runs by itself, at its place in the order. */
 async function runByPartition(call: Call, requests: readonly Request[]): Promise<readonly Reply[] | undefined> {
   const { table, session } = call;
-  const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.facts.homeOf(key))));
+  const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.writes.homeOf(key))));
   if (new Set(homes.flatMap((each) => [...each])).size < 2) return runTogether(call, requests, []);
   const replies: Reply[] = [];
   const groups = new Map<number | undefined, number[]>();

@@ -26,6 +26,8 @@ export type ThreadTables = readonly {
   readonly name: string;
   readonly topic: string;
   readonly isPlain: boolean;
+  /** Whether a key may have several spellings. Only the main thread knows which of them is current. */
+  readonly hasSpellings: boolean;
   readonly store?: SharedStore;
 }[];
 

@@ -139,7 +139,8 @@ const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
     socket,
     recall: (bytes, start, end, take) => {
       try {
-        const { name, reader } = tables.get(firstName)!;
+        const { name, reader, hasSpellings } = tables.get(firstName)!;
+        if (hasSpellings) return undefined;
         const mayRespond = accessList === undefined || mayRead(client().credentials, name, bytes.subarray(start, end));
         return mayRespond ? reader.read(bytes, start, end, nowMs, take) : undefined;
       } catch {

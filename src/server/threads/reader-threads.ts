@@ -145,7 +145,8 @@ export class ReaderThreads implements Service {
     const ports: TransferListItem[] = [];
     this.#known.set(thread, all);
     const tables = all.map((table) => {
-      const shown = { name: table.name, topic: table.topic, isPlain: table.format.isPlain };
+      const { isPlain, keyValues } = table.format;
+      const shown = { name: table.name, topic: table.topic, isPlain, hasSpellings: keyValues?.areUnique === false };
       if (known.includes(table)) return shown;
       const { port1: ours, port2: news } = new MessageChannel();
       ports.push(news);

@@ -22,7 +22,11 @@ export class PeerApi extends ApiGroup {
 
   async writeAsOwner(request: OwnerCall): Promise<readonly CallOutcome[]> {
     const { table, client, author } = this.rights;
-    const calls = client?.isNode ? request.calls : request.calls.map((call) => ({ ...call, author }));
+    // The rights of a client with prefixes replace any row terms that it has sent.
+    const own = client && table.keys.finder && this.rights.rowRights;
+    const calls = client?.isNode
+      ? request.calls
+      : request.calls.map((call) => ({ ...call, author, rows: own ?? call.rows }));
     return table.writes.runForwarded({ ...request, calls }, client && ((keys) => this.rights.checkKeys(keys)));
   }
 

@@ -45,7 +45,7 @@ export class ReadApi extends ApiGroup {
     const view = this.rights.view('read');
     const key = table.keys.recall(text, view, consistency);
     const waitsOnce = consistency.level === 'local' && table.shard === undefined;
-    if (key === undefined) return this.#find(text, view, waitsOnce ? consistency : timed(consistency, table));
+    if (key === undefined) return this.#find({ text }, view, waitsOnce ? consistency : timed(consistency, table));
     if (!view.has(key)) throw this.rights.refusal('read');
     const reading = table.read(key, consistency);
     return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);
@@ -107,22 +107,34 @@ export class ReadApi extends ApiGroup {
     await this.table.keys.rowsToRead(keys, this.rights.view('read'), local);
   }
 
-  /** Reads the key with exactly these bytes. Returns at once if there is nothing to wait for. */
-  read(key: Buffer, consistency?: Consistency): Reading | Promise<Reading> {
+  /** Reads the row of a key that is given as bytes, in whatever spelling it is stored. Returns at once if it can. */
+  read(key: Buffer, consistency: Consistency = local): Reading | Promise<Reading> {
+    const { table } = this;
+    this.rights.check('read', key);
+    if (!table.keys.haveSpellings) return table.read(key, consistency);
+    const recalled = consistency.level === 'local' && table.keys.isCurrent(key) ? table.recall(key) : undefined;
+    return (
+      recalled ?? this.#find(key, this.rights.view('read'), timed(consistency, table)).then(({ reading }) => reading)
+    );
+  }
+
+  /** Reads the record with exactly these bytes, which must be current. Returns at once if there is nothing to wait for. */
+  readExactly(key: Buffer, consistency?: Consistency): Reading | Promise<Reading> {
     this.rights.check('read', key);
     return this.table.read(key, consistency);
   }
 
-  /** Reads the keys with exactly these bytes. Each key gets its own result or error. */
+  /** Reads the rows of keys that are given as bytes. Each key gets its own result or error. */
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
-    if (this.rights.allow('read')) return this.table.readMany(keys, consistency, valueBytesMax);
+    const { rights, table } = this;
+    if (rights.allow('read') && !table.keys.haveSpellings) return table.readMany(keys, consistency, valueBytesMax);
     return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);
   }
 
   /** Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if memory has no value; call `read` then. */
   view(key: Buffer): ValueView | undefined {
     this.rights.check('read', key);
-    return this.table.view(key);
+    return this.table.keys.isCurrent(key) ? this.table.view(key) : undefined;
   }
 
   /** Converts a key text into the key bytes to read, without waiting. Returns undefined if the row is known not to exist. Throws `not_caught_up`. */
@@ -157,8 +169,8 @@ export class ReadApi extends ApiGroup {
     return { ...page, mayWrite: !table.writes.isReadOnly && rights.allow('write', page.key) };
   }
 
-  async #find(text: Buffer, view: View, consistency: Consistency): Promise<Found> {
-    const { rows, consistency: left } = await this.table.keys.rowsToRead([{ text }], view, consistency);
+  async #find(asked: Key, view: View, consistency: Consistency): Promise<Found> {
+    const { rows, consistency: left } = await this.table.keys.rowsToRead([asked], view, consistency);
     if (!isWithin(view, rows[0]!)) throw this.rights.refusal('read');
     const counting = countingKey(view, rows[0]!);
     const key = counting ?? rows[0]!.key;

@@ -6,13 +6,13 @@ import type { DirectPut, FoundRows, RowChange, RowRequest } from '../keys/keys.t
 import type { Key, Row } from '../keys/row.ts';
 import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
 import { checkTakesWrites } from '../kind.ts';
-import type { Condition, Operation, OwnedWrite, WrittenRecord } from '../protocol/operation.ts';
+import type { Condition, Operation, OwnedWrite, RowTerms, WrittenRecord } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
-import { checkHash, checkValueSize, checkWrittenKey } from '../write/write-checks.ts';
+import { checkHash, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
 import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
 
@@ -35,7 +35,8 @@ export interface Failed {
 
 export type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offset'>) => void;
 
-type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'check'> & Partial<Pick<RowRequest<T>, 'check'>>;
+type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'rowRights' | 'check'> &
+  Partial<Pick<RowRequest<T>, 'check'>>;
 
 const noKeys: readonly Buffer[] = [];
 /**
@@ -73,8 +74,8 @@ export class WriteApi extends ApiGroup {
     const encoded = encodeAll(this.rights, given);
     const writes = encoded instanceof Promise ? await encoded : encoded;
     if (writes.some(({ isRefused }) => isRefused)) throw this.rights.refusal('write');
-    const make = (plans: readonly WritePlan[]): Promise<readonly Written[]> => {
-      const group = writes.map((write, i) => this.#recordOf(write, plans[i]!));
+    const make = (plans: readonly WritePlan[], terms?: RowTerms): Promise<readonly Written[]> => {
+      const group = writes.map((write, i) => this.#recordOf(write, plans[i]!, terms));
       return this.table.writes.writeTogether(group, this.#waitFor(writes, wait));
     };
     const recordsOf = (all: readonly Written[]) => all.map(({ key }, i) => ({ key, isDeletion: !writes[i]!.value }));
@@ -108,7 +109,7 @@ export class WriteApi extends ApiGroup {
     }
     return (await joined(runs)).map((outcome, i) => {
       if (!(outcome instanceof BitacoraError)) return outcome;
-      return { key: rows[i]!.isRefused ? undefined : rows[i]!.key, error: outcome };
+      return { key: rows[i]!.isRefused || rows[i]!.isForeign ? undefined : rows[i]!.key, error: outcome };
     });
   }
 
@@ -152,11 +153,14 @@ export class WriteApi extends ApiGroup {
     const expiresAtMs = expiryOf(this.rights, ttlMs);
     // Checks the patch here, so that an invalid one is not sent to the owner.
     if (patch !== undefined) patchText(patch);
-    const make = async ([plan]: readonly WritePlan[]): Promise<Written> => {
+    const make = async ([plan]: readonly WritePlan[], rows?: RowTerms): Promise<Written> => {
       const args = { key: plan!.key, expiresAtMs, onlyIf: plan!.onlyIf, beatsMs: plan!.beatsMs };
       const executed = await (patch === undefined
-        ? writes.execute(expireOperation, args, wait, author)
-        : writes.execute(patchOperation(format), { ...args, patch, format: valueReading(format) }, wait, author));
+        ? writes.execute(expireOperation, args, wait, { author, rows })
+        : writes.execute(patchOperation(format), { ...args, patch, format: valueReading(format) }, wait, {
+            author,
+            rows,
+          }));
       return writtenOf(executed.records[0]!, executed);
     };
     // A patch also needs the right to read: if the patched value does not fit its schema, the error may quote part of that value. Changing only the expiry
@@ -175,7 +179,7 @@ export class WriteApi extends ApiGroup {
       const { table, client, author } = this.rights;
       if (client !== undefined) this.rights.checkKeys(operation.keys(args));
       const executed = table.keys.areBytes
-        ? table.writes.execute(operation, args, 'applied', author)
+        ? table.writes.execute(operation, args, 'applied', { author })
         : this.#executeOnRows(operation, args, replaced);
       return this.#onWritten === undefined
         ? executed
@@ -183,6 +187,11 @@ export class WriteApi extends ApiGroup {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /** Returns the partition in which an operation on this key would run now. */
+  homeOf(key: Buffer): number {
+    return this.table.homeOf(this.table.keys.anchorOf(key));
   }
 
   /** Removes expired values now. It needs no right, because the node would do so by itself within seconds. See `Expiry.remove`. */
@@ -197,7 +206,7 @@ export class WriteApi extends ApiGroup {
     const request = this.#withRights<Written>({
       changes: [changeOf(write)],
       wait,
-      make: ([plan]) => writes.write(this.#recordOf(write, plan!), this.#waitFor([write], wait)),
+      make: ([plan], terms) => writes.write(this.#recordOf(write, plan!, terms), this.#waitFor([write], wait)),
       recordsOf: ({ key }) => [{ key, isDeletion: write.value === null }],
     });
     return keys.write(request, found);
@@ -220,16 +229,14 @@ export class WriteApi extends ApiGroup {
       const rows: Row[] = [];
       for (; at < end; at += 1) {
         const write = all[at]!;
-        let key = found?.[at]?.key;
-        let beatsMs: number | undefined;
+        let direct: DirectPut | undefined;
         if (!keys.areBytes) {
-          const direct = this.#planDirectPut(write, found?.[at]);
+          direct = this.#planDirectPut(write, found?.[at]);
           if (direct === undefined || !isFirst(direct.row, begun)) break;
           rows.push(direct.row);
-          ({ key, beatsMs } = direct.plan);
         }
         try {
-          records.push(this.#plainRecord(write, key, beatsMs));
+          records.push(this.#plainRecord(write, direct?.plan.key ?? found?.[at]?.key, direct));
         } catch (error) {
           records.push(knownError(error));
         }
@@ -250,7 +257,9 @@ export class WriteApi extends ApiGroup {
 
   #planDirectPut({ key, value, onlyIf, keepsHeaders }: EncodedWrite, found: Row | undefined): DirectPut | undefined {
     if (value === null || onlyIf !== undefined || keepsHeaders) return undefined;
-    const direct = orError(() => this.table.keys.planDirectPut(key, this.rights.view('write'), found));
+    const direct = orError(() =>
+      this.table.keys.planDirectPut(key, this.rights.view('write'), this.rights.rowRights, found),
+    );
     // On an error, return undefined. The caller then runs this write separately from the batch, and the same error is reported there.
     return direct instanceof BitacoraError ? undefined : direct;
   }
@@ -262,9 +271,12 @@ export class WriteApi extends ApiGroup {
   #executeOnRows<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced: readonly Buffer[]) {
     const { table, author } = this.rights;
     const names = new Set(replaced.map((key) => key.toString('latin1')));
-    const changes = operation
-      .keys(args)
-      .writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' }));
+    const { reads, writes } = operation.keys(args);
+    const written = new Set(writes.map((key) => key.toString('latin1')));
+    const changes = [
+      ...writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' })),
+      ...reads.filter((key) => !written.has(key.toString('latin1'))).map((key): RowChange => ({ key, effect: 'read' })),
+    ];
     // Refuses an operation that names two spellings of one row. It would treat them as separate keys, and not see its own change under the other spelling.
     const check = (rows: readonly Row[]): void => {
       const keys = new Map<string | undefined, number>();
@@ -272,10 +284,10 @@ export class WriteApi extends ApiGroup {
       if (rows.some(({ value }, i) => value !== undefined && keys.get(value)! > 1 && changes[i]!.effect === 'unknown'))
         throw ambiguous();
     };
-    const make = (plans: readonly WritePlan[]): Promise<Executed<Result>> => {
+    const make = (plans: readonly WritePlan[], rows?: RowTerms): Promise<Executed<Result>> => {
       const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);
       const all = times.length === 0 ? args : { ...args, beatsMs: Math.max(...times) };
-      return table.writes.execute(operation, all, 'applied', author);
+      return table.writes.execute(operation, all, 'applied', { author, rows });
     };
     return table.keys.write(
       this.#withRights({ changes, wait: 'applied', check, make, recordsOf: (each) => each.records }),
@@ -286,10 +298,17 @@ export class WriteApi extends ApiGroup {
   #withRights<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
     const rights = this.rights;
     const check = (rows: readonly Row[]): void => {
-      if (rows.some(({ key, isRefused }) => isRefused || !rights.allow('write', key))) throw rights.refusal('write');
+      const written = rows.filter((_, i) => changes[i]!.effect !== 'read');
+      if (written.some(({ key, isRefused }) => isRefused || !rights.allow('write', key))) throw rights.refusal('write');
+      if (written.some(({ isForeign }) => isForeign)) {
+        // This call only logs the refusal.
+        rights.refusal('write');
+        throw outsidePrefixes();
+      }
       checkMore?.(rows);
     };
-    return { changes, view: rights.view('write'), author: rights.author, wait, check, make, recordsOf };
+    const { author, rowRights } = rights;
+    return { changes, view: rights.view('write'), author, rowRights, wait, check, make, recordsOf };
   }
 
   /**
@@ -305,18 +324,22 @@ export class WriteApi extends ApiGroup {
    * Builds the record for a write that consists of just one record, with no tombstones for other spellings of its key. Throws if the client may not write the
    * key.
    */
-  #plainRecord(write: EncodedWrite, found?: Buffer, beatsMs?: number): OwnedWrite {
+  #plainRecord(write: EncodedWrite, found?: Buffer, direct?: DirectPut): OwnedWrite {
     if (write.isRefused) throw this.rights.refusal('write');
     const key = found ?? this.table.keys.bytesOf(write.key);
     this.rights.check('write', key);
-    return this.#recordOf(write, { key, onlyIf: write.onlyIf, beatsMs });
+    return this.#recordOf(write, { key, onlyIf: write.onlyIf, beatsMs: direct?.plan.beatsMs }, direct?.terms);
   }
 
   /** Builds the record of a write. It lists each member, because a spread is slow. */
-  #recordOf(write: EncodedWrite, { key, onlyIf, beatsMs }: Pick<WritePlan, 'key' | 'onlyIf' | 'beatsMs'>): OwnedWrite {
+  #recordOf(
+    write: EncodedWrite,
+    { key, onlyIf, beatsMs }: Pick<WritePlan, 'key' | 'onlyIf' | 'beatsMs'>,
+    rows?: RowTerms,
+  ): OwnedWrite {
     const { value, expiresAtMs, contentType, headers, keepsHeaders } = write;
     const { author } = this.rights;
-    const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs, author };
+    const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs, author, rows };
     checkHash(record);
     return record;
   }

@@ -110,6 +110,11 @@ export class KeyIndex implements Listener {
     return this.problem === undefined ? this.#working && this.#trying.promise : undefined;
   }
 
+  /** Whether waiting would reveal no further spellings soon: the index has all keys, or a `problem` has stalled it. */
+  get isSettled(): boolean {
+    return this.#working === undefined || this.problem !== undefined;
+  }
+
   /** Starts to build and maintain the index, unless that has begun already. */
   build(): void {
     const wasEarly = this.#isEarly;
@@ -249,6 +254,17 @@ export class KeyIndex implements Listener {
     return ranked(
       hashes.length === 1 ? this.#spelled(value, hashes[0]!) : hashes.flatMap((hash) => this.#spelled(value, hash)),
     );
+  }
+
+  /** Returns the stored spellings of the key's row, the current one first. The key itself need not be stored. */
+  spellingsOf(key: Buffer): HashedKey[] {
+    const value = this.#options.values.valueOf(key, false);
+    return typeof value === 'string' ? this.spellings(value) : [];
+  }
+
+  /** Returns the name of the key's row, as `KeyValues.rowNameOf` does. */
+  rowNameOf(key: Buffer): string | undefined | null {
+    return this.#options.values.rowNameOf(key);
   }
 
   /** Returns all spellings of a stored key's row, the current one first. Returns an empty list if the row has only one spelling. */

@@ -166,8 +166,7 @@ export class KeyFinder implements Lookup {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
     // While the index is `working`, a key that it has yet to add may be another spelling of this row, so the caller must wait. But if the index is stalled by a
     // `problem`, such as a registry that is down, the spellings known so far have to do.
-    const isWhole = this.index.working === undefined || this.index.problem !== undefined;
-    const value = this.#isHere && isWhole ? this.values.valueOf(key, false) : null;
+    const value = this.#isHere && this.index.isSettled ? this.values.valueOf(key, false) : null;
     return value === null ? undefined : this.#rowOfKey(key, value, this, view);
   }
 
@@ -198,9 +197,9 @@ export class KeyFinder implements Lookup {
     } else {
       if (consistency.level !== 'local') await reads.reach(consistency);
       const isBytesWrite = purpose !== 'read' && keys.every((key) => Buffer.isBuffer(key));
-      // To delete or change a row, the node must know all spellings of its key, so it must have caught up.
+      // For any write but a plain put, the node must know all spellings of its key, so it must have caught up.
       // Clients that send keys as raw bytes do not expect a `not_caught_up` error, so wait for the node instead of failing at once.
-      if (isBytesWrite && purpose === 'change' && !replica.hasCaughtUp)
+      if (isBytesWrite && purpose !== 'put' && !replica.hasCaughtUp)
         await withDeadline(replica.caughtUp, readTimeoutMs, clock);
       if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
       if (purpose === 'read' && consistency.level !== 'local') await this.whole(consistency.deadline);
@@ -252,6 +251,20 @@ export class KeyFinder implements Lookup {
   /** Waits until all keys are indexed. If `deadline` passes first, it rejects, so that the request does not miss a key. */
   async whole(deadline: Deadline | undefined): Promise<void> {
     if (!(await this.ready(true, false, deadline)) && deadline !== undefined) throw stillIndexing();
+  }
+
+  /** Makes the nodes agree on a spelling for new keys, unless they have one. `key` is the key of a conditional write. */
+  async agree(key: Key, view: View): Promise<void> {
+    const { agreement, admission } = this.#options.writes;
+    if (agreement.spelling !== undefined) return;
+    const own = Buffer.isBuffer(key) ? key : await this.#newKeys.spell(key.text, view);
+    // Stop if the client may not write `own`, the bytes of the key in its request. The lines below make all nodes agree for good on how to encode new keys,
+    // which conditional writes need. A write that will be refused for lack of rights must not decide that.
+    if (own === undefined || !view.grants(own)) return;
+    const example = this.#newKeys.example(view) ?? own;
+    if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
+    admission.begin();
+    await agreement.agreeOnSpelling(example);
   }
 
   /** With SHARD, returns for each stored key the spellings of its row in all partitions, the current one first. */
@@ -378,7 +391,7 @@ export class KeyFinder implements Lookup {
     const stored = this.#stored(text, lookup, view) ?? (await this.#byDefaults(text, lookup, view));
     const found = stored?.isAbsent ? undefined : stored;
     if (found !== undefined && (purpose === 'read' || found.value === undefined)) return found;
-    if (purpose === 'condition') await this.#agree(text, found, view);
+    if (purpose === 'condition') await this.agree(found?.key ?? { text }, view);
     const agreed = this.#options.writes.agreement.spelling;
     if (agreed !== undefined) await this.values.prepare(agreed);
     const like = agreed && this.values.spell(text, agreed, true);
@@ -412,19 +425,6 @@ export class KeyFinder implements Lookup {
     return (await this.#newKeys.spell(text, view).catch(() => undefined)) ?? deleted.key;
   }
 
-  async #agree(text: Buffer, found: Row | undefined, view: View): Promise<void> {
-    const { agreement, admission } = this.#options.writes;
-    if (agreement.spelling !== undefined) return;
-    const own = found?.key ?? (await this.#newKeys.spell(text, view));
-    // Stop if the client may not write `own`, the bytes of the key in its request. The lines below make all nodes agree for good on how to encode new keys,
-    // which conditional writes need. A write that will be refused for lack of rights must not decide that.
-    if (own === undefined || !view.grants(own)) return;
-    const example = this.#newKeys.example(view) ?? own;
-    if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
-    admission.begin();
-    await agreement.agreeOnSpelling(example);
-  }
-
   /**
    * Finds a row whose key has fields that the client's `text` leaves out. Encoding the text with the latest schema fills in the defaults of those fields, and
    * the completed key is then looked up.
@@ -444,7 +444,10 @@ export class KeyFinder implements Lookup {
       (purpose === 'put' || (purpose === 'read' && (await this.#options.read(key, local)).found !== undefined));
     const areUsable = await Promise.all(encoded.map(isUsable));
     if (areUsable.includes(false)) throw notCaughtUp('It does not know all keys yet.');
-    return encoded.map((key) => rowOfBytes(key as Buffer));
+    return (encoded as Buffer[]).map((key) => ({
+      ...rowOfBytes(key),
+      value: this.values.valueOf(key, false) ?? undefined,
+    }));
   }
 
   #encoded(keys: readonly Key[]): Promise<(Buffer | BitacoraError)[]> {

@@ -1,10 +1,13 @@
+import { hasCode } from '../../runtime/errors.ts';
 import { type Consistency, type Deadline, local, sessionAfter } from '../consistency.ts';
+import { keyBytesMax } from '../key-limits.ts';
 import type { Scan } from '../read/scan.ts';
 import { inSlicesOfBytes } from '../slices.ts';
 import type { View } from '../view.ts';
 import type { Watch } from '../watch/watch-filter.ts';
+import type { Search } from './key-finder.ts';
 import type { RowsToRead } from './keys.ts';
-import { type Key, lengthOf, rowOfBytes } from './row.ts';
+import { type Key, lengthOf, type Row, rowOfBytes } from './row.ts';
 import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
 import { RowWrites } from './row-writes.ts';
@@ -19,11 +22,19 @@ export class KeysByValue extends RowWrites {
     return this.finder.recallOrAbsent(text);
   }
 
+  override isCurrent(key: Buffer): boolean {
+    const { index } = this.finder;
+    if (!index.isBuilt) return !index.wasBuilt;
+    return index.hidden === 0 || (index.respelledAs(key)[0]?.key.equals(key) ?? true);
+  }
+
   override async rowsToRead(keys: readonly Key[], view: View, consistency: Consistency): Promise<RowsToRead> {
-    const texts = keys.filter((key) => !Buffer.isBuffer(key));
     const search = { purpose: 'read', consistency, view } as const;
-    const found = (await inSlicesOfBytes(texts, lengthOf, (slice) => this.finder.find(slice, search))).values();
-    const rows = keys.map((key) => (Buffer.isBuffer(key) ? rowOfBytes(key) : found.next().value!));
+    const texts = keys.filter((key) => !Buffer.isBuffer(key));
+    const bytes = keys.filter((key) => Buffer.isBuffer(key));
+    const ofTexts = (await inSlicesOfBytes(texts, lengthOf, (slice) => this.finder.find(slice, search))).values();
+    const ofBytes = (await inSlicesOfBytes(bytes, lengthOf, (slice) => this.#rowsOfBytes(slice, search))).values();
+    const rows = keys.map((key) => (Buffer.isBuffer(key) ? ofBytes : ofTexts).next().value!);
     // Avoid asking Kafka twice where the partitions end. A linearizable `find` has just done that, and has returned the latest record of each row that it
     // found. If it found all rows, it is enough for the read to wait for those records. A row that was not found has no record to wait for, so the read then
     // stays linearizable.
@@ -31,6 +42,30 @@ export class KeysByValue extends RowWrites {
     if (!hasAsked) return { rows, consistency };
     const session = sessionAfter(rows.map(({ spellings }) => spellings[0]!.copy));
     return { rows, consistency: { ...session, deadline: consistency.deadline } };
+  }
+
+  /**
+   * Finds the rows of keys that are given as bytes. Such a read does not depend on the registry or on the first build of
+   * the index: if other spellings cannot be known, it goes by the bytes and by the spellings that are known so far.
+   */
+  async #rowsOfBytes(keys: readonly Buffer[], search: Search): Promise<readonly Row[]> {
+    const { finder } = this;
+    const { index } = finder;
+    const isLocal = search.consistency.level === 'local';
+    const isEarly = isLocal && !index.wasBuilt && finder.gather === undefined;
+    const areValid = keys.every(({ length }) => length > 0 && length <= keyBytesMax);
+    if (isEarly || !areValid || !this.haveSpellings) return keys.map(rowOfBytes);
+    const soFar = async (): Promise<readonly Row[]> => {
+      if (finder.gather !== undefined) return keys.map(rowOfBytes);
+      await this.options.reads.reach(search.consistency);
+      return keys.map((key) => finder.rowSoFar(key, search.view));
+    };
+    if (index.problem !== undefined) return soFar();
+    return finder.find(keys, search).catch((error: unknown) => {
+      const isUnknowable = isLocal && (hasCode(error, 'not_caught_up') || hasCode(error, 'partition_unavailable'));
+      if (!isUnknowable && !hasCode(error, 'schema_unavailable')) throw error;
+      return soFar();
+    });
   }
 
   /**

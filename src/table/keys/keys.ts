@@ -2,7 +2,8 @@ import { partitionAt, rowKeyIn } from '../../formats/records/record-row.ts';
 import { hasCode, orThrow } from '../../runtime/errors.ts';
 import type { Consistency, Deadline } from '../consistency.ts';
 import type { Basics } from '../parts.ts';
-import type { OwnedWrite, WrittenRecord } from '../protocol/operation.ts';
+import type { OwnedWrite, RowTerms, WrittenRecord } from '../protocol/operation.ts';
+import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import { errorAsAnswer } from '../slices.ts';
 import type { View } from '../view.ts';
@@ -16,6 +17,7 @@ import { type Intent, planWrite, type WritePlan } from './write-plan.ts';
 
 export interface KeysOptions extends ScanOptions, Pick<Basics, 'format'> {
   readonly writes: Pick<Writes, 'write'>;
+  readonly reads: Pick<ConsistentReads, 'reach'>;
 }
 
 export interface RowChange extends Intent {
@@ -28,11 +30,13 @@ export interface RowRequest<T> {
   readonly view: View;
   /** The client's name, for the author header. It also goes on the tombstones that are written for other spellings. */
   readonly author: string | undefined;
+  /** The prefixes that limit the client, for the owner's check of other spellings. They are undefined if it has none. */
+  readonly rowRights: RowTerms | undefined;
   readonly wait: Wait;
   /** Throws if the client may not write these rows. `rows` has the row that each write of the request goes to, in the order of the writes. */
   check(rows: readonly Row[]): void;
   /** Performs the request's writes. `plans` has one item for each write, in order. A plan gives the key bytes to write to, and the write's condition. */
-  make(plans: readonly WritePlan[]): Promise<T>;
+  make(plans: readonly WritePlan[], terms?: RowTerms): Promise<T>;
   /** Lists the records that the request has written, in their order. `made` is the result of the request's write function, `make`. */
   recordsOf(made: T): readonly Pick<WrittenRecord, 'key' | 'isDeletion'>[];
 }
@@ -54,6 +58,7 @@ export interface FoundRows {
 export interface DirectPut {
   readonly row: Row;
   readonly plan: WritePlan;
+  readonly terms: RowTerms | undefined;
 }
 
 /**
@@ -100,9 +105,32 @@ export class Keys {
     return this.bytesOf({ text });
   }
 
+  /** Whether a row may be stored under other bytes than those by which a client names it. */
+  get haveSpellings(): boolean {
+    return this.finder?.haveSpellings ?? false;
+  }
+
   /**
-   * Resolves each key to the row to read. Keys that are given as bytes are used unchanged. Rejects if a key's text is not valid for the table. Only subclasses
-   * need the view, to choose among several rows that a text may match.
+   * Returns a text that all spellings of the key share, or undefined if the key has no other spellings. Returns null if
+   * the key's schema has not been fetched. The key has one character for each byte.
+   */
+  rowNameOf(latin1: string): string | undefined | null {
+    return this.haveSpellings ? this.finder!.values.rowNameOf(Buffer.from(latin1, 'latin1')) : undefined;
+  }
+
+  /** Whether a value in memory under these bytes is known to be the value of their row. If not, call `rowsToRead`. */
+  isCurrent(_key: Buffer): boolean {
+    return true;
+  }
+
+  /** Returns the bytes to whose home an operation on this key would go now, as far as memory tells. */
+  anchorOf(key: Buffer): Buffer {
+    return key;
+  }
+
+  /**
+   * Resolves each key to the row to read. Rejects if a key's text is not valid for the table. Only subclasses need the
+   * view, to choose among several rows that a text may match.
    */
   async rowsToRead(keys: readonly Key[], _view: View, consistency: Consistency): Promise<RowsToRead> {
     return { rows: keys.map((key) => rowOfBytes(this.bytesOf(key))), consistency };
@@ -158,7 +186,7 @@ export class Keys {
    * instead. After this call, and before any `await`, the caller must call `takeTurn` to enter the put in the row's queue of writes. Otherwise another write
    * could make the result outdated.
    */
-  planDirectPut(_key: Key, _view: View, _found?: Row): DirectPut | undefined {
+  planDirectPut(_key: Key, _view: View, _rowRights: RowTerms | undefined, _found?: Row): DirectPut | undefined {
     return undefined;
   }
 

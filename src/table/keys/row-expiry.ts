@@ -1,3 +1,4 @@
+import { hasCode } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { type Consistency, linearizable, local, sessionAfter } from '../consistency.ts';
 import { type OwnedWrite, versionOf } from '../protocol/operation.ts';
@@ -8,11 +9,13 @@ import { expireOperation } from '../write/operations.ts';
 import type { Writes } from '../write/writes.ts';
 import type { KeyFinder } from './key-finder.ts';
 import type { Row } from './row.ts';
+import type { RowHomes } from './row-homes.ts';
 import type { RowTurns } from './row-turns.ts';
 import { planWrite, tombstoneIfUnchanged } from './write-plan.ts';
 
 export interface RowParts extends Pick<ReplicaParts, 'replica' | 'writeTimeoutMs' | 'clock'> {
   readonly finder: KeyFinder;
+  readonly rowHomes: RowHomes;
   readonly writes: Writes;
   /** Returns the key's value, by a linearizable read. */
   latest(key: Buffer): Promise<StoredValue | undefined>;
@@ -26,7 +29,7 @@ const graceMs = 2_000;
  * writes nothing, the next sweep finds the value again.
  */
 export async function expireRow(parts: RowParts, turns: RowTurns, tombstone: OwnedWrite): Promise<void> {
-  const { finder, writes, clock } = parts;
+  const { finder, rowHomes, writes, clock } = parts;
   const find = async (consistency: Consistency): Promise<readonly Row[]> =>
     finder.find([tombstone.key], { purpose: 'change', consistency, view: View.all });
   const rows = await find(local);
@@ -35,11 +38,15 @@ export async function expireRow(parts: RowParts, turns: RowTurns, tombstone: Own
   if (rows[0]!.value === undefined) return void (await writes.write(tombstone, 'logged'));
   const run = async ([row]: readonly Row[]): Promise<void> => {
     if (hasValue(row!)) return;
+    await rowHomes.prepare();
     const written: Written[] = [];
     try {
       for (const each of planWrite(row!, { effect: 'expire' }).before)
-        written.push(await writes.write(tombstoneIfUnchanged(each, clock.nowMs()), 'applied'));
-      written.push(await writes.write(tombstone, 'applied'));
+        written.push(await writes.write(rowHomes.burial(tombstoneIfUnchanged(each, clock.nowMs())), 'applied'));
+      written.push(await writes.write(rowHomes.burial(tombstone), 'applied'));
+    } catch (error) {
+      // The row has been written since the look-up, so there is nothing to end.
+      if (!hasCode(error, 'condition_failed')) throw error;
     } finally {
       if (written.length > 0) await restore(parts, row!, (await find(sessionAfter(written)))[0]!, written);
     }

@@ -1,5 +1,7 @@
 import type { Row } from './row.ts';
 
+const astrayMark = Buffer.from('\0astray');
+
 interface Turn {
   /**
    * The key bytes of the last write in this row's queue. Until that write begins, they come from its first look-up. Afterwards, they are the bytes that it
@@ -47,9 +49,9 @@ export class RowTurns {
   readonly #turns = new Map<string, Turn>();
 
   /** Returns whether a single-record write to the row's key bytes could start now, without waiting for earlier writes. */
-  isOpen({ key, value }: Row): boolean {
-    const earlier = value === undefined ? undefined : this.#turns.get(value);
-    return earlier === undefined || (earlier.begun === undefined && earlier.key?.equals(key) === true);
+  isOpen(row: Row): boolean {
+    const earlier = row.value === undefined ? undefined : this.#turns.get(row.value);
+    return earlier === undefined || (earlier.begun === undefined && areSame(earlier.key, routeOf(row)));
   }
 
   take<T>({ rows, needsRowsAlone, mayBeOld = false, find, run }: Work<T>): Promise<T> {
@@ -123,10 +125,18 @@ export class RowTurns {
 function keysByRow(queued: readonly Row[], found: readonly Row[]): Map<string, Buffer | undefined> {
   const keys = new Map<string, Buffer | undefined>();
   for (const [i, { value }] of queued.entries()) {
-    const { key } = found[i]!;
+    const key = routeOf(found[i]!);
     if (value !== undefined) keys.set(value, !keys.has(value) || areSame(keys.get(value), key) ? key : undefined);
   }
   return keys;
+}
+
+/**
+ * Returns the key bytes of a write, with a mark if it takes a special way. Writes of the same bytes could otherwise
+ * overtake each other: one with an anchor goes to another partition, and one to a row that is astray may be sent twice.
+ */
+function routeOf({ key, anchor, isAstray }: Row): Buffer {
+  return anchor === undefined && !isAstray ? key : Buffer.concat([key, anchor ?? astrayMark]);
 }
 
 function areSame(key: Buffer | undefined, other: Buffer | undefined): boolean {

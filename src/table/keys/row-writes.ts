@@ -1,9 +1,10 @@
+import type { KeyValues } from '../../formats/key-values.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { rankMs } from '../../store/copies.ts';
 import { type Consistency, linearizable, local } from '../consistency.ts';
 import type { Spelled } from '../index/spelled.ts';
-import { type OwnedWrite, versionOf } from '../protocol/operation.ts';
+import { type OwnedWrite, type RowTerms, versionOf } from '../protocol/operation.ts';
 import { fitOneSlice, inSlicesOfBytes } from '../slices.ts';
 import { View } from '../view.ts';
 import { notAllDeleted, type Written } from '../write/after-append.ts';
@@ -11,8 +12,17 @@ import { KeyFinder, type KeyFinderOptions, type Purpose } from './key-finder.ts'
 import { type DirectPut, type FoundRows, Keys, type RowChange, type RowRequest } from './keys.ts';
 import { type Key, lengthOf, type Row } from './row.ts';
 import { expireRow, type RowParts } from './row-expiry.ts';
+import { RowHomes } from './row-homes.ts';
 import { RowTurns } from './row-turns.ts';
-import { type Intent, leftoversOf, planWrite, tombstoneIfUnchanged, type WritePlan } from './write-plan.ts';
+import {
+  dependsOnValue,
+  type Intent,
+  isOperation,
+  leftoversOf,
+  planWrite,
+  tombstoneIfUnchanged,
+  type WritePlan,
+} from './write-plan.ts';
 
 type WriteSettings = Pick<RowRequest<unknown>, 'wait' | 'author'>;
 
@@ -27,7 +37,6 @@ interface Made<T> {
 
 const nothingBuried: ReadonlySet<string> = new Set();
 const attemptsMax = 8;
-const put: Intent = { effect: 'put' };
 
 /**
  * Writes to a table whose rows may have several spellings. For each write, it looks up the row, writes under the right spelling, and adds the tombstones that
@@ -42,10 +51,12 @@ export abstract class RowWrites extends Keys {
    * overtake a write with a slower look-up. Avro and Redis clients give keys as bytes, and expect pipelined writes to keep their order.
    */
   #finding: Promise<unknown> | undefined;
+  /** Resolves when all refused writes so far have looked up their rows again. They are sent again in this order. */
+  #findingAgain: Promise<unknown> | undefined;
 
-  constructor(options: KeyFinderOptions & Omit<RowParts, 'finder'>) {
+  constructor(options: KeyFinderOptions & Omit<RowParts, 'finder' | 'rowHomes'>) {
     super(options, new KeyFinder(options));
-    this.#options = { ...options, finder: this.finder };
+    this.#options = { ...options, finder: this.finder, rowHomes: new RowHomes(options) };
   }
 
   override write<T>(request: RowRequest<T>, found?: FoundRows): Promise<T> {
@@ -53,7 +64,7 @@ export abstract class RowWrites extends Keys {
     if (found !== undefined) return this.#begin(request, found.rows, found.mayBeOld);
     if (!changes.every(({ key }) => Buffer.isBuffer(key)))
       return this.#find(changes, view).then((rows) => this.#begin(request, rows));
-    const known = changes.map(({ key }) => this.finder.rowAtOnce(key as Buffer, view));
+    const known = changes.map((change) => this.#findAtOnce(change, view));
     if (this.#finding === undefined && !known.includes(undefined)) return this.#begin(request, known as Row[]);
     const [earlier, finding] = [this.#finding, this.#find(changes, view)];
     const begun = Promise.allSettled([earlier, finding])
@@ -67,12 +78,20 @@ export abstract class RowWrites extends Keys {
     return begun.then(({ result }) => result);
   }
 
-  override planDirectPut(key: Key, view: View, found?: Row): DirectPut | undefined {
+  override planDirectPut(key: Key, view: View, rowRights: RowTerms | undefined, found?: Row): DirectPut | undefined {
+    const change: RowChange = { key, effect: 'put' };
     const canFind = Buffer.isBuffer(key) && this.#finding === undefined;
-    const row = found ?? (canFind ? this.finder.rowAtOnce(key, view) : undefined);
-    if (row === undefined || row.isRefused || !this.#turns.isOpen(row)) return undefined;
-    const plan = planWrite(row, put);
-    return needsMore(plan, put) ? undefined : { row, plan };
+    const row = found ?? (canFind ? this.#findAtOnce(change, view) : undefined);
+    if (row === undefined || row.isRefused || row.isForeign || !this.#turns.isOpen(row)) return undefined;
+    const plan = planWrite(row, change);
+    if (needsMore(plan, change)) return undefined;
+    return { row, plan, terms: this.#options.rowHomes.termsOf([row], [change], rowRights) };
+  }
+
+  override anchorOf(key: Buffer): Buffer {
+    if (!this.#options.rowHomes.hasChoice) return key;
+    const row = this.finder.rowSoFar(key, View.all);
+    return this.#options.rowHomes.aim(row, { key, effect: 'unknown' }, View.all).anchor ?? key;
   }
 
   override takeTurn(row: Row): () => void {
@@ -82,8 +101,29 @@ export abstract class RowWrites extends Keys {
     return resolve;
   }
 
-  /** Returns one row for each change. */
+  /** Returns the aimed row of a change whose key is given as bytes, or undefined if that needs a wait. */
+  #findAtOnce(change: RowChange, view: View): Row | undefined {
+    const { rowHomes } = this.#options;
+    const row = this.finder.rowAtOnce(change.key as Buffer, view);
+    if (row?.value === undefined) return row;
+    return rowHomes.isPrepared && !rowHomes.needsAgreement(row, change) ? rowHomes.aim(row, change, view) : undefined;
+  }
+
+  /** Returns one aimed row for each change. */
   async #find(changes: readonly RowChange[], view: View, consistency: Consistency = local): Promise<readonly Row[]> {
+    const { rowHomes } = this.#options;
+    let rows = await this.#lookUp(changes, view, consistency);
+    const first = rows.find((row, i) => changes[i]!.effect !== 'read' && rowHomes.needsAgreement(row, changes[i]!));
+    if (first !== undefined || !rowHomes.isPrepared) {
+      if (first !== undefined) await this.finder.agree(first.key, view);
+      // While the registry is down, rows go to the homes of their bytes.
+      await rowHomes.prepare()?.catch(() => {});
+      rows = await this.#lookUp(changes, view, local);
+    }
+    return rows.map((row, i) => rowHomes.aim(row, changes[i]!, view));
+  }
+
+  async #lookUp(changes: readonly RowChange[], view: View, consistency: Consistency): Promise<readonly Row[]> {
     const { finder } = this;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
@@ -96,7 +136,7 @@ export abstract class RowWrites extends Keys {
       if (finder.index.problem !== undefined) return soFar();
     }
     try {
-      return await finder.find(keys, { purpose: purposeOf(changes), consistency, view });
+      return await finder.find(keys, { purpose: purposeOf(changes, view, this.#options.rowHomes), consistency, view });
     } catch (error) {
       if (areBytes && hasCode(error, 'schema_unavailable')) return soFar();
       throw error;
@@ -145,9 +185,14 @@ export abstract class RowWrites extends Keys {
    */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
-    let rows = withOneSpellingEach(found, changes);
-    const findAgain = async (): Promise<readonly Row[]> =>
-      withOneSpellingEach(await this.#find(changes, view, linearizable), changes);
+    const { rowHomes } = this.#options;
+    let rows = rowHomes.together(withOneSpellingEach(found, changes));
+    const findAgain = async (): Promise<readonly Row[]> => {
+      const finding = this.#find(changes, view, linearizable);
+      this.#findingAgain = Promise.allSettled([this.#findingAgain, finding]).then(() => {});
+      await this.#findingAgain;
+      return rowHomes.together(withOneSpellingEach(await finding, changes));
+    };
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       request.check(rows);
       const planned = rows.map((row, i) => planWrite(row, changes[i]!));
@@ -161,27 +206,25 @@ export abstract class RowWrites extends Keys {
           rows = await findAgain();
           continue;
         }
-        result = await request.make(prepared?.plans ?? planned);
+        result = await request.make(prepared?.plans ?? planned, rowHomes.termsOf(rows, changes, request.rowRights));
       } catch (error) {
-        const isConditionOurs = changes.every(
-          ({ effect, onlyIf }) => onlyIf === undefined && effect !== 'unknown' && effect !== 'change',
-        );
-        if (isConditionOurs && hasCode(error, 'condition_unconfirmed')) throw writtenAtOnce(error);
+        if (!changes.some(dependsOnValue) && hasCode(error, 'condition_unconfirmed')) throw writtenAtOnce(error);
         const isDoubtful = hasCode(error, 'condition_failed') || hasCode(error, 'key_not_found');
-        const isByText = (i: number): boolean => !Buffer.isBuffer(changes[i]!.key);
-        if (!isDoubtful || !rows.some(({ spellings }, i) => isByText(i) && spellings.length > 0)) throw error;
+        if (!isDoubtful || !rows.some((row, i) => mayHaveMoved(row, changes[i]!, rowHomes))) throw error;
         const before = rows;
         rows = await findAgain();
         // Try the failed write again if a row has changed (`hasMoved`). The owner may also have found no value because of a deletion that this node had not
         // read when it planned the write. In that case (`isGone`), retry once even if the rows look unchanged.
         const isGone =
           (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
-        if ((isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
+        // A request without conditions can have failed only because its row was astray, so it is always tried again.
+        const isConditionOurs = changes.every(({ effect, onlyIf }) => onlyIf === undefined && effect !== 'change');
+        if (isConditionOurs || (isGone && attempt === 1) || rows.some((row, i) => hasMoved(before[i]!, row))) continue;
         throw error;
       }
       const records = request.recordsOf(result);
       if (!records.some(({ isDeletion }) => isDeletion)) return { result, deleted: [], buried: nothingBuried };
-      const last = lastDeletions(records, rows);
+      const last = lastDeletions(records, rows, this.finder.values);
       const written = new Set(records.map(({ key }) => key.toString('latin1')));
       const isWritten = ({ key }: Spelled): boolean => written.has(key.toString('latin1'));
       const left = isAlone ? last.flatMap((i) => planned[i]!.after).filter((each) => !isWritten(each)) : [];
@@ -258,10 +301,11 @@ export abstract class RowWrites extends Keys {
     ifUnchanged = false,
   ): Promise<(Written | undefined)[]> {
     const { wait, author } = manner;
-    const { finder, writes, clock } = this.#options;
+    const { finder, rowHomes, writes, clock } = this.#options;
     const isConditional = ifUnchanged || finder.isAgreed || writes.hasConditions;
     const bury = async (spelled: Spelled): Promise<Written> => {
-      if (isConditional) return writes.write(tombstoneIfUnchanged(spelled, clock.nowMs(), author), wait);
+      if (isConditional)
+        return writes.write(rowHomes.burial(tombstoneIfUnchanged(spelled, clock.nowMs(), author)), wait);
       return writes.write({ key: spelled.key, value: null, author }, wait);
     };
     const unlessChanged = (error: unknown): undefined => {
@@ -280,16 +324,25 @@ function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent
   return dependsOnRow || before.length > 0 || (after.length > 0 && intent.effect === 'delete');
 }
 
+/** Whether an owner may have refused a write only because the row is not where this node took it to be. */
+function mayHaveMoved(row: Row, { key }: RowChange, { hasChoice }: RowHomes): boolean {
+  if (row.isAstray) return true;
+  const seesWholeRow = row.judgedIn !== undefined && !hasChoice;
+  return !seesWholeRow && !Buffer.isBuffer(key) && row.spellings.length > 0;
+}
+
 function hasMoved(before: Row, now: Row): boolean {
   return !now.key.equals(before.key) || now.isAstray !== before.isAstray || (before.isAbsent === true && !now.isAbsent);
 }
 
-function purposeOf(changes: readonly RowChange[]): Purpose {
+/** Chooses the kind of look-up that finds the rows of these changes. */
+function purposeOf(changes: readonly RowChange[], view: View, { hasChoice }: RowHomes): Purpose {
   if (changes.some(({ key, onlyIf }) => onlyIf !== undefined && !Buffer.isBuffer(key))) return 'condition';
-  // Choose the kind of look-up that finds these rows. For a put, it only has to find the spelling to write under, which works even before the node has caught
-  // up. That is enough for an operation (effect `unknown`) too, because the partition's owner checks the operation's conditions. Other writes need the row's
-  // present state.
-  return changes.every(({ effect }) => effect === 'put' || effect === 'unknown') ? 'put' : 'change';
+  // A put only has to find the spelling to write under, which works even before the node has caught up. So does an
+  // operation, which its owner judges. But the row's present state decides whether a token with prefixes may write it,
+  // and which of several partitions judges a condition.
+  const needsState = view.isPrivate || (hasChoice && changes.some(dependsOnValue));
+  return !needsState && changes.every((each) => each.effect === 'put' || isOperation(each)) ? 'put' : 'change';
 }
 
 /**
@@ -302,20 +355,34 @@ function withOneSpellingEach(rows: readonly Row[], changes: readonly RowChange[]
   return rows.map((row, i) => {
     if (row.value === undefined) return row;
     if (!firsts.has(row.value)) firsts.set(row.value, row);
-    return Buffer.isBuffer(changes[i]!.key) ? row : { ...row, key: firsts.get(row.value)!.key };
+    return Buffer.isBuffer(changes[i]!.key) ? row : { ...row, ...placeOf(firsts.get(row.value)!) };
   });
+}
+
+function placeOf({ key, anchor }: Row): Pick<Row, 'key' | 'anchor'> {
+  return { key, anchor };
 }
 
 /**
  * Finds the rows that a request has left deleted, because the last record that it wrote for them is a tombstone. Returns their indexes in `rows`. A row that
  * occurs several times in `rows` is returned only once.
  */
-function lastDeletions(records: ReturnType<RowRequest<unknown>['recordsOf']>, rows: readonly Row[]): number[] {
+function lastDeletions(
+  records: ReturnType<RowRequest<unknown>['recordsOf']>,
+  rows: readonly Row[],
+  values: KeyValues,
+): number[] {
   const places = new Map(rows.map(({ key }, i) => [key.toString('latin1'), i]));
+  let byName: Map<unknown, number> | undefined;
+  // The owner may have kept the bytes that a row had, in place of the planned ones.
+  const placeOfRow = (key: Buffer): number | undefined => {
+    byName ??= new Map(rows.map((row, i) => [values.rowNameOf(row.key), i]));
+    return byName.get(values.rowNameOf(key));
+  };
   const last = new Map<string, number | undefined>();
   for (const { key, isDeletion } of records) {
-    const place = places.get(key.toString('latin1'))!;
-    const { value } = rows[place]!;
+    const place = places.get(key.toString('latin1')) ?? placeOfRow(key);
+    const value = place === undefined ? undefined : rows[place]!.value;
     if (value !== undefined) last.set(value, isDeletion ? place : undefined);
   }
   return [...last.values()].filter((place) => place !== undefined);

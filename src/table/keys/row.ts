@@ -15,10 +15,16 @@ export interface Row {
   /** Set if the key was given as text, and the row does not exist for this client. The store may still have a record under `key`, which must be ignored. */
   readonly isAbsent?: boolean;
   /**
-   * Set if the row is not stored under the spelling that all nodes have agreed to use for new keys. A write must then be conditional on the row still existing.
-   * Otherwise, after a deletion, this node could recreate the row under its old spelling while another node creates it under the agreed one.
+   * Set if the row's value is not where all nodes have agreed to create the row. A write must then be conditional on the
+   * row still existing. Otherwise, after a deletion, two owners could both create it.
    */
   readonly isAstray?: boolean;
+  /** The agreed spelling, if the row is written to its home, and `key` has other bytes. */
+  readonly anchor?: Buffer | undefined;
+  /** The partition whose owner judges a write by all spellings there. It is undefined if the owner goes by bytes. */
+  readonly judgedIn?: number;
+  /** Set for a write if the row's value is stored under a spelling that the client may not write. */
+  readonly isForeign?: boolean;
   /**
    * Set if the client's rights are limited to key prefixes, it gave the key as text, and no spelling of that key begins with one of the prefixes. `key` then
    * holds the text itself.

@@ -6,9 +6,22 @@ import type { Row } from './row.ts';
 
 /** Describes what a write does to a row, as far as that matters to the row's other spellings. */
 export interface Intent {
-  /** `unknown` stands for an operation, whose effect is decided only when it runs. `expire` stands for the tombstone of an expired value. */
-  readonly effect: 'put' | 'change' | 'delete' | 'unknown' | 'expire';
+  /**
+   * `unknown` stands for an operation whose effect is decided only when it runs, and `read` for a key that such an
+   * operation only reads. `expire` stands for the tombstone of an expired value.
+   */
+  readonly effect: 'put' | 'change' | 'delete' | 'unknown' | 'read' | 'expire';
   readonly onlyIf?: Condition | undefined;
+}
+
+/** Whether the outcome of a write depends on the row's present value. */
+export function dependsOnValue({ effect, onlyIf }: Intent): boolean {
+  return onlyIf !== undefined || effect === 'change' || isOperation({ effect });
+}
+
+/** Whether the key belongs to an operation, whose arguments name its bytes. */
+export function isOperation({ effect }: Intent): boolean {
+  return effect === 'unknown' || effect === 'read';
 }
 
 /** The records of one write to a row, in their order. */
@@ -20,10 +33,7 @@ export interface WritePlan {
   readonly before: readonly Spelled[];
   /** The spelling under which the client's value or deletion is written. */
   readonly key: Buffer;
-  /**
-   * The condition under which the client's value or deletion is written. The owner checks it only against the bytes in `key`, and ignores the row's other
-   * spellings.
-   */
+  /** The condition under which the client's value or deletion is written. */
   readonly onlyIf: Condition | undefined;
   /**
    * The new record must get a later timestamp than this. If a key's spellings lie in different partitions, the one with the latest timestamp gives the row its
@@ -53,48 +63,41 @@ const none: readonly Spelled[] = [];
  * must leave no value under any spelling. See docs/adr/0029-one-layer-under-every-door.md.
  */
 export function planWrite(row: Row, intent: Intent): WritePlan {
-  const { key, spellings, isAbsent, isAstray, isElsewhere, wouldHide } = row;
+  const { key, spellings, isAstray, isElsewhere, wouldHide } = row;
   const { effect } = intent;
   const [first] = spellings;
   const own = spellings.find((each) => each.key.equals(key));
   const others = spellings.length === Number(own !== undefined) ? none : spellings.filter((each) => each !== own);
   const holding = others.filter(holdsValue);
-  // Detects a row whose latest spelling (`first`) is deleted, while the spelling to be written (`own`) still holds an old value. The owner checks conditions
-  // only against `own`, and would take the row to exist. So the code below adjusts the condition, or refuses the write.
-  const isDeleted = own?.copy.isLive === true && !first!.copy.isLive;
-  const isHidden =
-    own?.copy.isLive === true && (isAbsent || (isDeleted && !(effect === 'delete' && intent.onlyIf === 'present')));
   let { onlyIf } = intent;
-  let refusal: BitacoraError | undefined;
-  if (isElsewhere && effect === 'delete' && onlyIf === 'present') onlyIf = undefined;
-  // Refuse the write in two cases:
-  // - The new key would make another row unreachable (`wouldHide`). For example, the text `42` finds the row `{"id":42}` only while no key `42` is stored.
-  // - The write depends on the row's present value, but that value is under another spelling (`isElsewhere`), and the owner looks only at `key`. This concerns
-  // conditional writes, changes of the expiry time (effect `change`) and operations (effect `unknown`).
-  else if (wouldHide || (isElsewhere && (onlyIf !== undefined || effect === 'change' || effect === 'unknown')))
-    refusal = ambiguous();
-  else if (isAstray) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
-  else if (isHidden) {
-    if (effect === 'change') refusal = new BitacoraError('key_not_found', 'No value is stored under this key.');
-    else if (onlyIf === 'absent') onlyIf = own!.copy;
-    else if (onlyIf !== undefined) {
-      refusal = new BitacoraError('condition_failed', 'The key has no value now, so nothing was written.');
-    }
-  }
-  // A write that may recreate a deleted row first writes tombstones for the other spellings that still hold a value. The node that deleted the row may still be
-  // sending its own tombstones for them, and a late one would hide the new value. Writing ours first changes the spellings' versions, so a late tombstone that
-  // is conditional on the old version fails.
-  const mayCreate = effect === 'put' || effect === 'unknown' || effect === 'expire';
-  const isClearedFirst = mayCreate && first !== undefined && !first.copy.isLive;
+  if (isAstray && !isOperation(intent)) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
+  // The write is refused in two cases:
+  // - The new key would make another row unreachable (`wouldHide`). For example, the text `42` finds the row `{"id":42}`
+  //   only while no key `42` is stored.
+  // - An operation needs the row's value, which is under another spelling, where its owner does not look.
+  const missesValue = isElsewhere && isOperation(intent) && row.judgedIn !== first!.copy.partition;
+  const isRefused = (wouldHide && effect !== 'read') || missesValue;
+  // The spellings of a deleted row that still hold a value get their tombstones first, for two reasons:
+  // - The node that deleted the row may still be sending its own, and a late one would hide a new value. Ours change
+  //   the spellings' versions, so that its conditions fail.
+  // - The owner may not see the record that has deleted the row, and would take such a value for the row's.
+  const mayCreate = effect === 'put' || effect === 'expire';
+  const isClearedFirst = first !== undefined && !first.copy.isLive && (mayCreate || dependsOnValue(intent));
+  const clearsOwn = isClearedFirst && own?.copy.isLive === true && dependsOnValue(intent);
   return {
-    before: isClearedFirst ? (isDeleted && effect === 'unknown' ? [...holding, own!] : holding) : none,
+    before: isClearedFirst ? latestFirst(clearsOwn ? [...holding, own] : holding) : none,
     key,
     onlyIf,
     beatsMs:
       others.length === 0 ? undefined : spellings.reduce((ms, { copy }) => Math.max(ms, rankMs(copy.timestampMs)), 0),
-    after: isClearedFirst ? none : holding,
-    refusal,
+    after: isClearedFirst ? none : latestFirst(holding),
+    refusal: isRefused ? ambiguous() : undefined,
   };
+}
+
+/** Sorts spellings for their tombstones. An owner refuses one while a later record in its partition has a value. */
+function latestFirst(spellings: Spelled[]): Spelled[] {
+  return spellings.sort((a, b) => b.copy.offset - a.copy.offset);
 }
 
 export function ambiguous(): BitacoraError {
@@ -108,7 +111,7 @@ export function ambiguous(): BitacoraError {
  * would come back once it removes the tombstone that hides them.
  */
 export function leftoversOf({ spellings }: Row): readonly Spelled[] {
-  return spellings[0]?.copy.isLive ? none : spellings.filter(holdsValue);
+  return spellings[0]?.copy.isLive ? none : latestFirst(spellings.filter(holdsValue));
 }
 
 /**

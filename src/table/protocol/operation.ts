@@ -103,8 +103,30 @@ export function versionOf({ partition, offset }: Version): string {
   return `${partition}:${offset}`;
 }
 
+/**
+ * Tells the owner that a call's keys stand for their rows, in whatever spelling these are stored. Without row terms,
+ * the owner goes by bytes. See docs/adr/0050-conditions-on-rows.md.
+ */
+export interface RowTerms {
+  /** The call goes to the home of these bytes, instead of the home of its keys. */
+  readonly anchor?: Buffer | undefined;
+  /** The owner refuses the call with `condition_failed` unless the rows of these keys have a value. */
+  readonly astray?: readonly Buffer[] | undefined;
+  /** The prefixes of the spellings that the client may read. They are undefined if it may read all. */
+  readonly readable?: readonly Buffer[] | undefined;
+  /** The prefixes of the spellings that the client may write. They are undefined if it may write all. */
+  readonly writable?: readonly Buffer[] | undefined;
+  /**
+   * Set for the tombstone of an outdated spelling or an expired value. Its condition is about its own bytes, and it
+   * also fails if the row has a value under another spelling.
+   */
+  readonly isBurial?: boolean | undefined;
+}
+
 export interface OwnedWrite extends KeyWrite {
   readonly onlyIf?: Condition | undefined;
+  /** In a `WriteGroup`, the terms of the first write count for all. */
+  readonly rows?: RowTerms | undefined;
 }
 
 /** Writes to one partition that are made together or not at all. */
@@ -128,6 +150,7 @@ export interface NamedCall {
   readonly args: unknown;
   /** The name of the client, for the author header of the written records. */
   readonly author?: string | undefined;
+  readonly rows?: RowTerms | undefined;
 }
 
 /** The name of the operation whose arguments are a `WriteGroup`. Nodes of release 0.1.0 know no other. */

@@ -105,7 +105,7 @@ export class ShardedTable extends Table {
   override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys } = request;
     const { homes, replica, shard } = this.#own;
-    const home = 'key' in keys ? homes.of(keys.key, replica.partitions ?? 1) : undefined;
+    const home = 'key' in keys ? homes.of(this.keys.anchorOf(keys.key), replica.partitions ?? 1) : undefined;
     if (home === undefined || shard.holds(home)) return super.watch(request, rows);
     const detail = `This node does not keep partition ${home}, to which the key belongs. Watch it at a node with SHARD=${shard.holdersOf(home)}.`;
     return Promise.reject(new BitacoraError('partition_unavailable', detail));

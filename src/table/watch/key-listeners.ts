@@ -1,6 +1,6 @@
 import type { Listener, Listeners } from '../../store/listeners.ts';
 
-export type KeyListener = Pick<Listener, 'refused'> & Required<Pick<Listener, 'changed' | 'cleared'>>;
+export type KeyListener = Pick<Listener, 'refused' | 'keysChanged'> & Required<Pick<Listener, 'changed' | 'cleared'>>;
 
 /** Calls the listener for each change of a key that begins with the prefix, also in a table that replaces this one, until the returned function is called. */
 export function listenToKeys(listeners: Listeners, prefix: Buffer, listener: KeyListener): () => void {
@@ -10,6 +10,7 @@ export function listenToKeys(listeners: Listeners, prefix: Buffer, listener: Key
       if (key.startsWith(start)) listener.changed(key, record);
     },
     cleared: () => listener.cleared(),
+    keysChanged: () => listener.keysChanged?.(),
     replaced: (by, isSameName) => {
       stop();
       // Another table has become the node's default table, and the listener normally moves to it. But the client's rights were checked under the former table's

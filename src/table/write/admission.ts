@@ -2,7 +2,7 @@ import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { expectWrite } from '../../runtime/long-work.ts';
 import { checkTakesWrites } from '../kind.ts';
-import type { KeyWrite } from '../protocol/operation.ts';
+import type { OwnedWrite } from '../protocol/operation.ts';
 import { checkTopic } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { WriteParts } from './parts.ts';
@@ -82,9 +82,9 @@ export class Admission {
    * Returns the key's home partition. Throws `memory_full` if the value does not fit into this node's memory, and `not_caught_up` for a deletion while the node
    * may not know all of the key's copies. The memory check is skipped if the write fits into `roomBytes`, which the caller knows to be free.
    */
-  homeFor({ key, value }: KeyWrite, roomBytes = 0): number {
+  homeFor({ key, value, rows }: OwnedWrite, roomBytes = 0): number {
     const { replica, homes, holders, memory } = this.#parts;
-    const home = homes.of(key, replica.partitions!);
+    const home = homes.of(rows?.anchor ?? key, replica.partitions!);
     if (value !== null && key.length + value.length > roomBytes && (holders?.holds(home) ?? true))
       memory?.requireRoom(key.length + value.length);
     if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp)

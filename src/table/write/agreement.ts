@@ -2,6 +2,7 @@ import type { Epoch } from '../../kafka/log.ts';
 import { Backoff, pause } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { SharedWork } from '../../runtime/promises.ts';
+import type { KeyIndex } from '../index/key-index.ts';
 import { type AgreedHomes, type Fence, fenceKey, homesKey, type Owner } from '../protocol/old-records.ts';
 import {
   agreementRecord,
@@ -18,6 +19,8 @@ import type { SideTopic } from './side-topic.ts';
 
 export interface OwnerParts extends WriteParts {
   readonly agreement: Agreement;
+  /** Returns the index of the keys' spellings, or undefined if keys are plain bytes. */
+  readonly keyIndex: () => KeyIndex | undefined;
 }
 
 /** The state that an owner depends on. If any of it changes, the owner must take its partition over again. */
@@ -42,12 +45,14 @@ export class Agreement {
   readonly #options: WriteParts & { readonly side: SideTopic };
   #terms: Terms | undefined;
   readonly #settling = new SharedWork();
+  readonly #spelling = new SharedWork();
   #loggedReason: string | undefined;
 
   constructor(options: WriteParts, side: SideTopic) {
     const { homes, replica } = options;
     this.#options = { ...options, side };
     homes.agreedInSide = () => this.active ?? side.former?.of(replica.topic?.topicId)?.active;
+    homes.isSpellingAgreed = () => this.spelling !== undefined;
   }
 
   get active(): Generation | undefined {
@@ -63,12 +68,16 @@ export class Agreement {
    * Proposes that all nodes encode new keys the way that `example` is encoded. It does nothing if the nodes have
    * already agreed on a spelling, or if the side topic cannot be used.
    */
-  async agreeOnSpelling(example: Buffer): Promise<void> {
-    const { side, replica } = this.#options;
-    await this.refresh();
-    if (this.spelling !== undefined || this.whyOldRecords !== undefined) return;
-    const { topicId } = replica.topic ?? {};
-    await side.append(spellingRecord(topicId, side.former?.of(topicId)?.spelling ?? example));
+  agreeOnSpelling(example: Buffer): Promise<void> {
+    const { log, side, replica, homes } = this.#options;
+    return this.#spelling.join(async () => {
+      await this.refresh();
+      if (this.spelling !== undefined || this.whyOldRecords !== undefined) return;
+      // With an agreed spelling, some plain writes need an owner too. They would all fail if Kafka allowed none.
+      if (homes.agreed === undefined) await log.checkTakeOver();
+      const { topicId } = replica.topic ?? {};
+      await side.append(spellingRecord(topicId, side.former?.of(topicId)?.spelling ?? example));
+    });
   }
 
   /**

@@ -1,7 +1,7 @@
 import type { Composer, QueuedWrite } from '../../kafka/log.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { Operation, OperationKeys, Outcome, WrittenRecord } from '../protocol/operation.ts';
+import type { NamedCall, Operation, OperationKeys, Outcome, RowTerms, WrittenRecord } from '../protocol/operation.ts';
 import type { ShownTicket } from '../protocol/tickets.ts';
 
 /** The estimated bytes that a record needs for its lengths, deltas and headers. */
@@ -12,6 +12,9 @@ const noRecords: readonly WrittenRecord[] = [];
 export type Resolve = (outcome: Outcome) => void;
 /** A callback that gets the error of a call, possibly before the method that began the call returns. It must not throw. */
 export type Reject = (error: unknown) => void;
+
+/** The members of a call that its operation's arguments do not have. */
+export type CallSettings = Pick<NamedCall, 'author' | 'rows'>;
 
 /** An operation with its arguments, on its way to the owner. */
 export class Call {
@@ -32,6 +35,7 @@ export class Call {
    */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;
+  readonly rows: RowTerms | undefined;
   /**
    * True for a plain write that needs no owner, and is queued only to keep its order. A table gets owners with its first operation, such as a conditional
    * write. While that operation waits for an owner, a later write of the same key must not overtake it by going straight to Kafka.
@@ -44,8 +48,9 @@ export class Call {
   mayBeOvertaken = false;
   #names: readonly string[] | undefined;
 
-  constructor(operation: Operation, args: unknown, deadlineMs: number, author?: string) {
-    this.author = author;
+  constructor(operation: Operation, args: unknown, deadlineMs: number, settings?: CallSettings) {
+    this.author = settings?.author;
+    this.rows = settings?.rows;
     this.operation = operation;
     this.args = args as never;
     this.declared = operation.keys(this.args);
@@ -55,6 +60,11 @@ export class Call {
     this.deadlineMs = deadlineMs;
     const beatsMs = (args as { readonly beatsMs?: number } | null | undefined)?.beatsMs;
     this.beatsMs = Number.isSafeInteger(beatsMs) ? beatsMs : undefined;
+  }
+
+  /** The bytes whose home is the call's partition. */
+  get anchor(): Buffer {
+    return this.rows?.anchor ?? this.keys[0]!;
   }
 
   /** The keys, with one character for each byte. Most plain writes never need them. */
@@ -100,6 +110,8 @@ export class Job implements QueuedWrite {
   count = 0;
   /** Whether the job's operation has read a key whose value comes from an earlier write in the same batch, which Kafka has not acknowledged yet. */
   hasReadPending = false;
+  /** If the call has row terms, this has the name of each key's row. An item is undefined if the key cannot be decoded. */
+  rowNames: readonly (string | undefined)[] | undefined;
   records = noRecords;
   readonly #resolve: Resolve;
   readonly #reject: Reject;
@@ -120,6 +132,12 @@ export class Job implements QueuedWrite {
     this.isBlind = call.operation.isBlind?.(call.args) ?? false;
     this.#resolve = resolve;
     this.#reject = reject;
+  }
+
+  /** Whether the job must wait until the node knows all spellings of its rows. A token's rights depend on them too. */
+  get needsSpellings(): boolean {
+    const { rows } = this.call;
+    return rows !== undefined && (!this.isBlind || rows.writable !== undefined);
   }
 
   settle(error?: BitacoraError): void {

@@ -94,7 +94,12 @@ export class Forwarding {
     const topic = replica.topic && topicName(replica.topic);
     if (topic === undefined || !isCandidate(peer, partition)) return sent.map(() => 'unsent');
     const deadlineMs = Math.max(...sent.map(({ call }) => call.deadlineMs));
-    const calls = sent.map(({ call }) => ({ name: call.operation.name, args: call.args, author: call.author }));
+    const calls = sent.map(({ call }) => ({
+      name: call.operation.name,
+      args: call.args,
+      author: call.author,
+      rows: call.rows,
+    }));
     const ticket = this.#ticketFor(partition, peer.id, deadlineMs);
     const told = await peer.write({ topic, partition, calls, ticket, timeoutMs: Math.ceil(deadlineMs - nowMs) });
     const outcomes = sent.map((_, i) => (told === 'unsent' ? told : (told[i] ?? new NoOutcome())));

@@ -8,10 +8,9 @@ import {
 } from '../../kafka/log.ts';
 import { BitacoraError, ownerChanged } from '../../runtime/errors.ts';
 import { asLongWork, isResting } from '../../runtime/long-work.ts';
-import { getOrAdd } from '../../runtime/maps.ts';
 import type { WrittenRecord } from '../protocol/operation.ts';
 import type { HomeRecord } from '../protocol/records.ts';
-import type { KeyWatch } from '../replica/first-records.ts';
+import { KeyWatch } from '../replica/first-records.ts';
 import type { Job } from './call.ts';
 import { PendingState } from './pending-state.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
@@ -35,6 +34,8 @@ export class OperationBatch implements Batch<Job> {
   readonly #room: BatchRoom;
   readonly #state: PendingState;
   readonly #canRead: boolean;
+  /** Whether the node knows all spellings of the rows that it has applied. */
+  readonly #knowsRows: boolean;
   /** Detects writes by other producers to the keys that this batch's operations have read. It is undefined until an operation of the batch has read a key. */
   #watch: KeyWatch | undefined;
   /** The keys of the operations that must wait. Later operations on these keys wait too. */
@@ -47,6 +48,7 @@ export class OperationBatch implements Batch<Job> {
     this.sender = tenure;
     this.#room = room;
     this.#canRead = tenure.isRead;
+    this.#knowsRows = options.keyIndex()?.isSettled ?? true;
     this.#state = new PendingState(options, tenure);
   }
 
@@ -58,7 +60,8 @@ export class OperationBatch implements Batch<Job> {
       return 'added';
     }
     const isBlocked = this.#blocked.size > 0 && job.call.names.some((name) => this.#blocked.has(name));
-    if (isBlocked || (!job.isBlind && !(this.#canRead && state.hasHeadersFor(job)))) {
+    const lacksSpellings = !this.#knowsRows && job.needsSpellings;
+    if (isBlocked || lacksSpellings || (!job.isBlind && !(this.#canRead && state.hasHeadersFor(job)))) {
       for (const name of job.call.names) this.#blocked.add(name);
       return 'later';
     }
@@ -116,13 +119,13 @@ export class OperationBatch implements Batch<Job> {
     return first === 0 || !isOver;
   }
 
-  #watchKeys({ call: { names } }: Job): void {
-    const { replica, partition } = this.#options;
+  #watchKeys(job: Job): void {
+    const { replica, partition, keyIndex } = this.#options;
     if (this.#watch === undefined) {
-      this.#watch = new Map();
+      this.#watch = new KeyWatch((key) => keyIndex()?.rowNameOf(key));
       replica.firstRecords.watch(partition, this.#watch);
     }
-    for (const name of names) getOrAdd(this.#watch, name, () => Number.POSITIVE_INFINITY);
+    for (const [at, name] of job.call.names.entries()) this.#watch.add(name, watchedRowOf(job, at));
   }
 
   #noteRecords(jobs: readonly Job[], { baseOffset, logAppendTimeMs }: AppendedBatch): void {
@@ -191,21 +194,29 @@ export class OperationBatch implements Batch<Job> {
    * records. It is undefined if that check failed, so that all reads are in doubt.
    */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
-    const doubtful = new Set([...this.#watch!].flatMap(([name, offset]) => (offset < (gapEnd ?? 0) ? [name] : [])));
+    const watch = this.#watch!;
     const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;
-      const isDoubtful = gapEnd === undefined || job.call.names.some((name) => doubtful.has(name));
+      const isDoubtful =
+        gapEnd === undefined ||
+        job.call.names.some((name, at) => watch.isWrittenBefore(name, watchedRowOf(job, at), gapEnd));
       // An operation (`job`) that wrote nothing can safely run again, and must do so if its result may be wrong. That is so if another producer may have
       // written its keys. It is also so if the operation read an earlier write of this batch: the result may include that write's predicted offset, and the
       // real one may differ.
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
       exceptions.set(job, unconfirmed());
-      for (const { name } of this.#state.writes.slice(job.first, job.first + job.count)) doubtful.add(name);
+      // Later operations of the batch have read these writes, so their results are in doubt too.
+      for (const { write } of this.#state.writes.slice(job.first, job.first + job.count)) watch.written(write.key, -1);
     }
     return exceptions;
   }
+}
+
+/** Returns the name of the row whose spellings the job depends on, or undefined if it depends only on the key's bytes. */
+function watchedRowOf({ call, rowNames }: Job, at: number): string | undefined {
+  return call.rows?.isBurial ? undefined : rowNames?.[at];
 }
 
 function refusalsOf(jobs: readonly Job[]): Map<Job, BitacoraError> | undefined {

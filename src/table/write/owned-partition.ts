@@ -43,7 +43,7 @@ export class OwnedPartition implements Composer<Job> {
     const tenure = this.#tenure;
     const mayRead = tenure?.isRead && !isResting();
     const isReady = tenure?.isUsable && tenure.headers.fetching === undefined && (mayRead || !anyReads(waiting));
-    return isReady ? tenure.renew() : this.#prepare(waiting);
+    return isReady && this.#indexing(waiting) === undefined ? tenure.renew() : this.#prepare(waiting);
   }
 
   begin(room: BatchRoom): OperationBatch {
@@ -58,11 +58,19 @@ export class OwnedPartition implements Composer<Job> {
     const { partition, replica, clock } = this.#options;
     const tenure = this.#tenure?.isUsable ? this.#tenure : await this.#takeOver();
     if (anyReads(waiting)) await replica.reaches(partition, tenure.end, readBackMsMax);
+    const indexing = this.#indexing(waiting);
+    if (indexing !== undefined) await withDeadline(indexing, readBackMsMax, clock);
     const { fetching } = tenure.headers;
     if (fetching !== undefined) await withDeadline(fetching, readBackMsMax, clock);
     if (isResting() && anyReads(waiting)) await afterRest();
     await tenure.renew();
     if (!tenure.isValid) throw ownerChanged();
+  }
+
+  /** Returns a promise if a waiting operation needs all spellings of its rows, and the node is still indexing keys. */
+  #indexing(waiting: readonly QueuedWrite[]): Promise<void> | undefined {
+    const trying = this.#options.keyIndex()?.trying;
+    return trying !== undefined && waiting.some((write) => isOpen(write) && write.needsSpellings) ? trying : undefined;
   }
 
   async #takeOver(): Promise<Tenure> {
@@ -86,5 +94,9 @@ export class OwnedPartition implements Composer<Job> {
 }
 
 function anyReads(waiting: readonly QueuedWrite[]): boolean {
-  return waiting.some((write) => write instanceof Job && !write.isBlind && write.state !== 'settled');
+  return waiting.some((write) => isOpen(write) && !write.isBlind);
+}
+
+function isOpen(write: QueuedWrite): write is Job {
+  return write instanceof Job && write.state !== 'settled';
 }

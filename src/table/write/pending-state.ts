@@ -3,11 +3,13 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { KeyWrite, Transaction } from '../protocol/operation.ts';
+import type { KeyWrite, OwnedWrite, Transaction } from '../protocol/operation.ts';
 import { endingRecord, type HomeRecord, homeRecord, keptHeaders, noCopies } from '../protocol/records.ts';
+import { beginsWith } from '../view.ts';
 import type { Job } from './call.ts';
+import { type Latest, PendingRows } from './pending-rows.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
-import { checkValueSize } from './write-checks.ts';
+import { checkValueSize, outsidePrefixes } from './write-checks.ts';
 
 /** A write that Kafka has yet to acknowledge, as later operations see it. */
 export class PendingValue implements StoredValue {
@@ -44,6 +46,11 @@ export class PendingValue implements StoredValue {
   isLiveAt(nowMs: number): boolean {
     return this.write.value !== null && !hasExpired(this.expiresAtMs, nowMs);
   }
+
+  copyAt(nowMs: number): KeyCopy {
+    const { partition, offset, timestampMs, write } = this;
+    return { partition, offset, timestampMs, isTombstone: write.value === null, isLive: this.isLiveAt(nowMs) };
+  }
 }
 
 /** The table as the operations of one batch see it: the store plus the writes of earlier operations in the batch. It is discarded with its batch. */
@@ -60,6 +67,8 @@ export class PendingState implements Transaction {
   /** Maps each key to its last write in this batch. It is filled only when an operation reads; `#indexed` says how many of `writes` it covers so far. */
   readonly #byName = new Map<string, PendingValue>();
   #indexed = 0;
+  /** Finds the other spellings of a key. It is undefined if the table identifies keys by their bytes. */
+  readonly #rows: PendingRows<PendingValue> | undefined;
   #job!: Job;
   readonly #now = (): number => this.nowMs;
 
@@ -69,23 +78,26 @@ export class PendingState implements Transaction {
     this.#roomBytes = options.memory?.roomBytes ?? 0;
     this.from = options.replica.position(options.partition);
     this.nowMs = options.clock.nowMs();
+    const index = options.keyIndex();
+    this.#rows = index && new PendingRows(index, options.partition, this.writes);
   }
 
   /** Returns whether the record headers that the job needs are at hand, and starts to fetch the missing ones. */
   hasHeadersFor(job: Job): boolean {
     const { operation, args, declared } = job.call;
     if (!operation.keepsHeaders?.(args)) return true;
-    this.#job = job;
+    this.#begin(job);
     return declared.writes.map((key) => this.#headersOf(key)).every((headers) => headers !== undefined);
   }
 
   /** Runs the job's operation, stores the result or the refusal in the job, and adds its writes to the batch. */
   run(job: Job): void {
-    this.#job = job;
+    this.#begin(job);
     job.first = this.writes.length;
     job.hasReadPending = false;
     job.refusal = undefined;
     try {
+      if (job.rowNames !== undefined) this.#checkRowTerms();
       job.result = job.call.operation.run(this, job.call.args);
     } catch (error) {
       const bug = (): string => `Operation "${job.call.operation.name}" failed, and nothing was written: ${error}`;
@@ -98,6 +110,7 @@ export class PendingState implements Transaction {
   /** Takes back the writes of the last job. */
   undo({ first }: Job): void {
     this.writes.length = first;
+    this.#rows?.undone();
     if (this.#indexed <= first) return;
     this.#byName.clear();
     this.#indexed = 0;
@@ -105,6 +118,11 @@ export class PendingState implements Transaction {
 
   get(key: Buffer, withValue = true): StoredValue | undefined {
     const at = this.#indexOf(key);
+    const other = this.#readableInPlaceOf(at);
+    if (other !== undefined) {
+      if (!other.copy.isLive) return undefined;
+      return other.pending ?? this.#options.store.view(other.key, this.#now)?.copy(withValue);
+    }
     const pending = this.#pending(at);
     if (pending !== undefined) return pending.isLiveAt(this.nowMs) ? pending : undefined;
     if (this.#job.elsewhere === undefined) return this.#options.store.view(key, this.#now)?.copy(withValue);
@@ -113,18 +131,17 @@ export class PendingState implements Transaction {
 
   last(key: Buffer): KeyCopy | undefined {
     const at = this.#indexOf(key);
-    const pending = this.#pending(at);
-    if (pending === undefined) return this.#copies(at)[0];
-    const { partition, offset, timestampMs, write } = pending;
-    return { partition, offset, timestampMs, isTombstone: write.value === null, isLive: pending.isLiveAt(this.nowMs) };
+    return this.#readableInPlaceOf(at)?.copy ?? this.#pending(at)?.copyAt(this.nowMs) ?? this.#copies(at)[0];
   }
 
-  write(given: KeyWrite): void {
-    const { partition, replica, valueBytesMax, memory } = this.#options;
+  write(given: OwnedWrite): void {
+    const { partition, replica, store, valueBytesMax, memory } = this.#options;
     const partitions = replica.partitions ?? 1;
     const at = this.#indexOf(given.key);
     if (at >= this.#job.call.declared.writes.length) throw new Error('it has not declared that it writes the key');
-    const write = given.keepsHeaders ? this.#withHeaders(given) : given;
+    const headed = given.keepsHeaders ? this.#withHeaders(given) : given;
+    const key = this.#job.rowNames === undefined ? given.key : this.#spellingFor(given, at);
+    const write = key === given.key ? headed : { ...headed, key };
     const isRestore = write.restoredAsOfMs !== undefined;
     // The restore of an overrun skips the limits on value size and memory, because it only writes a value again that was in the topic before.
     if (!isRestore && write.value !== null) {
@@ -133,7 +150,8 @@ export class PendingState implements Transaction {
       if (bytes > this.#roomBytes) memory?.requireRoom(bytes);
     }
     const { beatsMs = write.beatsMs, author } = this.#job.call;
-    const copies = partitions === 1 ? noCopies : this.#copies(at);
+    let copies = noCopies;
+    if (partitions > 1) copies = key === given.key ? this.#copies(at) : store.copies(key, this.nowMs);
     const isAsGiven = beatsMs === write.beatsMs && author === write.author;
     const complete = isAsGiven ? write : { ...write, beatsMs, author };
     let record = homeRecord(complete, partition, copies, this.nowMs);
@@ -149,6 +167,58 @@ export class PendingState implements Transaction {
       record = endingRecord(record, complete, ending, partitions);
     }
     this.writes.push(new PendingValue(write, record, this.from + this.writes.length));
+  }
+
+  #begin(job: Job): void {
+    const { rows, keys } = job.call;
+    const index = rows && this.#options.keyIndex();
+    this.#job = job;
+    job.rowNames = index && keys.map((key) => index.rowNameOf(key) ?? undefined);
+  }
+
+  /** Throws if the job's row terms forbid its writes. */
+  #checkRowTerms(): void {
+    const { rows, declared } = this.#job.call;
+    const { astray = [], writable, readable, isBurial } = rows!;
+    for (const key of astray) if (!this.last(key)?.isLive) throw rowHasChanged();
+    if (!isBurial && writable === undefined && readable === undefined) return;
+    for (const [at, key] of declared.writes.entries()) {
+      const other = this.#latestBesides(at);
+      if (!other?.copy.isLive) continue;
+      if (isBurial) throw rowHasChanged();
+      if (!isAmong(other.key, writable) || !this.#mayRead(key, other)) throw outsidePrefixes();
+    }
+  }
+
+  /** Returns the bytes for a write. A write that depends on the row's value keeps the bytes that the value has. */
+  #spellingFor({ key, value, onlyIf, keepsHeaders }: OwnedWrite, at: number): Buffer {
+    const dependsOnValue = !this.#job.isBlind && (onlyIf !== undefined || keepsHeaders || value === null);
+    const other = dependsOnValue ? this.#readableInPlaceOf(at) : undefined;
+    return other?.copy.isLive ? other.key : key;
+  }
+
+  /** Returns the record that the job reads in place of the key's own, because it is the latest of the key's row. */
+  #readableInPlaceOf(at: number): Latest<PendingValue> | undefined {
+    const { call, rowNames } = this.#job;
+    const other = rowNames === undefined || call.rows!.isBurial ? undefined : this.#latestBesides(at);
+    if (other === undefined || this.#mayRead(call.keys[at]!, other)) return other;
+    return { key: other.key, copy: { ...other.copy, isLive: false } };
+  }
+
+  /** Whether the job may use the record of another spelling. It needs no right if its result shows nothing of the key. */
+  #mayRead(key: Buffer, other: Latest<PendingValue>): boolean {
+    const { rows, declared } = this.#job.call;
+    return isAmong(other.key, rows!.readable) || !declared.reads.some((each) => each.equals(key));
+  }
+
+  /** Returns the latest record of the key's row, if that record has another spelling. */
+  #latestBesides(at: number): Latest<PendingValue> | undefined {
+    const { call, rowNames } = this.#job;
+    const name = rowNames![at];
+    if (name === undefined) return undefined;
+    const other = this.#rows!.latestBesides(call.keys[at]!, name, () => this.#copies(at)[0], this.nowMs);
+    if (other?.pending !== undefined) this.#job.hasReadPending = true;
+    return other;
   }
 
   #withHeaders(write: KeyWrite): KeyWrite {
@@ -192,4 +262,12 @@ export class PendingState implements Transaction {
     const here = this.#options.store.copies(call.keys[at]!, this.nowMs, withValues);
     return elsewhere === undefined ? here : [...here, ...elsewhere[at]!].sort((a, b) => (beats(a, b) ? -1 : 1));
   }
+}
+
+function isAmong(key: Buffer, prefixes: readonly Buffer[] | undefined): boolean {
+  return prefixes?.some((prefix) => beginsWith(key, prefix)) ?? true;
+}
+
+function rowHasChanged(): BitacoraError {
+  return new BitacoraError('condition_failed', 'The row has just changed, so nothing was written.');
 }

@@ -71,11 +71,11 @@ export class Router {
    */
   run(call: Call): Promise<Outcome> {
     const { homes, replica } = this.#options;
-    const home = homes.of(call.keys[0]!, replica.partitions ?? 1);
+    const home = homes.of(call.anchor, replica.partitions ?? 1);
     return new Promise((resolve, reject) => this.begin(call, home, resolve, reject));
   }
 
-  /** Runs the call at the owner of its keys' partition, and passes the outcome to a callback. `home` is the partition of the call's first key. */
+  /** Runs the call at the owner of its keys' partition, and passes the outcome to a callback. `home` is the home of the call's anchor. */
   begin(call: Call, home: number, resolve: Resolve, reject: Reject): void {
     getOrAdd(this.#lanes, home, this.#newLane).run(call, resolve, reject);
   }
@@ -189,7 +189,7 @@ export class Router {
     const { log, replica, homes, holders, agreement, clock } = this.#options;
     await agreement.refresh();
     if (agreement.whyOldRecords === undefined) return;
-    const partition = homes.of(call.keys[0]!, replica.partitions ?? 1);
+    const partition = homes.of(call.anchor, replica.partitions ?? 1);
     const leftMs = call.deadlineMs - clock.monotonicMs();
     if (!this.#keeps(partition)) return holders!.findOwner(partition, leftMs);
     await replica.reaches(partition, (await log.latestEnds(partition))[partition]!, leftMs);
@@ -226,7 +226,7 @@ export class Router {
   }
 
   async #runHere(call: Call, partition: number): Promise<Outcome> {
-    const { agreement, holders, replica, store, clock } = this.#options;
+    const { agreement, holders, replica, store, keyIndex, clock } = this.#options;
     // A node that has not caught up cannot run operations. Refuse here, so that it does not take the partition away from a node that can.
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to write.');
     const { terms } = agreement;
@@ -242,7 +242,8 @@ export class Router {
       elsewhere = await inTurn.then(() => asked);
     }
     if (call.operation.prepare !== undefined) {
-      const here = call.keys.map((key) => store.get(key, clock.nowMs()));
+      const current = (key: Buffer): Buffer => (call.rows && keyIndex()?.spellingsOf(key)[0]?.key) ?? key;
+      const here = call.keys.map((key) => store.get(current(key), clock.nowMs()));
       await call.prepare([...here, ...(elsewhere ?? []).flat().map(({ found }) => found)]);
     }
     const owned = getOrAdd(this.#partitions, partition, () => new OwnedPartition({ ...this.#options, partition }));
@@ -254,11 +255,12 @@ export class Router {
   }
 
   /** The partition to which all nodes write the keys of the call. */
-  #homeOf({ keys }: Call): number {
+  #homeOf({ keys, rows, anchor }: Call): number {
     const { replica, homes } = this.#options;
     const partitions = replica.partitions ?? 1;
-    const home = homes.of(keys[0]!, partitions);
-    if (keys.length === 1 || keys.every((key) => homes.of(key, partitions) === home)) return home;
+    const home = homes.of(anchor, partitions);
+    if (keys.length === 1 || rows?.anchor !== undefined || keys.every((key) => homes.of(key, partitions) === home))
+      return home;
     const all = [...new Set(keys.map((key) => homes.of(key, partitions)))].sort((a, b) => a - b);
     const advice =
       homes.agreed?.partitioner === 'murmur2-tag'

@@ -75,3 +75,10 @@ export function bytesOfHeaders(headers: Iterable<HeaderList[number]> | undefined
     for (const [name, value] of headers) bytes += Buffer.byteLength(name) + (value?.length ?? 0) + 4;
   return bytes;
 }
+
+/** Returns the error for a write by a token with prefixes to a row whose value is stored under a spelling outside them. */
+export function outsidePrefixes(): BitacoraError {
+  const detail =
+    'The row of this key is stored under other bytes, which do not begin with a prefix of the token. Nothing was written. Have its producer write the fields of the prefix first, or use a token for all keys.';
+  return new BitacoraError('access_denied', detail);
+}

@@ -1,6 +1,7 @@
 import { plain, type TableFormat } from '../../formats/format.ts';
 import type { Appended } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
+import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, knownError, orThrow } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
@@ -28,15 +29,16 @@ import {
   type Written,
   writtenOf,
 } from './after-append.ts';
-import { Agreement } from './agreement.ts';
-import { Call } from './call.ts';
+import { Agreement, type OwnerParts } from './agreement.ts';
+import { Call, type CallSettings } from './call.ts';
 import { Expiry } from './expiry.ts';
 import type { OldOwner } from './old-owners.ts';
+import { readBackMsMax } from './operation-batch.ts';
 import { expireOperation, isExpiry, writeOperation } from './operations.ts';
 import type { WriteParts } from './parts.ts';
 import { patchOperation } from './patch.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
-import { Restorer, type RestorerOptions } from './restorer.ts';
+import { Restorer } from './restorer.ts';
 import { Router } from './router.ts';
 import { SideTopic } from './side-topic.ts';
 import { checkGroup, checkWrite, checkWrittenKey } from './write-checks.ts';
@@ -64,7 +66,7 @@ export interface Ownership {
 /** The functions that `Writes` needs from its `Table`. */
 interface TableCalls {
   readonly read: OldOwner['read'];
-  readonly keyIndex: RestorerOptions['keyIndex'];
+  readonly keyIndex: OwnerParts['keyIndex'];
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
 
@@ -98,6 +100,7 @@ export class Writes {
   readonly admission: Admission;
   readonly #side: SideTopic;
   readonly agreement: Agreement;
+  readonly #ownerParts: OwnerParts;
   readonly #router: Router;
   readonly #expiry: Expiry;
   readonly #restorer: Restorer;
@@ -118,7 +121,8 @@ export class Writes {
     const recreates = () => this.#mayOwn;
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });
     this.agreement = new Agreement(options, this.#side);
-    this.#router = new Router({ ...options, agreement: this.agreement }, read);
+    this.#ownerParts = { ...options, agreement: this.agreement, keyIndex };
+    this.#router = new Router(this.#ownerParts, read);
     const { isInCharge } = this.#router;
     this.#expiry = new Expiry({ ...options, expire, isInCharge });
     this.#restorer = new Restorer({ ...options, keyIndex, isInCharge, runHere: this.#runHere.bind(this) });
@@ -296,7 +300,7 @@ export class Writes {
       });
       return;
     }
-    const call = new Call(writeOperation, [write], deadlineMs, write.author);
+    const call = new Call(writeOperation, [write], deadlineMs, write);
     call.onlyFollows = !needsOwner;
     // While a table has no owners yet, a plain write goes straight to Kafka, but normally waits for queued calls on the same key. It need not wait for the
     // conditional tombstone of an expired value, because the write makes that condition false. Allow this only if this node will own the partition. Another
@@ -345,7 +349,7 @@ export class Writes {
     this.admission.begin();
     checkGroup(group, this.#options);
     for (const write of group) this.admission.homeFor(write);
-    const executed = await this.execute(writeOperation, group, wait, group[0]?.author);
+    const executed = await this.execute(writeOperation, group, wait, group[0]);
     return executed.records.map((record) => writtenOf(record, executed));
   }
 
@@ -357,16 +361,16 @@ export class Writes {
     operation: Operation<Args, Result>,
     args: Args,
     wait: Wait,
-    author?: string,
+    settings?: CallSettings,
     notAfterMs?: number,
   ): Promise<Executed<Result>> {
     const deadlineMs = this.admission.begin(notAfterMs);
-    const call = new Call(operation, args, deadlineMs, author);
+    const call = new Call(operation, args, deadlineMs, settings);
     for (const key of call.keys) checkWrittenKey(key);
     const { homes, replica } = this.#options;
     const held = this.admission.hold(deadlineMs);
-    if (held !== undefined) return held.then(() => this.execute(operation, args, wait, author, deadlineMs));
-    const start = startAt(this.#options, homes.of(call.keys[0]!, replica.partitions!), call.deadlineMs, author);
+    if (held !== undefined) return held.then(() => this.execute(operation, args, wait, settings, deadlineMs));
+    const start = startAt(this.#options, homes.of(call.anchor, replica.partitions!), call.deadlineMs, call.author);
     return this.#route(call).then(({ result, records }) => {
       const seen = afterAppend(this.#options, records, wait, start);
       if (seen === visible) return { result: result as Result, records, applied: true };
@@ -387,12 +391,14 @@ export class Writes {
     const topic = topicName(replica.topic!);
     if (topic !== request.topic)
       throw new BitacoraError('topic_unusable', `This node serves ${topic}, not ${request.topic}.`);
-    const calls = request.calls.map(({ name, args, author }) => {
+    const calls = request.calls.map(({ name, args, author, rows }) => {
       const operation = this.#operations.get(name);
-      if (operation?.accepts(args)) return new Call(operation, args, deadlineMs, author);
+      if (operation?.accepts(args)) return new Call(operation, args, deadlineMs, { author, rows });
       return new BitacoraError('message_unknown', 'This node has no operation with this name and these arguments.');
     });
     for (const call of calls) if (call instanceof Call) guard?.(call.declared);
+    const schemas = this.#fetchKeySchemas(calls);
+    if (schemas !== undefined) await withDeadline(schemas, readBackMsMax, clock);
     const run = (call: Call | BitacoraError): Promise<Outcome> => {
       if (call instanceof BitacoraError) throw call;
       // Check a forwarded call like any client's write. The endpoint for forwarding is meant for nodes, but any client with the right to write can call it.
@@ -408,7 +414,18 @@ export class Writes {
    * `rehome_refused` if old records are in the way.
    */
   rehome(request: RehomeRequest): Promise<Rehomed> {
-    return this.admission.admit(() => rehome({ ...this.#options, agreement: this.agreement }, request));
+    return this.admission.admit(() => rehome(this.#ownerParts, request));
+  }
+
+  /**
+   * Fetches the schemas that this node needs to find the rows of forwarded calls. Returns undefined if it has them all.
+   * A key whose schema does not come is taken by its bytes.
+   */
+  #fetchKeySchemas(calls: readonly (Call | BitacoraError)[]): Promise<unknown> | undefined {
+    const values = this.#options.format?.keyValues;
+    const keys = calls.flatMap((call) => (call instanceof Call && call.rows !== undefined ? call.keys : []));
+    const fetches = keys.flatMap((key) => values?.prepare(key) ?? []);
+    return fetches.length === 0 ? undefined : Promise.allSettled(fetches);
   }
 
   #needsOwner({ onlyIf, keepsHeaders = false }: OwnedWrite): boolean {

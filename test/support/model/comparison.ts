@@ -42,7 +42,7 @@ export class Comparison {
     return hasShortText ? [...row.texts, row.shortText] : row.texts;
   }
 
-  /** The spellings whose result is certain: the one that counts, or all of a row that was deleted for good. */
+  /** The spellings whose place in a list of bytes is certain: the one that counts, or all of a row that was deleted for good. */
   spellingsOf(row: Row): readonly Buffer[] {
     const world = this.#world;
     const { value, mayReturn } = world.model.get(row);
@@ -65,7 +65,7 @@ export class Comparison {
     }
   }
 
-  /** Compares the result of a read by one of `spellingsOf`. */
+  /** Compares the result of a read by any spelling of the row. */
   byBytes(row: Row, value: Value | undefined): void {
     this.#compare(row, value, this.#world.model.get(row).value);
   }

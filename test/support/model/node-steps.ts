@@ -106,7 +106,8 @@ const redisBatches = (['pipeline', 'multi'] as const).map(
         const replies = await world.anyNode().redis[kind](commands).exec();
         for (const [error] of replies!) if (error !== null) throw error;
       } catch (error) {
-        // A transaction may refuse a spelling that does not count. The next read checks that it has written nothing.
+        // A transaction may refuse two spellings of a row, or one whose row lies in another partition. The next read
+        // checks that it has written nothing.
         const mayRefuse =
           kind === 'multi' && world.scenario.keys !== 'plain' && !keys.every((key) => counting?.equals(key));
         if (mayRefuse && `${error}`.includes('key_ambiguous')) return;
@@ -154,6 +155,21 @@ const conditions = ['If-None-Match: *', 'If-Match: *', 'If-Match: its version', 
       const answer = await world.anyNode().http(value ? 'PUT' : 'DELETE', '/rpc', request);
       if (answer.status === 200) await acknowledged(world, `HTTP ${key} ${condition}`, write);
       expectStatus(`${key} ${condition}`, answer, holds ? 200 : 412);
+    },
+  }),
+);
+
+const redisConditions = (['NX', 'XX'] as const).map(
+  (condition): Step => ({
+    name: `Redis SET ${condition}`,
+    async run(world, row) {
+      const holds = (world.model.get(row).value === undefined) === (condition === 'NX');
+      const key = world.random.pick(row.spellings);
+      const write = newPut(world, row);
+      const [name, ...args] = redisCommand(world, key, write);
+      const reply = await world.anyNode().redis.call(name, ...args, condition);
+      if (reply !== null) await acknowledged(world, `${this.name} ${shownKey(key)}`, write);
+      if ((reply !== null) !== holds) throw new Error(`${this.name} ${shownKey(key)} got ${reply}`);
     },
   }),
 );
@@ -219,5 +235,5 @@ export const plainSteps: readonly Step[] = singleWrites;
 
 export const nodeSteps: readonly Step[] = [
   ...[...singleWrites, race, race, ...batches, avroBatch, ...redisBatches, redisSets],
-  ...[...conditions, mergePatch, refusedWrites, newExpiry, expiringPut],
+  ...[...conditions, ...redisConditions, mergePatch, refusedWrites, newExpiry, expiringPut],
 ];

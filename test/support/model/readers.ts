@@ -104,7 +104,9 @@ export async function getInBatch(compare: Comparison, doors: Doors, rows: readon
 
 function byBytes(read: (doors: Doors, keys: Buffer[]) => Promise<(Buffer | null | undefined)[]>): NodeReader {
   return async ({ world, compare, doors, number }) => {
-    const asked = world.keys.rows.flatMap((row) => compare.spellingsOf(row).map((key) => ({ row, key })));
+    const asked = world.keys.rows.flatMap((row) =>
+      [...compare.spellingsOf(row), ...row.spellings].map((key) => ({ row, key })),
+    );
     const keys = asked.map(({ key }) => key);
     const values = await read(doors, keys);
     for (const [i, { row }] of asked.entries())

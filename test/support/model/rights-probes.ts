@@ -239,7 +239,7 @@ export function statusPages(rows?: number): Probe[] {
   ];
 }
 
-/** Writes without conditions, which create and delete rows. They create the first two rows of `items.taken`, and delete the others. */
+/** Writes without conditions, which create and delete rows. */
 export function writes(random: Random, keys: KeySpace): Probe[] {
   const value = () => person(random, 'north.org');
   const put = (key: string, status?: number): Probe => http('PUT', '/rpc', { query: { key }, body: value() }, status);
@@ -248,8 +248,8 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
   const [json, batch] = [JSON.stringify(value()), [own(22), foreign(3), own(3), foreign(4)]];
   const script = 'return redis.call("GET", KEYS[1])';
   return [
-    ...[own(21), own(1), own(11)].map(({ text }) => put(text, 200)),
-    ...[own(2), own(13)].map(({ text }) => remove(text, 200)),
+    ...[own(21), own(1)].map(({ text }) => put(text, 200)),
+    ...[own(2), own(25)].map(({ text }) => remove(text, 200)),
     ...[1, 2].flatMap((item) => [put(foreign(item).text, 403), remove(foreign(item + 4).text, 403)]),
     ...keys.collisions.slice(0, 1).map(({ short }) => put(short, 200)),
     ...keys.collisions.slice(1).map(({ short }) => remove(short, 200)),
@@ -257,9 +257,9 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
     http('POST', '/rpc/batch', { body: { writes: batch.map(({ text }) => ({ key: text, value: value() })) } }),
     http('POST', '/rpc/batch', { body: { dryRun: true, writes: batch.map(({ text }) => ({ key: text, value: 1 })) } }),
     avro('put', (client) =>
-      client.putMany([own(23), own(12), foreign(7)].map(({ bytes }) => ({ key: bytes, value: json }))),
+      client.putMany([own(23), own(1), foreign(7)].map(({ bytes }) => ({ key: bytes, value: json }))),
     ),
-    ...[own(14), foreign(8)].flatMap(({ bytes }) => [
+    ...[own(25), foreign(8)].flatMap(({ bytes }) => [
       avro(`delete ${shownKey(bytes)}`, (client) => client.delete(bytes)),
       redis('DEL', bytes),
       redis('EVAL', script, '1', bytes),
@@ -276,6 +276,21 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
   ];
 }
 
+/** Writes to a row whose value is stored outside the token's prefixes. Each must be refused. */
+export function writesToTakenRow({ text, bytes }: ReturnType<KeySpace['own']>): Probe[] {
+  const query = { key: text };
+  return [
+    http('PUT', '/rpc', { query, body: { age: 1 } }),
+    http('PUT', '/rpc', { query, headers: { 'If-None-Match': '*' }, body: { age: 1 } }),
+    http('PATCH', '/rpc', { query: { ...query, ttlMs: 1 } }),
+    http('DELETE', '/rpc', { query }),
+    http('POST', '/rpc/batch', { body: { writes: [{ key: text, value: { age: 1 } }] } }),
+    avro('put', (client) => client.put(bytes, '{}')),
+    avro('delete', (client) => client.delete(bytes)),
+    ...[redis('SET', bytes, '{}'), redis('GETSET', bytes, '{}'), redis('DEL', bytes)],
+  ];
+}
+
 /** Writes that depend on what is stored. They create no row, because the spelling that nodes agree on is outside the law. */
 export function conditionalWrites(keys: KeySpace): Probe[] {
   const patch = { 'Content-Type': 'application/merge-patch+json' };
@@ -287,7 +302,7 @@ export function conditionalWrites(keys: KeySpace): Probe[] {
   ];
   return [
     ...each(keys.own(3).text, 200, 200, 412),
-    ...each(keys.own(13).text, 404, 412, 412),
+    ...each(keys.own(25).text, 404, 412, 412),
     ...[1, 2].flatMap((item) => each(keys.foreign(item)[0]!.text, 403, 403, 403)),
   ];
 }

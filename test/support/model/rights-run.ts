@@ -16,6 +16,7 @@ import {
   type Probe,
   statusPages,
   writes,
+  writesToTakenRow,
 } from './rights-probes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
 import { refusedStatements, statements, statementsOnLinks } from './rights-sql.ts';
@@ -71,6 +72,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       const changes = [...writes(random, keys), ...conditionalWrites(keys)];
       // A read-only table refuses them, and must do that in the same way for all rows.
       await run.keepingForeignRows(keep ? changes.map(({ name, send }) => ({ name, send })) : changes);
+      if (!keep) await run.writeTakenRows();
       await run.send('part', [
         ...batchReads(keys),
         ...shuffled(random, listings(random, keys)).slice(0, 8),
@@ -210,6 +212,19 @@ class RightsRun {
     const after = await read();
     const changed = texts.filter((_, i) => before[i] !== after[i]);
     if (changed.length > 0) this.faults.push(`FAULT the token has changed foreign rows: ${changed.join(' ')}`);
+  }
+
+  /** Checks that the token cannot write a row that it can spell, if that row is stored outside its prefixes. */
+  async writeTakenRows(): Promise<void> {
+    const keys = this.#keys;
+    const { cluster, topic } = this.#twins[1]!;
+    const taken = items.taken.filter((item) => keys.respelled(item).length > 0).map(keys.own);
+    for (const { name, send } of taken.slice(0, 2).flatMap(writesToTakenRow)) {
+      const doors = cluster.doors(this.#random.pick(cluster.numbers), 'part');
+      const response = comparable(await send(doors).catch((error: unknown) => error), topic.name);
+      if (!response.includes('access_denied'))
+        this.faults.push(`FAULT the token may write a row that it cannot see: ${name}\n  ${response.slice(0, 500)}`);
+    }
   }
 
   async flushScripts(): Promise<void> {

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { type Clock, pause } from '../../../src/runtime/clock.ts';
 import { BitacoraError, ownerChanged } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
+import { KeyWatch } from '../../../src/table/replica/first-records.ts';
 import type { Condition, Written } from '../../../src/table/table.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { OwnerNode, ownerNodes, writeTimeoutMs } from '../../support/owner-rig.ts';
@@ -363,7 +364,7 @@ describe('conditional writes', () => {
       if (!batch.some(({ key, value }) => value === null && String(key) === here)) return;
       topic.beforeAppend = undefined;
       // The other partition's owner has a batch under way too.
-      node.replica.firstRecords.watch(1, new Map());
+      node.replica.firstRecords.watch(1, new KeyWatch(() => undefined));
       for (const value of ['new', 'newer']) {
         overtaken = topic.appendForeign(0, bytes(here), bytes(value), clock.nowMs()).offset;
       }

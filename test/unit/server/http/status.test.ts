@@ -33,7 +33,7 @@ describe('/health, /cluster and /metrics', () => {
       state: 'serving',
       lagMs: 0,
       splitKeys: 0,
-      writeProtocol: 2,
+      writeProtocol: 3,
       tables: { test: {} },
       logAnswers: true,
       partitions: [

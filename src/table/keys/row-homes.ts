@@ -1,0 +1,117 @@
+import type { Spelled } from '../index/spelled.ts';
+import type { OwnedWrite, RowTerms } from '../protocol/operation.ts';
+import type { View } from '../view.ts';
+import type { KeyFinderOptions } from './key-finder.ts';
+import type { RowChange } from './keys.ts';
+import type { Row } from './row.ts';
+import { dependsOnValue, isOperation } from './write-plan.ts';
+
+type RowHomesOptions = Pick<
+  KeyFinderOptions,
+  'topic' | 'replica' | 'homes' | 'peers' | 'values' | 'writes' | 'isOwner'
+>;
+
+const plainTerms: RowTerms = {};
+
+/**
+ * Chooses the partition for a write to a row, so that the row's writes meet at one owner whatever their spelling. See
+ * docs/adr/0050-conditions-on-rows.md.
+ */
+export class RowHomes {
+  readonly #options: RowHomesOptions;
+
+  constructor(options: RowHomesOptions) {
+    this.#options = options;
+  }
+
+  /** Whether every node that may own a partition takes row terms. */
+  get areRowsJudged(): boolean {
+    const { isOwner, peers, topic } = this.#options;
+    return isOwner !== false && !peers?.hasOwnerByBytes?.(topic);
+  }
+
+  /** Whether the spellings of a row may have different homes, and this process takes part in choosing among them. */
+  get hasChoice(): boolean {
+    return (this.#options.replica.partitions ?? 1) > 1 && this.areRowsJudged;
+  }
+
+  /** Whether the nodes must agree on a spelling before this write can go to its row's owner. */
+  needsAgreement({ key, value }: Row, change: RowChange): boolean {
+    const { writes, values } = this.#options;
+    if (value === undefined || writes.agreement.spelling !== undefined || !dependsOnValue(change)) return false;
+    return this.hasChoice && writes.agreement.whyOldRecords === undefined && values.mayHaveValue(key);
+  }
+
+  /** Whether the node has the schema of the agreed spelling, or needs none. */
+  get isPrepared(): boolean {
+    const { writes, values } = this.#options;
+    const { spelling } = writes.agreement;
+    return spelling === undefined || !values.lacksSchema(spelling);
+  }
+
+  /** Fetches the schema of the agreed spelling. Returns undefined if there is nothing to fetch. */
+  prepare(): Promise<void> | undefined {
+    const { writes, values } = this.#options;
+    const { spelling } = writes.agreement;
+    return spelling && values.prepare(spelling);
+  }
+
+  /** Returns the row with the bytes and the partition for this write. */
+  aim(found: Row, change: RowChange, view: View): Row {
+    if (found.value === undefined) return found;
+    const current = found.spellings[0]?.copy.isLive ? found.spellings[0] : undefined;
+    if (current !== undefined && change.effect !== 'read' && !view.grants(current.key))
+      return { ...found, isForeign: true };
+    const keepsBytes = found.isElsewhere && dependsOnValue(change) && !isOperation(change);
+    const row = keepsBytes ? { ...found, key: current!.key, isElsewhere: false } : found;
+    if (!this.areRowsJudged) return row;
+    if (!this.hasChoice) return { ...row, judgedIn: 0, isAstray: false };
+    const agreed = this.#agreedFor(row.key);
+    if (agreed === undefined) return this.#atOwnHome(row);
+    const home = this.#homeOf(agreed);
+    if (current === undefined || current.copy.partition === home || this.#homeOf(current.key) === home)
+      return { ...row, anchor: agreed.equals(row.key) ? undefined : agreed, judgedIn: home, isAstray: false };
+    // A plain write by bytes stays plain, so that it needs no reading and cannot end as `condition_unconfirmed`.
+    return { ...this.#atOwnHome(row), isAstray: dependsOnValue(change) || !Buffer.isBuffer(change.key) };
+  }
+
+  /** Returns the aimed rows of one atomic request. If they have different homes, each goes to the home of its bytes. */
+  together(rows: readonly Row[]): readonly Row[] {
+    if (rows.length === 1 || rows.every(({ anchor }) => anchor === undefined)) return rows;
+    const homes = new Set(rows.map(({ anchor, key }) => this.#homeOf(anchor ?? key)));
+    return homes.size === 1 ? rows : rows.map((row) => (row.anchor === undefined ? row : this.#atOwnHome(row)));
+  }
+
+  /** Returns the terms for the owner of the aimed rows, or undefined if it is to go by bytes. */
+  termsOf(rows: readonly Row[], changes: readonly RowChange[], rights: RowTerms | undefined): RowTerms | undefined {
+    if (rows.every(({ judgedIn }) => judgedIn === undefined)) return undefined;
+    const anchor = rows.find((row) => row.anchor !== undefined)?.anchor;
+    const astray = rows.filter((row, i) => row.isAstray && isOperation(changes[i]!)).map(({ key }) => key);
+    if (anchor === undefined && astray.length === 0) return rights ?? plainTerms;
+    return { ...rights, anchor, astray };
+  }
+
+  /** Adds terms to the conditional tombstone of one spelling, so that it goes to the owner that has the old record. */
+  burial(tombstone: OwnedWrite): OwnedWrite {
+    if (!this.areRowsJudged) return tombstone;
+    const agreed = this.hasChoice ? this.#agreedFor(tombstone.key) : undefined;
+    const { partition } = tombstone.onlyIf as Spelled['copy'];
+    const anchor = agreed !== undefined && this.#homeOf(agreed) === partition ? agreed : undefined;
+    return { ...tombstone, rows: { isBurial: true, anchor } };
+  }
+
+  #atOwnHome(row: Row): Row {
+    return { ...row, anchor: undefined, judgedIn: this.#homeOf(row.key) };
+  }
+
+  #agreedFor(key: Buffer): Buffer | undefined {
+    const { writes, values } = this.#options;
+    const { spelling } = writes.agreement;
+    return spelling && values.respell(key, spelling);
+  }
+
+  #homeOf(key: Buffer): number {
+    const { homes, replica } = this.#options;
+    return homes.of(key, replica.partitions ?? 1);
+  }
+}
