@@ -279,10 +279,14 @@ export class WriteApi extends ApiGroup {
     ];
     // Refuses an operation that names two spellings of one row. It would treat them as separate keys, and not see its own change under the other spelling.
     const check = (rows: readonly Row[]): void => {
-      const keys = new Map<string | undefined, number>();
-      for (const { value } of rows) keys.set(value, (keys.get(value) ?? 0) + 1);
-      if (rows.some(({ value }, i) => value !== undefined && keys.get(value)! > 1 && changes[i]!.effect === 'unknown'))
-        throw ambiguous();
+      const effects = new Map<string, RowChange['effect']>();
+      for (const [i, { value }] of rows.entries()) {
+        if (value === undefined) continue;
+        const { effect } = changes[i]!;
+        const earlier = effects.get(value);
+        if (earlier !== undefined && (effect === 'unknown' || effect !== earlier)) throw ambiguous();
+        effects.set(value, effect);
+      }
     };
     const make = (plans: readonly WritePlan[], rows?: RowTerms): Promise<Executed<Result>> => {
       const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);

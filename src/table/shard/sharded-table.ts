@@ -104,9 +104,9 @@ export class ShardedTable extends Table {
   /** Watches the partitions that this node keeps. Rejects with `partition_unavailable` for a single key whose home this node does not keep. */
   override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys } = request;
-    const { homes, replica, shard } = this.#own;
-    const home = 'key' in keys ? homes.of(this.keys.anchorOf(keys.key), replica.partitions ?? 1) : undefined;
-    if (home === undefined || shard.holds(home)) return super.watch(request, rows);
+    const { shard } = this.#own;
+    const home = 'key' in keys ? this.#homesOf(keys.key).find((each) => !shard.holds(each)) : undefined;
+    if (home === undefined) return super.watch(request, rows);
     const detail = `This node does not keep partition ${home}, to which the key belongs. Watch it at a node with SHARD=${shard.holdersOf(home)}.`;
     return Promise.reject(new BitacoraError('partition_unavailable', detail));
   }
@@ -118,6 +118,15 @@ export class ShardedTable extends Table {
 
   override hold(question: HolderQuestion): Promise<HolderAnswer> {
     return answerFromMemory(this, question);
+  }
+
+  /** Returns the partitions to which nodes may write the key. Its row may lie at another node, under its own bytes. */
+  #homesOf(key: Buffer): number[] {
+    const { homes, replica, store } = this.#own;
+    const partitions = replica.partitions ?? 1;
+    const ofRow = homes.of(this.keys.anchorOf(key), partitions);
+    const liesThere = store.copies(key, 0).some(({ partition }) => partition === ofRow);
+    return liesThere ? [ofRow] : [ofRow, homes.of(key, partitions)];
   }
 
   async #readOne(key: Buffer, consistency: Consistency): Promise<Reading> {
