@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { onPosixOnly } from '../../support/posix.ts';
 import { typeScriptFlags } from '../../support/typescript/flags.ts';
 
 const source = new URL('../../../src/runtime/process-end.ts', import.meta.url).href;
@@ -34,7 +35,8 @@ describe('the end of a process', () => {
     });
   });
 
-  it('comes at the limit if a call to the disk never returns', () => {
+  it('comes at the limit if a call to the disk never returns', function () {
+    onPosixOnly(this);
     const folder = mkdtempSync(join(tmpdir(), 'bitacora-end-'));
     try {
       // Opening a pipe blocks until somebody opens its other end.

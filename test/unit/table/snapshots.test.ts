@@ -19,6 +19,7 @@ import { FailingDisk } from '../../support/failing-disk.ts';
 import { FakeClock, settled } from '../../support/fake-clock.ts';
 import { rejection } from '../../support/log-contract.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
+import { onPosixOnly } from '../../support/posix.ts';
 import { keepingLogger, maxMessageBytes } from '../../support/replica-rig.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
 import { deleteIn } from '../../support/table-writes.ts';
@@ -507,7 +508,8 @@ describe('snapshots of a replica', () => {
       expect(values(await ready())).to.deep.equal(['1', '1', '1', undefined]);
     });
 
-    it('do not keep a node from stopping when the disk hangs while one is being read', async () => {
+    it('do not keep a node from stopping when the disk hangs while one is being read', async function () {
+      onPosixOnly(this);
       await rm(snapshot());
       // To be opened for reading, it waits for somebody who writes.
       execFileSync('mkfifo', [snapshot()]);
