@@ -51,8 +51,6 @@ export interface ReadListener {
    * `equal`. That filter is the join condition alone, without the join's own `where` filter.
    */
   children(source: Source, equal: Filter): void;
-  /** Is called after a read, for each value that goes into the response. */
-  found(source: Source, stored: StoredValue): void;
 }
 
 /** Limits the related rows that all includes together may join to one row of the result. docs/INCLUDES.md quotes these numbers. */
@@ -171,7 +169,7 @@ export class Inclusion {
     const [key, stored] = entry;
     const document = yield* documentOf(source, stored);
     if (document === undefined)
-      return this.#counted(source, stored, withoutJson(include, stored, this.#includes.own.view.named !== undefined));
+      return this.#counted(withoutJson(include, stored, this.#includes.own.view.named !== undefined));
     const matches = where?.matchesInTurns(document, where.rowOf(format, key, stored)) ?? true;
     if (!(matches instanceof Promise ? yield* awaited(() => matches) : matches)) return 'null';
     return yield* this.#row(include, stored, document, place);
@@ -214,14 +212,13 @@ export class Inclusion {
 
   *#row(include: Planned, stored: StoredValue, document: Document | undefined, place: string): Steps<string> {
     const { source, fields, include: inner } = include;
-    const json = this.#counted(source, stored, shownJson(source.table.format.value, stored, fields).trim());
+    const json = this.#counted(shownJson(source.table.format.value, stored, fields).trim());
     if (inner.length === 0 || !json.startsWith('{')) return json;
     const own = itemsOf(json).filter((member) => new JsonReader(member).name() !== nestedMember);
     return `{${[...own, `"${nestedMember}":${yield* this.#members(inner, source, document, `${place}.`)}`].join()}}`;
   }
 
-  #counted(source: Source, stored: StoredValue, json: string): string {
-    this.#onRead?.found(source, stored);
+  #counted(json: string): string {
     this.#rows += 1;
     this.#length += json.length;
     if (this.#rows <= entryLimits.rows && this.#length <= entryLimits.length) return json;

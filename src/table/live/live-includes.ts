@@ -9,8 +9,6 @@ import { type IncludedReads, Reader } from './included-reads.ts';
  * to one of them makes the query run again.
  */
 export class LiveIncludes {
-  /** The earliest time at which an included row expires. */
-  expiresAtMs = Number.POSITIVE_INFINITY;
   readonly #includes: Includes;
   readonly #readsOf: (table: Table) => IncludedReads;
   readonly #readers = new Map<Table, Reader>();
@@ -48,7 +46,6 @@ export class LiveIncludes {
   forget(): void {
     this.disarm();
     for (const reader of this.#readers.values()) reader.leave();
-    this.expiresAtMs = Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -63,9 +60,6 @@ export class LiveIncludes {
     return new Inclusion(this.#includes, deadline, {
       key: ({ table, view }, text) => this.#readsOf(table).noteRow(this.#readers.get(table)!, text, view),
       children: ({ table }, equal) => this.#readsOf(table).noteChildren(this.#readers.get(table)!, equal.conditions),
-      found: (_, { expiresAtMs }) => {
-        this.expiresAtMs = Math.min(this.expiresAtMs, expiresAtMs ?? this.expiresAtMs);
-      },
     });
   }
 }

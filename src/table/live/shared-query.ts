@@ -65,8 +65,6 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews' | 'gathers'
 const intervalMs = 1_000;
 const retryMsMin = 100;
 const retryMsMax = 5_000;
-/** The wait for an expiry is cut to this time, because values may live longer than a timer can wait. */
-const expiryWaitMsMax = 3_600_000;
 /** The objects of an entry or a group take about this many bytes. */
 const itemBytes = 300;
 
@@ -272,9 +270,9 @@ export class SharedQuery implements Kept {
     return { digest: error.code, error };
   }
 
-  /** Sets a timer for the next run if the result can change unnoticed: by expiry, by the clock, at other nodes, or after a failure. */
+  /** Sets a timer for the next run if the result can change unnoticed: by the clock, at other nodes, or after a failure. */
   #planNextRun({ page }: LiveOutcome): void {
-    const { table, concerns, includes } = this.#parts;
+    const { table, concerns } = this.#parts;
     const { clock, shard } = table;
     if (page !== undefined) this.#backoff.reset();
     if (this.#isOutdated) return;
@@ -283,12 +281,7 @@ export class SharedQuery implements Kept {
       // Ignore changes until the timer starts the next attempt. Otherwise, while a table is being loaded, each record would start an attempt.
       concerns.disarm(this);
       waitMs = this.#backoff.nextMs();
-    } else if (shard === undefined && !this.query.filter.isRelative) {
-      let firstMs = includes?.expiresAtMs ?? Number.POSITIVE_INFINITY;
-      for (const { stored } of page.entries) firstMs = Math.min(firstMs, stored.expiresAtMs ?? firstMs);
-      if (firstMs === Number.POSITIVE_INFINITY) return;
-      waitMs = Math.min(Math.max(1, firstMs - clock.nowMs()), expiryWaitMsMax);
-    }
+    } else if (shard === undefined && !this.query.filter.isRelative) return;
     this.#cancelTimer = clock.after(waitMs, () => this.outdate());
   }
 }

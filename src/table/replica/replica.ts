@@ -22,6 +22,7 @@ import { Changes, type ChangesOptions } from '../watch/changes.ts';
 import { type ApplyContext, ApplyCounters, applyRecords, storeFailure } from './apply.ts';
 import { applyAsRows } from './apply-records.ts';
 import { Dropper } from './dropper.ts';
+import { ExpiryTimer } from './expiry-timer.ts';
 import { FirstRecords } from './first-records.ts';
 import { registerReplicaMetrics } from './metrics.ts';
 import { OffsetWaits } from './offset-waits.ts';
@@ -124,6 +125,7 @@ export class Replica implements Service {
   readonly #upkeep: Upkeep;
   readonly #tombstones: Tombstones;
   readonly #waits: OffsetWaits;
+  readonly #expiryTimer: ExpiryTimer;
   readonly #snapshots: SnapshotKeeper | undefined;
   readonly #counters = new ApplyCounters();
   readonly #skipped = new SkippedRecords(this.#counters);
@@ -151,6 +153,12 @@ export class Replica implements Service {
     this.changes = new Changes({ ...options, lineage, coverage, kept, onlyGrows: window !== undefined });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
     this.sweeper = new Sweeper(parts);
+    this.#expiryTimer = new ExpiryTimer({
+      ...parts,
+      isServing: () => this.hasCaughtUp && !this.#hasEnded,
+      deleter: () => this.expired,
+      fail: (error) => this.#fail(error),
+    });
     // A snapshot that is being written has announced in its version that it has all tombstones.
     this.#tombstones = new Tombstones({ ...parts, onFirstForgotten: () => this.#snapshots?.giveUp() });
     options.memory?.tombstones.set(store, this.#tombstones);
@@ -492,6 +500,8 @@ export class Replica implements Service {
     try {
       while (!this.#hasEnded) {
         if (this.hasCaughtUp && this.staleMs === undefined) this.overruns.review();
+        // Listeners must hear of an expired value before the sweep drops it.
+        await this.#expiryTimer.report();
         for (let left = sweepsPerRound; left > 0 && !this.#hasEnded; left -= 1) {
           if (this.#upkeep.sweep(this.#follower.lineage)) break;
           await yieldToEventLoop();

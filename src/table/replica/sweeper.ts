@@ -1,7 +1,6 @@
 import type { Lineage } from '../../kafka/follow/lineage.ts';
 import type { ExpiredValues } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
-import type { Changes } from '../watch/changes.ts';
 import type { Overruns } from './overruns.ts';
 
 /** The entries that one step examines. A step takes one or two milliseconds if it drops all of them. */
@@ -15,7 +14,6 @@ const clocksDifferMsMax = 60_000;
 const expiredKeptMs = 3_600_000;
 
 interface SweeperParts extends Pick<Basics, 'store' | 'clock'> {
-  readonly changes: Changes;
   readonly overruns: Overruns;
 }
 
@@ -25,14 +23,10 @@ export class Sweeper {
   expiring = { values: 0, ttlMs: 0 };
   readonly #parts: SweeperParts;
   #startedMs: number | undefined;
-  /** `#passMs` is the time at which this pass began, and `#formerPassMs` the time at which the previous pass began. */
-  #passMs: number;
-  #formerPassMs = Number.NEGATIVE_INFINITY;
   #expiringSoFar = { values: 0, ttlMs: 0 };
 
   constructor(parts: SweeperParts) {
     this.#parts = parts;
-    this.#passMs = parts.clock.nowMs();
   }
 
   /**
@@ -40,7 +34,7 @@ export class Sweeper {
    * read all partitions up to the time of the deletion, because unread records may hold older values of the key.
    */
   step(lineage: Lineage | undefined, deleter: Pick<ExpiredValues, 'found'> | undefined): boolean {
-    const { store, clock, changes, overruns } = this.#parts;
+    const { store, clock, overruns } = this.#parts;
     this.#startedMs ??= clock.monotonicMs();
     if (!lineage?.hasCaughtUp) return true;
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
@@ -50,19 +44,13 @@ export class Sweeper {
     const isNew = clock.monotonicMs() - this.#startedMs < expiredKeptMs;
     let givenUpMs = isNew ? Number.NEGATIVE_INFINITY : nowMs - expiredKeptMs;
     if (deleter === undefined) givenUpMs = Number.POSITIVE_INFINITY;
-    const found: ExpiredValues['found'] = (key, value, id) => {
-      // Tell listeners only of values that have expired since the previous sweep of the store began. Every sweep finds
-      // an expired value again until it is deleted.
-      if (value.expiresAtMs >= this.#formerPassMs) changes.expired(key, id);
-      deleter?.found(key, value, id);
-    };
+    const found = deleter?.found ?? (() => {});
     const pending = (expiresAtMs: number): void => {
       this.#expiringSoFar.values += 1;
       this.#expiringSoFar.ttlMs += expiresAtMs - nowMs;
     };
     const expired = { nowMs, givenUpMs, found, pending, ended: overruns.restorer?.ended };
     if (!store.sweep(lineage.caughtUpAtMs - clocksDifferMsMax, sweepEntries, expired)) return false;
-    [this.#passMs, this.#formerPassMs] = [nowMs, this.#passMs];
     [this.expiring, this.#expiringSoFar] = [this.#expiringSoFar, { values: 0, ttlMs: 0 }];
     return true;
   }

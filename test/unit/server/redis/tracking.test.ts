@@ -77,7 +77,7 @@ describe('CLIENT TRACKING', () => {
     await start();
     await gets(['SET', 'a', 1, 'PX', 500], '+OK\r\n');
     await gets(['GET', 'a'], '$1\r\n1\r\n');
-    await rig.replica.clock.pass(3_000);
+    await rig.replica.clock.pass(500);
     await gets(undefined, invalid('a'));
   });
 
