@@ -102,6 +102,19 @@ describe(`a node with reader threads, on ${kafkaName}`, () => {
     socket.destroy();
   });
 
+  it('takes no body for a request behind one that offers an Upgrade', async () => {
+    const socket = await open();
+    const fields = `Host: x\r\nAuthorization: ${basic('all').Authorization}\r\n`;
+    const value = `GET /rpc?key=a1 HTTP/1.1\r\n${fields}\r\n`;
+    const offer = `GET /health/live HTTP/1.1\r\n${fields}Connection: Upgrade\r\nUpgrade: h2c\r\n\r\n`;
+    socket.send(`${offer}PUT /rpc?key=log HTTP/1.1\r\n${fields}Content-Length: ${value.length}\r\n\r\n`);
+    await socket.answer();
+    socket.send(value);
+    expect(JSON.parse((await socket.answer()).body)).to.include({ key: 'log' });
+    expect(await send(socket, 'GET', '/rpc?key=log', 'all')).to.deep.equal({ status: 200, value });
+    socket.destroy();
+  });
+
   it('responds to a client that has finished sending', async () => {
     const socket = await open();
     const written = send(socket, 'PUT', '/rpc?key=a5', 'all', 'v');
