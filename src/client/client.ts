@@ -1,5 +1,6 @@
 import {
   type Aggregates,
+  type CheckedBy,
   checkOptions,
   fieldNames,
   type Group,
@@ -278,7 +279,7 @@ export class Client<Row = unknown, Related = unknown> {
 
   /** Groups the entries that match a filter, and iterates over the groups. They are fetched page by page. */
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
-    options: GroupOptions<By, Values>,
+    options: GroupOptions<By, Values> & CheckedBy<By>,
   ): AsyncGenerator<Group<By, Values>, void> {
     checkOptions('groups', options, ['by', 'values', 'where', 'sort', 'limit', 'prefix', 'consistency']);
     const request = {

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { plain } from '../formats/format.ts';
-import { type Aggregates, type Group, parseGroup, type Where } from '../formats/query/javascript.ts';
+import { type Aggregates, type CheckedBy, type Group, parseGroup, type Where } from '../formats/query/javascript.ts';
 import { parseQuery, type Query, queryLimitMax } from '../formats/query/query.ts';
 import { type TypeList, withTypes } from '../formats/query/types/types.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
@@ -306,7 +306,7 @@ export class TopicTable<V, K = string> extends Openable {
 
   /** Groups the values that match a filter, and yields the groups. They are read in pages, and the table may change between two pages. */
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
-    options: GroupOptions<By, Values>,
+    options: GroupOptions<By, Values> & CheckedBy<By>,
   ): AsyncGenerator<Group<By, Values>, void> {
     const texts = groupTexts(options);
     const query = parseQuery({ ...texts, limit: undefined });
@@ -325,6 +325,10 @@ export class TopicTable<V, K = string> extends Openable {
    * is closed.
    */
   live(options: LiveCountOptions): AsyncGenerator<{ readonly count: number }, void>;
+  live<By extends string = never, Values extends Aggregates = Record<never, never>>(
+    options: LiveGroupOptions<By, Values> & CheckedBy<By>,
+  ): AsyncGenerator<LiveGroups<By, Values>, void>;
+  // Options that are declared as `LiveGroupOptions` need this overload. The compiler would prefer the last to the one above.
   live<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: LiveGroupOptions<By, Values>,
   ): AsyncGenerator<LiveGroups<By, Values>, void>;

@@ -65,10 +65,26 @@ export interface Every<Field extends string = string> {
   readonly zone?: string | undefined;
 }
 
+/**
+ * The items of `by`, which are names and ranges. They have the type `any`, because programs written for release 0.2.0
+ * read each item as a string, and later programs also put an `Every` here. No other type allows both.
+ * `_By` only carries the names of the fields to `CheckedBy`.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: the comment above gives the reason.
+export interface ByItems<_By extends string, Item = any> extends ReadonlyArray<Item> {}
+
+/**
+ * Checks the items of `by` in a method's argument, and infers `By` from them. If the argument is declared as
+ * `GroupOptions`, the compiler matches the first member of the union, and so does not infer `any`.
+ */
+export interface CheckedBy<By extends string> {
+  readonly by?: ByItems<By, never> | readonly (By | Every<By>)[];
+}
+
 /** The `group` of docs/QUERIES.md. */
 export interface GroupBy<By extends string = string, Values extends Aggregates = Aggregates> {
   /** Rows with equal values in these fields form a group. By default, all rows form one. */
-  readonly by?: readonly (By | Every<By>)[];
+  readonly by?: ByItems<By>;
   /** The values to compute, each under the name that it gets in a group, such as `{ worth: { $sum: 'price' } }`. */
   readonly values?: Values;
 }
