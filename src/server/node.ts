@@ -160,7 +160,8 @@ export function createNode(
   const shared = { tables, tls, access, host, http, clock, logger, metrics };
   const avro = new AvroServer({ ...shared, port: config.avroPort });
   const { redisPort: port, redisSplitTransactions: splitsTransactions, redisAllowFlush: allowsFlush } = config;
-  const ofRedis = { splitsTransactions, allowsFlush, transactionMsMax: config.redisTransactionMaxMs };
+  const { redisAtomicMset: isMsetAtomic, redisTransactionMaxMs: transactionMsMax } = config;
+  const ofRedis = { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax };
   const redis = port === undefined ? undefined : new RedisServer({ ...shared, ...ofRedis, hasThreads, port });
   const { sqlPort } = config;
   const postgres = sqlPort === undefined ? undefined : new PostgresServer({ ...shared, sql, port: sqlPort });

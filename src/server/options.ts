@@ -134,6 +134,12 @@ export const options = {
     default: 'false',
     help: 'Let MULTI without WATCH have keys in several partitions. It is then atomic only in each partition, which is enough for caches that use it as a pipeline.',
   },
+  redisAtomicMset: {
+    env: 'REDIS_ATOMIC_MSET',
+    type: boolean,
+    default: 'false',
+    help: 'Make each MSET atomic, and refuse one that cannot be, as with keys in several partitions. The table then gets owners, which need more rights in Kafka. See docs/REDIS.md.',
+  },
   redisTransactionMaxMs: {
     env: 'REDIS_TRANSACTION_MAX_MS',
     type: milliseconds(100, 3_600_000),

@@ -26,7 +26,8 @@ export class RedisServer extends SocketServer<Connection> {
 
   constructor(options: RedisServerOptions) {
     super('Redis server', 'REDIS_PORT', options);
-    const { tables, access, http, clock, logger, metrics, splitsTransactions, allowsFlush, transactionMsMax } = options;
+    const { tables, access, http, clock, logger, metrics } = options;
+    const { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax } = options;
     const { valueBytesMax } = tables.first;
     const use = () => ({ clients: this.#clients, accepted: this.#accepted, commands: this.#commands });
     this.#shared = {
@@ -48,7 +49,7 @@ export class RedisServer extends SocketServer<Connection> {
           rowNameOf: (key) => tables.first.keys.rowNameOf(key),
           valueBytesMax,
         },
-        { splitsTransactions, allowsFlush, transactionMsMax, use },
+        { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax, logger, use },
       ),
       counts: new Float64Array(served.length),
     };

@@ -1,5 +1,6 @@
 import { randomInt } from 'node:crypto';
 import type { Clock } from '../../runtime/clock.ts';
+import type { Logger } from '../../runtime/logger.ts';
 import type { Table } from '../../table/table.ts';
 import { defaultTransactionMsMax } from './data/keyspace.ts';
 import { runOperationOf } from './operations.ts';
@@ -11,6 +12,9 @@ export interface SharedOptions {
   readonly splitsTransactions: boolean;
   /** Whether FLUSHDB may delete all keys of any topic (REDIS_ALLOW_FLUSH). Otherwise it works only on `bitacora`, the topic that a node serves by default. */
   readonly allowsFlush: boolean;
+  /** Whether an MSET that cannot be atomic is refused (REDIS_ATOMIC_MSET). Otherwise it sets each key by itself. */
+  readonly isMsetAtomic: boolean;
+  readonly logger: Logger;
   /** The time limit of a transaction, from REDIS_TRANSACTION_MAX_MS. */
   readonly transactionMsMax?: number | undefined;
   /** Returns statistics of the port. `commands` says how often each command was sent, by name. */
@@ -26,6 +30,7 @@ export class Shared {
   readonly options: SharedOptions;
   readonly transactionMsMax: number;
   readonly runOperation: ReturnType<typeof runOperationOf>;
+  #hasWarnedOfMset = false;
 
   constructor(clock: Clock, table: TrackedTable & Pick<Table, 'valueBytesMax'>, options: SharedOptions) {
     this.options = options;
@@ -33,6 +38,16 @@ export class Shared {
     this.runOperation = runOperationOf({ msMax: this.transactionMsMax, valueBytesMax: table.valueBytesMax });
     this.clock = clock;
     this.tracker = new Tracker(table);
+  }
+
+  /** Logs that an MSET is not atomic, unless the node has done so before. */
+  warnOfSplitMset(): void {
+    if (this.#hasWarnedOfMset) return;
+    this.#hasWarnedOfMset = true;
+    this.options.logger.warn(
+      'an MSET sets each of its keys by itself, so a reader or a failure may find only some of them set. ' +
+        'If clients need MSET to be atomic, set REDIS_ATOMIC_MSET=true, which refuses one that cannot be.',
+    );
   }
 }
 

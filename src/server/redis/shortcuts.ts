@@ -104,10 +104,15 @@ async function expire(table: TableApi, change: ExpiryChange): Promise<Reply> {
   return Number((await table.writes.execute(expiryOperation, change)).result);
 }
 
-async function mset({ table, args }: Call): Promise<Reply> {
+async function mset({ table, args, shared }: Call): Promise<Reply> {
   const writes = pairsOf('mset', args);
+  if (shared.options.isMsetAtomic && writes.length > 1) {
+    await table.writes.all(writes, 'applied');
+    return ok;
+  }
   const isOneBatch = table.facts.hasOwners && fitOneBatch(args, writes.length);
   if (isOneBatch && (await unlessApart(table.writes.all(writes, 'applied'))) !== undefined) return ok;
+  if (writes.length > 1) shared.warnOfSplitMset();
   await each(writes, (write) => table.writes.one(write, 'applied'));
   return ok;
 }

@@ -19,6 +19,7 @@ export interface RedisRigOptions {
   readonly readOnly?: boolean;
   readonly splitsTransactions?: boolean;
   readonly allowsFlush?: boolean;
+  readonly isMsetAtomic?: boolean;
   /** Limits scripts and transactions at `server`, but not at `other`. The default is too long for a test to reach. */
   readonly transactionMsMax?: number;
   /** Serve this table, and not the rig's own. */
@@ -58,6 +59,7 @@ export class RedisRig {
       access: path === undefined ? undefined : new Access({ ...parts, path, issuers }),
       splitsTransactions: false,
       allowsFlush: false,
+      isMsetAtomic: false,
       ...given,
       host: '127.0.0.1',
       port: 0,

@@ -68,6 +68,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   redisPort: { text: '6379', value: 6_379, bad: ['0', '65536', 'on'] },
   redisSplitTransactions: { text: 'true', value: true, bad: ['some'] },
   redisTransactionMaxMs: { text: '5000', value: 5_000, bad: ['0', 'long'] },
+  redisAtomicMset: { text: 'true', value: true, bad: ['some'] },
   redisAllowFlush: { text: 'true', value: true, bad: ['some'] },
   sqlPort: { text: '5432', value: 5_432, bad: ['0', 'on'] },
   sqlTimeoutMs: { text: '30000', value: 30_000, bad: ['0', 'long'] },

@@ -146,6 +146,33 @@ describe('Redis commands', () => {
     });
   });
 
+  describe('MSET', () => {
+    const tooLarge = 'x'.repeat(101);
+    const warnings = () => rig.lines.filter((line) => line.includes('REDIS_ATOMIC_MSET=true'));
+
+    it('warns once that it sets each key by itself', async () => {
+      await start();
+      expect(await ask('MSET', 'a', 1)).to.equal(ok);
+      expect(warnings()).to.have.length(0);
+      for (const value of [2, 3]) expect(await ask('MSET', 'a', value, 'b', value)).to.equal(ok);
+      expect(warnings()).to.have.length(1);
+      expect(rig.table.writes.agreement.terms).to.equal(undefined);
+    });
+
+    it('sets all keys or none with REDIS_ATOMIC_MSET, also as the first write of a table', async () => {
+      await start({ isMsetAtomic: true, partitions: 3, valueBytesMax: 100 });
+      const keys = [...'abcdefgh'];
+      const [a, b] = keys.filter((key) => rig.table.homeOf(Buffer.from(key)) === rig.table.homeOf(Buffer.from('a')));
+      expect(await ask('MSET', a!, 1, b!, tooLarge)).to.match(/^-ERR value_too_large/);
+      expect(await ask('MSET', ...keys.flatMap((key) => [key, 1]))).to.match(/^-CROSSSLOT /);
+      expect(await ask('MSET', ...Array.from({ length: 1_001 }, (_, i) => [i, 1]).flat())).to.include('up to 1000');
+      expect(await ask('DBSIZE')).to.equal(':0');
+      expect(await ask('MSET', a!, 1, b!, 2)).to.equal(ok);
+      expect(await ask('MGET', a!, b!)).to.equal(list('1', '2'));
+      expect(warnings()).to.have.length(0);
+    });
+  });
+
   describe('that scan', () => {
     beforeEach(async () => {
       await start({ partitions: 3 });
