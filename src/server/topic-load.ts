@@ -56,7 +56,7 @@ const bytesFormats: readonly string[] = ['auto', 'bytes', 'string'];
 export function keyProblem(key: string): string | undefined {
   if (key.length * 3 <= keyBytesMax && key.charCodeAt(0) > 0) return undefined;
   try {
-    checkWrittenKey(Buffer.from(key));
+    checkWrittenKey(Buffer.from(key), undefined);
     return undefined;
   } catch (error) {
     return (error as BitacoraError).detail;
@@ -285,7 +285,7 @@ export class TopicLoad {
   async #checkWithoutTable({ key: text, json }: Entry): Promise<Buffer> {
     const key = await this.#format.key.bytesOf(Buffer.from(text), 'text');
     const value = await this.#format.value.bytesOf(this.#textOf(json!), 'text');
-    checkWrittenKey(key);
+    checkWrittenKey(key, this.#format);
     checkValueSize({ key, value }, this.valueBytesMax);
     return key;
   }

@@ -77,8 +77,7 @@ export class DumpCheck {
     }
     const { keyStart, keyEnd, valueEnd, contentTypeStart, contentTypeEnd } = entry;
     // Check `valueEnd` as well as `entry.bytes`, because `entry.bytes` has only 32 bits and may have overflowed.
-    if (!(valueEnd <= end && position + entry.bytes <= end && keyEnd > keyStart))
-      return 'the entry is cut short or has no key';
+    if (!(valueEnd <= end && position + entry.bytes <= end && keyEnd >= keyStart)) return 'the entry is cut short';
     if (contentTypeStart >= 0 && contentTypeEnd !== keyStart)
       return 'the content type does not end where the key starts';
     if (entry.isDead) return 'the entry is marked as deleted';

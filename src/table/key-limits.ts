@@ -1,11 +1,24 @@
+import type { TableFormat } from '../formats/format.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 
 /** Longer keys are neither written nor served. */
 export const keyBytesMax = 65_536;
 
-/** Throws if the key is empty or too long. */
-export function checkKey({ length }: Buffer): void {
-  if (length === 0) throw new BitacoraError('key_empty', 'A key must have at least one byte.');
+export type KeyRules = Pick<TableFormat, 'names'> | undefined;
+
+/**
+ * Whether a key may have no bytes. Protobuf writes none for a key whose fields all have their defaults, such as the id
+ * 0. With `registry`, that happens if a header names the schema. Other tables skip such records, and refuse such keys.
+ */
+export function takesEmptyKey(format: KeyRules): boolean {
+  const name = format?.names.key ?? '';
+  return name.startsWith('protobuf') || name === 'registry';
+}
+
+/** Throws if the key is too long, or if it is empty and the table's format has no such key. */
+export function checkKey({ length }: Buffer, format: KeyRules): void {
+  if (length === 0 && !takesEmptyKey(format))
+    throw new BitacoraError('key_empty', 'A key must have at least one byte.');
   if (length > keyBytesMax)
     throw new BitacoraError('key_too_long', `The key has ${length} bytes; up to ${keyBytesMax} are allowed.`);
 }

@@ -52,7 +52,7 @@ export type { HeaderList } from '../kafka/log.ts';
 export type { KeyRange, Memory, ScanPage, StoredValue, ValueView } from '../store/store.ts';
 export type { Consistency } from './consistency.ts';
 export type { IndexList } from './index/field-indexes.ts';
-export { keyBytesMax } from './key-limits.ts';
+export { keyBytesMax, takesEmptyKey } from './key-limits.ts';
 export type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './protocol/operation.ts';
 export type { QueryResult } from './query/result.ts';
@@ -510,7 +510,7 @@ export class Table implements Service {
   /** Returns the number of partitions. Throws if the key is empty or too long, or if the topic is not known yet. */
   protected check(key: Buffer): number {
     const { partitions } = this.replica;
-    checkKey(key);
+    checkKey(key, this.format);
     if (partitions === undefined) throw notYet(this.replica, 'not_caught_up');
     return partitions;
   }

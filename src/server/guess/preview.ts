@@ -7,6 +7,7 @@ import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import { headersJson } from '../../table/replica/apply-records.ts';
+import { takesEmptyKey } from '../../table/table.ts';
 
 const entriesMax = 50;
 const charactersMax = 1024 * 1024;
@@ -57,7 +58,7 @@ function prepare(record: SampledRecord, format: TableFormat): Promise<unknown> |
  * tombstone, or if `seen` already has the key from a newer record.
  */
 function keyEntry({ key, value, headers }: SampledRecord, format: TableFormat, seen: Set<string>): string | undefined {
-  if (key === null || key.length === 0) return undefined;
+  if (key === null || (key.length === 0 && !takesEmptyKey(format))) return undefined;
   const keyMembers = format.key.members(key.toString('latin1'));
   if (seen.has(keyMembers)) return undefined;
   seen.add(keyMembers);

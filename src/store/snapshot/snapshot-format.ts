@@ -62,6 +62,8 @@ export interface SnapshotHeader {
   readonly headersKnownFrom?: readonly number[] | undefined;
   /** The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or the node did not count them. */
   readonly skipped?: Readonly<Partial<Record<string, number>>> | undefined;
+  /** Whether the snapshot has the key without bytes. It is absent if the node has skipped the records of that key. */
+  readonly hasEmptyKey?: boolean | undefined;
   /**
    * For each column, the number of records before `positions` in which Debezium sent a placeholder instead of the value. Debezium does so for a large column
    * that an update left unchanged. The field is absent if there were no such records, or the node did not count them.
@@ -205,6 +207,7 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
     headersKnownFrom:
       fields.headersKnownFrom === undefined ? undefined : wholeNumbers(fields, 'headersKnownFrom', 0, at),
     ...(fields.skipped !== undefined && { skipped: counts(fields, 'skipped', at) }),
+    ...(fields.hasEmptyKey !== undefined && { hasEmptyKey: boolean(fields, 'hasEmptyKey', at) }),
     ...(fields.unavailable !== undefined && { unavailable: counts(fields, 'unavailable', at) }),
   };
 }

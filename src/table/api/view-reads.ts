@@ -94,7 +94,7 @@ export class ViewReadApi extends ReadApi {
         ? table.keys.finder.find([key], { purpose: 'read', consistency: here, view: own })
         : (await table.keys.rowsToRead([key], own, here)).rows;
     return inSlices(keys, async (key) => {
-      checkKey(bytesOf(key));
+      checkKey(bytesOf(key), table.format);
       const found = await errorAsAnswer(() => rowsOf(key));
       // If the client's key cannot be encoded, report a missing row instead of the error. Where keys have several spellings, a look-up first searches the
       // stored keys, and encodes the client's key only if none matches. So the error would tell the client that no hidden row has this key.

@@ -140,7 +140,7 @@ export class WriteApi extends ApiGroup {
   async plan(writes: readonly Write[]): Promise<Buffer[]> {
     const encoded = await encodeAll(this.rights, writes);
     return (await this.#rowsOf(encoded)).map(({ key }, i) => {
-      checkWrittenKey(key);
+      checkWrittenKey(key, this.table.format);
       checkValueSize({ key, value: encoded[i]!.value }, this.table.valueBytesMax);
       return key;
     });

@@ -6,6 +6,7 @@ import { bestOf, rankMs } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import type { Consistency } from '../consistency.ts';
 import type { Spelled } from '../index/spelled.ts';
+import type { KeyRules } from '../key-limits.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
 import { type Authorship, isOwnHeader, type KeyRecord } from '../protocol/records.ts';
@@ -19,7 +20,7 @@ import { type FoundRecord, matchesOf, PartitionSearch } from './partition-search
 import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
 
 export type HistoryParts = Omit<ReadParts, 'format'> &
-  Authorship & { readonly finder: KeyFinder | undefined; readonly hasGzip: boolean };
+  Authorship & { readonly format?: KeyRules; readonly finder: KeyFinder | undefined; readonly hasGzip: boolean };
 
 export interface HistoryRequest {
   /** The key as the client has named it. */
@@ -87,7 +88,7 @@ export class History {
     const { log, replica, finder } = this.#parts;
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet which version of a key counts.');
     const row = await find();
-    checkWrittenKey(row.key);
+    checkWrittenKey(row.key, this.#parts.format);
     const contest = await this.#contestOf(row, view, request.consistency);
     // The ends are fetched after memory was read, so that they include every record that was found in memory.
     const ends = await log.ends();

@@ -153,7 +153,7 @@ export function matchesOf(row: Row, values: KeyValues | undefined, view: View): 
   return async ({ count, buffer, keyStarts, keyLengths }) => {
     const found: number[] = [];
     for (let i = 0; i < count; i += 1) {
-      if (keyLengths[i]! <= 0 || keyLengths[i]! > keyBytesMax) continue;
+      if (keyLengths[i]! < 0 || keyLengths[i]! > keyBytesMax) continue;
       const key = buffer.subarray(keyStarts[i]!, keyStarts[i]! + keyLengths[i]!);
       if (!view.has(key)) continue;
       const waiting = values.prepare(key) ?? pace();

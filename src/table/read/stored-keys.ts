@@ -9,7 +9,7 @@ import { Scan, type ScanOptions } from './scan.ts';
 /** Limits how many partitions a watch waits for at once. Each wait takes a timer, and a client's position may name any number of partitions. */
 const waitsAtOnceMax = 1_000;
 
-type WatchedTable = ScanOptions & Pick<ReadParts, 'reads'>;
+type WatchedTable = ScanOptions & Pick<ReadParts, 'reads' | 'format'>;
 
 /** Returns the next changes of stored keys, once the keys are sorted and memory has reached the watcher's position. */
 export async function watchStoredKeys(table: WatchedTable, request: WatchRequest): Promise<ChangePage> {
@@ -20,7 +20,7 @@ export async function watchStoredKeys(table: WatchedTable, request: WatchRequest
   if (sorted !== undefined) await sorted;
   scan.check();
   const { keys, after } = request;
-  if ('key' in keys) checkKey(keys.key);
+  if ('key' in keys) checkKey(keys.key, table.format);
   if (typeof after === 'object') {
     const reached = after.walk?.reached ?? after.seen;
     const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);

@@ -5,7 +5,7 @@ import { FatalError, rootMessage } from '../../runtime/errors.ts';
 import { readTime } from '../../store/expiry.ts';
 import type { RecordView, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
-import { keyBytesMax } from '../key-limits.ts';
+import { type KeyRules, keyBytesMax, takesEmptyKey } from '../key-limits.ts';
 import type { Decoding } from '../kind.ts';
 import { readEnding } from '../protocol/ending.ts';
 import { isReserved } from '../protocol/old-records.ts';
@@ -57,6 +57,7 @@ export interface ApplyContext extends Authorship {
   /** False if the node does not keep the partition. It then applies only the records that nodes write for each other. */
   readonly isKept?: boolean;
   readonly decoding?: Decoding | undefined;
+  readonly format?: KeyRules;
   readonly counters: ApplyCounters;
   readonly firstRecords: FirstRecords;
   readonly overruns?: Overruns | undefined;
@@ -74,6 +75,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
   const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(buffer, partition);
+  const keyBytesMin = takesEmptyKey(context.format) ? 0 : 1;
   const isWatched = homes.watches(partitions);
   const isFirstWatched = firstRecords.watches(partition);
   const { awaitArrivals } = store.listeners;
@@ -84,7 +86,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
   for (let i = 0; i < count; i += 1) {
     if (isKept && i % groupRecords === 0) touchGroup(store, slices, i, hashes);
     const keyLength = keyLengths[i]!;
-    if (keyLength <= 0) {
+    if (keyLength < keyBytesMin) {
       if (isTruncation(decoding, slices, i)) counters.truncations += 1;
       else counters.withoutKey += 1;
       continue;

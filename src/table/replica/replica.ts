@@ -13,6 +13,7 @@ import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { Share } from '../../store/share.ts';
 import type { ExpiredValues } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
+import { takesEmptyKey } from '../key-limits.ts';
 import { kindOf, type TableKind } from '../kind.ts';
 import type { Basics } from '../parts.ts';
 import { memoryPrefix, topicName } from '../peers.ts';
@@ -180,6 +181,7 @@ export class Replica implements Service {
         unavailable: this.unavailable,
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
+        hasEmptyKey: () => (takesEmptyKey(options.format) ? store.copies(Buffer.alloc(0), 0).length > 0 : undefined),
       });
     const caughtUp = deferred();
     this.caughtUp = caughtUp.promise;
@@ -424,7 +426,7 @@ export class Replica implements Service {
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {
-    const { store, homes, shard, share, recordsAuthors, clock } = this.#options;
+    const { store, homes, shard, share, format, recordsAuthors, clock } = this.#options;
     const { firstRecords, overruns } = this;
     const changes = this.changes.isWatched ? this.changes : undefined;
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
@@ -432,7 +434,18 @@ export class Replica implements Service {
     const isKept = shard?.holds(records.partition) ?? true;
     const [counters, { decoding }, { topicId }] = [this.#counters, this.kind, lineage.topic];
     const observers = { firstRecords, overruns, changes, unavailable: this.unavailable };
-    const context = { store, homes, partitions, isKept, decoding, recordsAuthors, counters, topicId, ...observers };
+    const context = {
+      store,
+      homes,
+      format,
+      partitions,
+      isKept,
+      decoding,
+      recordsAuthors,
+      counters,
+      topicId,
+      ...observers,
+    };
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     share?.begin();
     try {

@@ -107,6 +107,15 @@ export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = 
   return { code: 'other_settings', reason: `the snapshot is of a node with ${then}, and this one has ${now}` };
 }
 
+/** Returns a refusal if the snapshot may lack the key without bytes and the table takes that key, or the reverse. */
+export function otherEmptyKey({ hasEmptyKey, skipped }: SnapshotHeader, takesEmptyKey: boolean): Refusal | undefined {
+  if (takesEmptyKey && hasEmptyKey === undefined && skipped?.withoutKey)
+    return { code: 'other_settings', reason: 'the snapshot may lack a key without bytes, which this table takes' };
+  if (!takesEmptyKey && hasEmptyKey)
+    return { code: 'other_settings', reason: 'the snapshot has a key without bytes, which this table does not take' };
+  return undefined;
+}
+
 /** Returns a refusal if Kafka may already have removed tombstones that were written after the snapshot. */
 export function tooOld(header: SnapshotHeader, deleteRetentionMs: number, nowMs: number): Refusal | undefined {
   const ageMs = nowMs - header.caughtUpAtMs;

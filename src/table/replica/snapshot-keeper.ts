@@ -15,7 +15,7 @@ import type { SnapshotReader } from '../../store/snapshot/snapshot-reader.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
 import type { Overruns } from './overruns.ts';
-import { otherCoverage, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
+import { otherCoverage, otherEmptyKey, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
 import type { SkippedRecords } from './skipped.ts';
 import { type Comparison, SnapshotGuard, type SnapshotGuardOptions } from './snapshot-guard.ts';
 import type { UnavailableColumns } from './unavailable-columns.ts';
@@ -39,6 +39,8 @@ export interface SnapshotKeeperOptions
   readonly coverage?: string | undefined;
   /** The schemas with which the records in memory were decoded, or undefined if memory depends on none. */
   readonly schemas?: Format['schemas'];
+  /** Returns whether memory has the key without bytes, or undefined if the table takes no such key. */
+  readonly hasEmptyKey: () => boolean | undefined;
 }
 
 /** Where the content of memory came from at the start. */
@@ -113,7 +115,10 @@ export class SnapshotKeeper {
     const { log, coverage, schemas, clock } = this.#options;
     const now = { topic, ends, ordered, coverage, nowMs: clock.nowMs() };
     const refuse = async ({ header, summary }: Restored) =>
-      refusalOf(header, summary, now) ?? (await unrecognized(header, log)) ?? otherSchemas(summary, schemas);
+      refusalOf(header, summary, now) ??
+      otherEmptyKey(header, this.#options.hasEmptyKey() !== undefined) ??
+      (await unrecognized(header, log)) ??
+      otherSchemas(summary, schemas);
     const early = this.#early;
     this.#early = undefined;
     const found = early === undefined ? await this.#restore(refuse, signal) : ((await refuse(early)) ?? early);
@@ -136,6 +141,7 @@ export class SnapshotKeeper {
     const { coverage, schemas, clock, logger } = this.#options;
     const refuse = ({ header, summary }: Restored) =>
       otherCoverage(header, coverage) ??
+      otherEmptyKey(header, this.#options.hasEmptyKey() !== undefined) ??
       tooOld(header, header.deleteRetentionMs, clock.nowMs()) ??
       otherSchemas(summary, schemas);
     const found = await this.#restore(refuse, signal);
@@ -412,6 +418,7 @@ export class SnapshotKeeper {
       coverage,
       deleteRetentionMs,
       skipped: this.#options.skipped.counts,
+      hasEmptyKey: this.#options.hasEmptyKey(),
       unavailable: this.#options.unavailable?.counts,
     };
     const reach = () => ({

@@ -47,8 +47,9 @@ export async function gatherKeys(
     const text = (await finder.valueOf(key)) === undefined ? key : Buffer.from(values.textOf(key));
     candidates.set(text.toString('latin1'), text);
   }
-  // Some candidates were made from a key's text, and may be empty or too long. Skip them, because no stored key is like that.
-  const asked = [...candidates.values()].filter(({ length }) => length > 0 && length <= keyBytesMax);
+  // Some candidates were made from a key's text, and may be empty or too long. Skip them, unless a holder stores the empty key.
+  const bytesMin = named.some(({ length }) => length === 0) ? 0 : 1;
+  const asked = [...candidates.values()].filter(({ length }) => length >= bytesMin && length <= keyBytesMax);
   const { copies } = await holders.copies(asked, { partitions, consistency });
   const stored = copies.flatMap((each, i): Spelled[] => {
     const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));

@@ -1,7 +1,7 @@
 import { isJson } from '../../formats/codec.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { checkKey } from '../key-limits.ts';
+import { checkKey, type KeyRules } from '../key-limits.ts';
 import { isReserved } from '../protocol/old-records.ts';
 import type { KeyWrite, WriteGroup } from '../protocol/operation.ts';
 import { type Authorship, headersOf, isOwnHeader } from '../protocol/records.ts';
@@ -15,10 +15,11 @@ export const headerBytesMax = 2_048;
 
 export interface WriteRules extends Authorship {
   readonly valueBytesMax: number;
+  readonly format?: KeyRules;
 }
 
-export function checkWrittenKey(key: Buffer): void {
-  checkKey(key);
+export function checkWrittenKey(key: Buffer, format: KeyRules): void {
+  checkKey(key, format);
   if (!isReserved(key, 0, key.length)) return;
   throw new BitacoraError('key_reserved', 'Keys that begin with "\\0bitacora/" are for the nodes. Use another key.');
 }
@@ -55,7 +56,7 @@ export function checkGroup(group: WriteGroup, rules: WriteRules): void {
 
 export function checkWrite(write: KeyWrite, rules: WriteRules): void {
   const { key, headers } = write;
-  checkWrittenKey(key);
+  checkWrittenKey(key, rules.format);
   checkValueSize(write, rules.valueBytesMax);
   if (headers === undefined) return;
   if (headers.length > headersMax || bytesOfHeaders(headers) > headerBytesMax) {

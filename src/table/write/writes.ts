@@ -366,7 +366,7 @@ export class Writes {
   ): Promise<Executed<Result>> {
     const deadlineMs = this.admission.begin(notAfterMs);
     const call = new Call(operation, args, deadlineMs, settings);
-    for (const key of call.keys) checkWrittenKey(key);
+    for (const key of call.keys) checkWrittenKey(key, this.#options.format);
     const { homes, replica } = this.#options;
     const held = this.admission.hold(deadlineMs);
     if (held !== undefined) return held.then(() => this.execute(operation, args, wait, settings, deadlineMs));
@@ -402,7 +402,7 @@ export class Writes {
     const run = (call: Call | BitacoraError): Promise<Outcome> => {
       if (call instanceof BitacoraError) throw call;
       // Check a forwarded call like any client's write. The endpoint for forwarding is meant for nodes, but any client with the right to write can call it.
-      for (const key of call.keys) checkWrittenKey(key);
+      for (const key of call.keys) checkWrittenKey(key, this.#options.format);
       if (call.operation === writeOperation) checkGroup(call.args, this.#options);
       return this.#router.runForwarded(call, request);
     };

@@ -179,6 +179,20 @@ function shopRows(shop = 'shop', item = 'item'): Row[] {
     });
 }
 
+/** Protobuf writes no bytes for a key whose fields all have their defaults, unless a producer spells them out. */
+function protobufKeys(): KeyKind {
+  const kind = packedKeys('protobuf/model.Key', shopRows());
+  const spellings = [Buffer.alloc(0), Buffer.from('0a001000', 'hex')];
+  const defaults: Row = { name: '{}', texts: ['{}', '{"item":0,"shop":""}'], spellings };
+  const named = (name: string): string => (name === defaults.texts[1] ? defaults.name : name);
+  return {
+    ...kind,
+    rows: [...kind.rows, defaults],
+    nameOfBytes: (key) => named(kind.nameOfBytes(key)),
+    nameOfText: (text) => named(kind.nameOfText(text)),
+  };
+}
+
 function realKeys(format: 'float' | 'double'): KeyKind {
   const rowOf = (number: number): Row => {
     const bytes = Buffer.from((format === 'float' ? Float32Array : Float64Array).of(number).buffer).reverse();
@@ -240,7 +254,7 @@ export const keyKinds: Readonly<Record<Scenario['keys'], (versions: number) => K
   'padded-json': () => packedKeys('padded-json'),
   gzip: () => packedKeys('gzip'),
   'avro/model.Key': () => packedKeys('avro/model.Key', shopRows()),
-  'protobuf/model.Key': () => packedKeys('protobuf/model.Key', shopRows()),
+  'protobuf/model.Key': protobufKeys,
   protobuf: () => packedKeys('protobuf', shopRows('1', '2')),
   float: () => realKeys('float'),
   double: () => realKeys('double'),

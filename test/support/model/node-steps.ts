@@ -128,10 +128,10 @@ const redisSets: Step = {
     const writes = rows.map((each) => newPut(world, each));
     const keys = rows.map(({ spellings }) => world.random.pick(spellings));
     const commands = writes.map((write, i) => redisCommand(world, keys[i]!, write));
-    // The empty key must fail alone.
+    // A key that no table takes must fail alone.
     const replies = await world
       .anyNode()
-      .redis.pipeline(commands.toSpliced(1, 0, ['set', '', 'v']))
+      .redis.pipeline(commands.toSpliced(1, 0, ['set', '\0bitacora/x', 'v']))
       .exec();
     if (replies!.some(([error], i) => (error === null) === (i === 1))) throw new Error(`the replies are ${replies}`);
     await acknowledged(world, `${this.name} ${keys.map(shownKey).join(' ')}`, ...writes);
