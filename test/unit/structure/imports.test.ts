@@ -34,6 +34,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'format.ts',
     'registry.ts',
     'schema-id.ts',
+    'id-headers.ts',
     'edit.ts',
     'json/',
     'fields/',
