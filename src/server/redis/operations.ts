@@ -247,7 +247,9 @@ function hasChanged(transaction: Transaction, { key, partition, offset, position
   const last = transaction.last(key);
   if (offset !== undefined) return !(last?.isLive && last.partition === partition && last.offset === offset);
   // The key had no value at WATCH. It has changed if it has a value now, or if its tombstone is newer than the WATCH: it was then set and deleted again.
-  return last !== undefined && (last.isLive || (last.partition === partition && last.offset >= position));
+  // Without a record, that tombstone may have been dropped to save memory.
+  if (last === undefined) return (transaction.droppedTo[partition] ?? 0) > position;
+  return last.isLive || (last.partition === partition && last.offset >= position);
 }
 
 function readAndWritten({ key }: Keyed): OperationKeys {

@@ -52,6 +52,8 @@ export interface OperationKeys {
 export interface Transaction {
   /** The present time by the owner's clock. */
   readonly nowMs: number;
+  /** For each partition, the offset below which `last` may miss a tombstone. */
+  readonly droppedTo: readonly number[];
   /** Returns the key's value. If `withValue` is false, the bytes of the value may be missing, which saves copying them. */
   get(key: Buffer, withValue?: boolean): StoredValue | undefined;
   /** Returns the key's current record, even if it is a tombstone or has expired. */

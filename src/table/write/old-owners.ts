@@ -32,6 +32,7 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
     const writes: OwnedWrite[] = [];
     const transaction: Transaction = {
       nowMs: Date.now(),
+      droppedTo: [],
       get,
       last: (key) => {
         const found = get(key);

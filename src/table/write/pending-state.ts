@@ -129,6 +129,10 @@ export class PendingState implements Transaction {
     return this.#copies(at, true)[0]?.found;
   }
 
+  get droppedTo(): readonly number[] {
+    return this.#options.store.droppedTo;
+  }
+
   last(key: Buffer): KeyCopy | undefined {
     const at = this.#indexOf(key);
     return this.#readableInPlaceOf(at)?.copy ?? this.#pending(at)?.copyAt(this.nowMs) ?? this.#copies(at)[0];

@@ -64,6 +64,20 @@ describe('Redis transactions, scripts and hashes', () => {
     expect(await ask('EXISTS', 'a')).to.equal(':0');
   });
 
+  it('notice a watched key that was set and deleted, also if its tombstone was dropped for memory', async () => {
+    await start();
+    const { store, replica, clock } = rig.replica;
+    await ask('WATCH', 'k');
+    await ask('SET', 'k', 1);
+    await ask('DEL', 'k');
+    const limits = { before: replica.positions, nowMs: clock.nowMs(), entriesMax: 10, countMax: 10 };
+    store.forget({ ...limits, isNeeded: () => false });
+    expect(store.size.tombstones).to.equal(0);
+    expect(await multi(['SET', 'a', 1])).to.equal('*-1');
+    await ask('WATCH', 'k');
+    expect(await multi(['SET', 'a', 1])).to.equal('*1 +OK');
+  });
+
   it('run after WATCH of a value that had expired, but not if one has come and expired since', async () => {
     await start();
     const { clock } = rig.replica;
