@@ -492,8 +492,8 @@ describe('snapshots of a replica', () => {
       await until(() => value(run, 'a') === 'new' && run.replica.status().ready);
       expect(run.replica.status().startedFrom).to.deep.equal({ place: 'beginning', because: 'the log was truncated' });
       expect(values(run)).to.deep.equal(['new', undefined, undefined, undefined]);
-      await until(async () => /^x\.snapshot\.kept-\d+$/.test((await readdir(join(folder, 'snapshots'))).join()));
-      expect(run.lines.join('\n')).to.match(/bitacora snapshot load .*kept-/);
+      await until(() => /bitacora snapshot load .*kept-/.test(run.lines.join('\n')));
+      expect((await readdir(join(folder, 'snapshots'))).join()).to.match(/^x\.snapshot\.kept-\d+$/);
       await run.replica.stop();
       expect(values(await ready())).to.deep.equal(['new', undefined, undefined, undefined]);
       expect(log.reads.at(-1)).to.deep.equal([{ offset: 1, leaderEpoch: 3, knownTo: 1 }]);
