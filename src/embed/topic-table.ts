@@ -427,7 +427,7 @@ export class TopicTable<V, K = string> extends Openable {
     // Use the high watermarks, because the last stable offset lags a few milliseconds behind a commit.
     const ends = await this.#log.highWatermarks();
     const positions = new Map([[partition, ends[partition] ?? 0]]);
-    await this.#api.reads.read(anyKey, { level: 'session', positions });
+    await this.#api.reads.readExactly(anyKey, { level: 'session', positions });
   }
 
   protected override async end(): Promise<void> {
@@ -492,7 +492,7 @@ export class TopicTable<V, K = string> extends Openable {
     const bytes = this.#bytesOf(key);
     if (bytes === undefined) return undefined;
     // This read is synchronous, because it asks no peers and demands no consistency level.
-    const { found } = this.#api.reads.read(bytes) as { found: StoredValue | undefined };
+    const { found } = this.#api.reads.readExactly(bytes) as { found: StoredValue | undefined };
     return found && this.#entryOf(bytes, found);
   }
 

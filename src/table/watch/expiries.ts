@@ -14,8 +14,8 @@ const itemBytes = 140;
 const pageBytesMax = 64 * 1024;
 
 interface ExpiriesParts extends Pick<Basics, 'store' | 'clock'> {
-  /** Returns a name of the key's row, which is the same for all its spellings. */
-  rowOf(key: Buffer): string;
+  /** Returns the key as the watcher gets it. Spellings that differ in this text need a deletion each. */
+  textOf(key: Buffer): string;
 }
 
 interface Request {
@@ -36,7 +36,7 @@ export class Expiries {
   #dueBytes = 0;
   /** The expiries in the last page. They stay due until the watcher continues after that page, which it may discard. */
   #sent: { readonly position: WatchPosition; readonly records: ReadonlyMap<string, StoredValue> } | undefined;
-  /** The rows whose last event was an expiry, oldest first. */
+  /** The texts of the keys whose last event was an expiry, oldest first. */
   readonly #told = new Set<string>();
   #toldBytes = 0;
   #wake: (() => void) | undefined;
@@ -86,7 +86,7 @@ export class Expiries {
   withoutRepeats(page: ChangePage): ChangePage {
     const changes = page.changes.filter(({ key, gone }) => {
       if (gone !== 'expired' && this.#told.size === 0) return true;
-      const row = this.#parts.rowOf(key);
+      const row = this.#parts.textOf(key);
       const wasTold = this.#told.delete(row);
       if (wasTold) this.#toldBytes -= itemBytes + row.length;
       if (gone !== 'expired') return true;
