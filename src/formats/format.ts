@@ -56,6 +56,8 @@ export interface Format {
    * format that stores plain JSON lacks this method, and the caller then edits the stored bytes directly.
    */
   edit?(stored: Bytes, change: (json: string) => string): Buffer;
+  /** Throws `read_only` if the format only reads values. */
+  checkWritable?(): void;
   /**
    * Returns the record headers that name the schema of a key that is being written. Only tables with keys that have no schema id in their bytes need such
    * headers. For other tables, it returns undefined.

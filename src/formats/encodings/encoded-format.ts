@@ -51,6 +51,7 @@ export function encodedFormat(part: Part, name: EncodingName, misfit: Misfit): F
       checkWritable();
       return editWith(() => read(latin1, 'shown'), change, write);
     },
+    checkWritable,
     documents: {
       isAsStored: () => false,
       shown: (latin1) => attempt(() => read(latin1, 'shown')),

@@ -154,6 +154,8 @@ export class WriteApi extends ApiGroup {
     // Checks the patch here, so that an invalid one is not sent to the owner.
     if (patch !== undefined) patchText(patch);
     const make = async ([plan]: readonly WritePlan[], rows?: RowTerms): Promise<Written> => {
+      // If the owner refused the patch with `read_only`, this node would look for another owner.
+      if (patch !== undefined) format.value.checkWritable?.();
       const args = { key: plan!.key, expiresAtMs, onlyIf: plan!.onlyIf, beatsMs: plan!.beatsMs };
       const executed = await (patch === undefined
         ? writes.execute(expireOperation, args, wait, { author, rows })

@@ -6,6 +6,7 @@ import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { framingOf } from '../../../src/formats/schema-id.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Table } from '../../../src/table/table.ts';
 import { patchOperation } from '../../../src/table/write/patch.ts';
 import { silentLogger } from '../../support/kafka-log.ts';
@@ -70,6 +71,17 @@ describe('patches at several nodes', () => {
     await putIn(tables[0]!, key, Buffer.from('{}'), { wait });
     expect((await patch(tables[1]!, { a: 1 }, 'connect'))?.detail).to.include('Give all nodes the same format');
     expect(String(await stored())).to.equal('{}');
+  });
+
+  it('are refused with SHARD at every node if the format only reads values', async () => {
+    const format = () => tableFormat({ topic: 'topic', key: 'string', value: 'msgpack', registry: undefined });
+    tables = (await shardNodes(2, { format, replicas: 1 })).nodes.map(({ table }) => table);
+    await putIn(tables[0]!, key, Buffer.from([0x80]), { wait });
+    const amendment = { key, patch: Buffer.from('{"a":1}'), ttlMs: undefined, onlyIf: undefined };
+    for (const table of tables) {
+      const error = await new TableApi(table).writes.amend(amendment, wait).catch((error: unknown) => error);
+      expect(error).to.include({ code: 'read_only' });
+    }
   });
 
   /** Has the node respond as versions do that have no such operation. */
