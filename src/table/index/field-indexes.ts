@@ -299,7 +299,7 @@ export class FieldIndexes implements Listener, Indexes {
   async #build(): Promise<void> {
     if (this.#isBuilding) return;
     this.#isBuilding = true;
-    const { memory } = this.#options;
+    const { memory, rows } = this.#options;
     memory?.builds.add(this);
     for (await nextTurn(); this.isComplete; await nextTurn()) {
       if (this.backlog.size > 0) {
@@ -318,9 +318,10 @@ export class FieldIndexes implements Listener, Indexes {
         // `fresh` has the unfinished indexes that are built from scratch. The lines below give them up if memory runs short. Indexes from a snapshot are not
         // included, because their data is in memory already, so loading them takes little more.
         const fresh = open.filter(({ isRestored }) => !isRestored);
-        if (fresh.length < open.length || memory?.hasRoomForIndex(0) !== false)
+        if (fresh.length < open.length || memory?.hasRoomForIndex(rows) !== false)
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
-        if (memory?.hasRoomForIndex(0) === false) this.#giveUp(fresh.filter(({ failure }) => failure === undefined));
+        if (memory?.hasRoomForIndex(rows) === false && !memory.makeRoomForIndex(rows))
+          this.#giveUp(fresh.filter(({ failure }) => failure === undefined));
         memory?.takeBack();
       } catch (error) {
         this.#giveUp(open, String(error));
@@ -334,9 +335,9 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   #retry(): void {
-    const { memory, logger } = this.#options;
+    const { memory, rows, logger } = this.#options;
     for (const index of this.all) {
-      if (index.retryBytes === undefined || !memory?.hasRoomForIndex(index.retryBytes)) continue;
+      if (index.retryBytes === undefined || !memory?.hasRoomForIndex(rows, index.retryBytes)) continue;
       logger.info(`there is more room now, so the index on ${index.name} is built again`);
       index.clear();
     }

@@ -20,7 +20,7 @@ const [recordsShare, withRecordsShare] = [0.5, 0.8];
 
 /**
  * Tombstones give way while the ordinary tables take more than `usedShare` of the budget, down to `keptShare` of it.
- * Watchers resume by tombstones, so some always stay. The first step keeps the tables below `lowShare`.
+ * Watchers resume by tombstones, so each table keeps its part of that. The first step keeps the tables below `lowShare`.
  */
 const tombstoneSteps = [
   { usedShare: 0.75, keptShare: 0.05 },
@@ -163,6 +163,15 @@ export class MemoryBudget {
     return this.#keyStores.filter((store) => !this.#guests.has(store));
   }
 
+  /** Returns the stores of ordinary tables that take room from this one. Guests take none from a served table. */
+  #countedFor(store: Counted | undefined): Counted[] {
+    return store !== undefined && this.#guests.has(store) ? this.#keyStores : this.#servedStores;
+  }
+
+  #storeOf(rows: object): Counted | undefined {
+    return [...this.#stores].find((store) => store.rows === rows);
+  }
+
   #indexesOf({ rows }: Counted): Indexes | undefined {
     return rows && this.indexes.get(rows);
   }
@@ -223,15 +232,17 @@ export class MemoryBudget {
     const { bytesMax } = this;
     if (this.usedBytes <= bytesMax * tombstoneSteps[0].usedShare) return false;
     const isGuest = this.#guests.has(grown);
-    const counted = isGuest ? this.#keyStores : this.#servedStores;
+    const counted = this.#countedFor(grown);
     const holders = this.#tombstonesOf(isGuest ? [grown] : counted);
     let mayDropMore = false;
     for (const holder of holders) {
       const usedBytes = bytesOf(counted);
       const heldBytes = sumOfBytes(holders);
-      const excesses = tombstoneSteps.map(({ usedShare, keptShare }) =>
-        Math.min(usedBytes - bytesMax * usedShare, heldBytes - bytesMax * keptShare),
-      );
+      const excesses = tombstoneSteps.map(({ usedShare, keptShare }) => {
+        const keptBytes = bytesMax * keptShare;
+        const ownExcess = holder.bytes - keptBytes / holders.length;
+        return Math.min(usedBytes - bytesMax * usedShare, heldBytes - keptBytes, ownExcess);
+      });
       const bytes = Math.max(...excesses);
       if (bytes <= 0) return false;
       // A long search is better than the loss of an index or a table.
@@ -274,9 +285,18 @@ export class MemoryBudget {
     return bytes <= this.roomBytes;
   }
 
-  /** Returns whether an index of this size fits. Tables of records are not counted, because they drop their oldest rows to make room for an index. */
-  hasRoomForIndex(bytes: number): boolean {
-    return bytesOf(this.#keyStores) + bytes <= this.bytesMax * writableShare;
+  /**
+   * Returns whether an index of this size on these rows fits. Tables of records are not counted, because they drop their
+   * oldest rows to make room for an index.
+   */
+  hasRoomForIndex(rows: object, bytes = 0): boolean {
+    return bytesOf(this.#countedFor(this.#storeOf(rows))) + bytes <= this.bytesMax * writableShare;
+  }
+
+  /** Drops some tombstones for the sake of an index on these rows. Returns whether a further call may drop more. */
+  makeRoomForIndex(rows: object): boolean {
+    const store = this.#storeOf(rows);
+    return store !== undefined && this.forgetTombstones(store);
   }
 
   /**

@@ -1,6 +1,7 @@
 import type { Lineage } from '../../kafka/follow/lineage.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
 import { rankMs } from '../../store/copies.ts';
+import { readTime } from '../../store/expiry.ts';
 import type { Homes } from '../homes.ts';
 import type { Forgettable } from '../memory/memory-budget.ts';
 import type { Basics } from '../parts.ts';
@@ -88,12 +89,15 @@ export class Tombstones implements Forgettable {
    * so that the topic has to be read again. That takes a value that is no newer than such a tombstone, after partitions
    * were added, or a producer has broken the promise of PARTITIONER.
    */
-  isMisledBy({ partition, nextOffset, count, timestampsMs, valueLengths }: RecordSlices): boolean {
+  isMisledBy({ partition, nextOffset, count, timestampsMs, valueLengths, headers }: RecordSlices): boolean {
     this.#latest = { partition, nextOffset };
     const { forgottenMs } = this.#parts.store.drops;
     if (forgottenMs === undefined || this.#hasOnePlace) return false;
-    for (let i = 0; i < count; i += 1)
-      this.#wasMisled ||= valueLengths[i]! >= 0 && rankMs(timestampsMs[i]!) < forgottenMs;
+    for (let i = 0; i < count; i += 1) {
+      const own = headers?.get(i);
+      const timeMs = (own && readTime(own, 'asOf')) ?? timestampsMs[i]!;
+      this.#wasMisled ||= valueLengths[i]! >= 0 && rankMs(timeMs) < forgottenMs;
+    }
     return this.#wasMisled;
   }
 

@@ -104,6 +104,16 @@ describe('the memory budget', () => {
     expect(guest.table.status().reason).to.include('does not fit into memory beside');
   });
 
+  it("builds a served table's index as if a table that is not served yet were not there", async () => {
+    const [served, guest] = [await startIndexed(), await start()];
+    served.table.indexes!.set([]);
+    memory.setGuest(guest.table.store, true);
+    await grow(guest, () => memory.usedBytes > 0.85 * bytesMax);
+    served.table.indexes!.set([['long']]);
+    await until(() => !states(served).includes('building'));
+    expect(states(served)).to.deep.equal(['ready']);
+  });
+
   it('refuses writes only because of rows', async () => {
     const node = await startIndexed();
     while ((await put(node)) === 200);

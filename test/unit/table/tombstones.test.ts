@@ -6,6 +6,7 @@ import { plain } from '../../../src/formats/format.ts';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
+import { timeHeaders } from '../../../src/store/expiry.ts';
 import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { type OpenTableOptions, openTable } from '../../../src/table/open-table.ts';
 import type { Table } from '../../../src/table/table.ts';
@@ -14,6 +15,7 @@ import { FakeClock } from '../../support/fake-clock.ts';
 import { rejection } from '../../support/log-contract.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
 import { keepingLogger, maxMessageBytes } from '../../support/replica-rig.ts';
+import { seededBytes } from '../../support/seeds.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
 import { putIn } from '../../support/table-writes.ts';
 import { until } from '../../support/until.ts';
@@ -138,6 +140,35 @@ describe('tombstones', () => {
     expect(table.store.size.tombstones).to.equal(2_000);
   });
 
+  it('give way to an index that is being built', async () => {
+    const labels = seededBytes(120_000)
+      .toString('base64')
+      .match(/.{200}/g)!;
+    for (const [i, label] of labels.entries()) produce(`row ${i}`, JSON.stringify({ label }));
+    churn(manySessions);
+    await start({ indexes: [['label']] });
+    await until(() => table.indexes!.status[0]!.state !== 'building');
+    expect(table.indexes!.status[0]!.state).to.equal('ready');
+    expect(table.indexes!.bytes).to.be.above(0.15 * bytesMax);
+  });
+
+  it('stay in a table that has few, also if another table must keep many', async () => {
+    await createTopic(3);
+    churn(3_000);
+    await start();
+    const [other, shared] = [table, memory];
+    try {
+      expect(shared.usedBytes).to.be.above(0.75 * bytesMax);
+      await createTopic(1);
+      churn(10);
+      await start({ memory: shared });
+      await clock.pass(10_000);
+      expect(table.store.size.tombstones).to.equal(10);
+    } finally {
+      await other.close(false);
+    }
+  });
+
   it('go oldest first, and a watcher that needs a dropped one must start again, also after a restart', async () => {
     produce('row old', '1');
     produce('row new', '1');
@@ -198,20 +229,27 @@ describe('tombstones', () => {
     expect(table.replica.overruns.isOpen(overrun)).to.equal(true);
   });
 
-  it('are read again if an older value turns up in another partition, against the promise of PARTITIONER', async () => {
-    await createTopic(2);
-    await start({ partitioner: 'murmur2' });
-    const key = ['row a', 'row b', 'row c', 'row d'].find((each) => homeOf(each) === 0)!;
-    produce(key, null);
-    churn(3_000);
-    await read();
-    expect(table.store.copies(Buffer.from(key), 0)).to.deep.equal([]);
-    produce(key, 'older', 1, clock.nowMs() - 1);
-    await until(() => lines.some((line) => line.includes('reading the topic from its beginning')));
-    await clock.pass(2_000);
-    await read();
-    expect([table.status().state, valueAt(key)]).to.deep.equal(['serving', undefined]);
-  });
+  for (const datedBy of ['timestamp', 'header']) {
+    it(`are read again if a value with an older ${datedBy} turns up in another partition, against the promise of PARTITIONER`, async () => {
+      await createTopic(2);
+      await start({ partitioner: 'murmur2' });
+      const key = ['row a', 'row b', 'row c', 'row d'].find((each) => homeOf(each) === 0)!;
+      produce(key, null);
+      churn(3_000);
+      await read();
+      expect(table.store.copies(Buffer.from(key), 0)).to.deep.equal([]);
+      const [nowMs, olderMs] = [clock.nowMs(), clock.nowMs() - 1];
+      const headers = new Map([[timeHeaders.asOf, Buffer.from(`${olderMs}`)]]);
+      if (datedBy === 'timestamp') produce(key, 'older', 1, olderMs);
+      else topic.appendForeign(1, Buffer.from(key), Buffer.from('older'), nowMs, headers);
+      await until(
+        () => lines.some((line) => line.includes('reading the topic from its beginning')) || valueAt(key) !== undefined,
+      );
+      await clock.pass(2_000);
+      await read();
+      expect([table.status().state, valueAt(key)]).to.deep.equal(['serving', undefined]);
+    });
+  }
 
   it('follow a delete.retention.ms that is lowered or raised, also after a restart', async () => {
     await start(withSnapshots(), 10 * minuteMs);
