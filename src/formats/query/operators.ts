@@ -109,7 +109,8 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   const ranges = starts.map((each): TextRange => [each, successor(each)]);
   const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
-  if (ofTimes.length === 0) return test;
+  // The comparable text of a very early or late time begins with `-` or `:`, so such a range may have other rows too.
+  if (ofTimes.length === 0 && !/^.[-:]/.test(start)) return test;
   // A time outside of the index ranges cannot be shown with the prefix, so its row need not be decoded again.
   const compared: Visitor = (document, at) => {
     const time = isTime(document, at) && textAt(document, at);

@@ -26,7 +26,7 @@ describe('$prefix on a field of times', () => {
     it(`finds a time by each beginning of its text, ${indexes.length > 0 ? 'with' : 'without'} an index`, async () => {
       const ask = await start(texts, indexes);
       const prefixes = new Set(texts.flatMap((text) => [...text].map((_, end) => text.slice(0, end + 1))));
-      for (const prefix of ['', ...prefixes, '08:15', '2029'])
+      for (const prefix of ['', ...prefixes, '08:15', '2029', ':', ':0'])
         expect((await ask(prefix)).count, prefix).to.equal(texts.filter((text) => text.startsWith(prefix)).length);
     });
 
