@@ -20,6 +20,8 @@ interface ExpiriesParts extends Pick<Basics, 'store' | 'clock'> {
 
 interface Request {
   readonly after: WatchPosition | 'start' | 'now';
+  /** The watcher's filter, if it has one. */
+  readonly query?: unknown;
   readonly limit: number;
   readonly waitMs: number;
   readonly signal?: AbortSignal | undefined;
@@ -34,6 +36,8 @@ export class Expiries {
   /** The expired records that the watcher has yet to get, without their values, by key. */
   readonly #due = new Map<string, StoredValue>();
   #dueBytes = 0;
+  /** The records in `#due` that the store has dropped. */
+  readonly #dropped = new WeakSet<StoredValue>();
   /** The expiries in the last page. They stay due until the watcher continues after that page, which it may discard. */
   #sent: { readonly position: WatchPosition; readonly records: ReadonlyMap<string, StoredValue> } | undefined;
   /** The texts of the keys whose last event was an expiry, oldest first. */
@@ -53,7 +57,12 @@ export class Expiries {
       this.#due.set(name, record);
       this.#wake?.();
     };
-    signal.addEventListener('abort', parts.store.listeners.add({ expired, emptied: () => this.#forgetDue() }));
+    const keyRemoved = (key: Buffer): void => {
+      const record = this.#due.size > 0 ? this.#due.get(key.toString('latin1')) : undefined;
+      if (record !== undefined) this.#dropped.add(record);
+    };
+    const emptied = (): void => this.#forgetDue();
+    signal.addEventListener('abort', parts.store.listeners.add({ expired, keyRemoved, emptied }));
   }
 
   /**
@@ -61,7 +70,7 @@ export class Expiries {
    * Rejects with `position_gone` if the watcher is too slow.
    */
   async next<R extends Request>(request: R, watch: (request: R) => Promise<ChangePage>): Promise<ChangePage> {
-    const { after, signal, limit } = request;
+    const { after, signal, limit, query } = request;
     if (after === this.#sent?.position) for (const [name, record] of this.#sent.records) this.#settle(name, record);
     this.#sent = undefined;
     if (this.#dueBytes > bytesMax) {
@@ -75,7 +84,7 @@ export class Expiries {
     if (this.#due.size > 0 || signal?.aborted) wake();
     try {
       const page = await watch({ ...request, signal: woken.signal });
-      return page.isCurrent && this.#due.size > 0 ? this.#extended(page, limit) : page;
+      return page.isCurrent && this.#due.size > 0 ? this.#extended(page, limit, query !== undefined) : page;
     } finally {
       this.#wake = undefined;
       signal?.removeEventListener('abort', wake);
@@ -102,7 +111,8 @@ export class Expiries {
     return { ...page, changes };
   }
 
-  #extended(page: ChangePage, limit: number): ChangePage {
+  #extended(page: ChangePage, limit: number, isFiltered: boolean): ChangePage {
+    const { store, clock } = this.#parts;
     const changes: Change[] = [...page.changes];
     const position = { ...page.position };
     const records = new Map<string, StoredValue>();
@@ -111,11 +121,15 @@ export class Expiries {
       if (page.changes.length + records.size >= limit || bytes >= pageBytesMax) break;
       records.set(name, record);
       const key = Buffer.from(name, 'latin1');
-      const stored = this.#parts.store.state(key, Number.NEGATIVE_INFINITY)?.record;
-      // A later record of the key reaches the watcher as an ordinary change.
-      if (stored !== undefined && (stored.partition !== record.partition || stored.offset !== record.offset)) continue;
-      const transition = stored && { former: new Decoded(stored), value: undefined };
-      changes.push({ key, record, gone: 'expired', position, transition });
+      const stored = store.state(key, Number.NEGATIVE_INFINITY)?.record;
+      if (stored === undefined || (stored.partition === record.partition && stored.offset === record.offset)) {
+        const transition = stored && { former: new Decoded(stored), value: undefined };
+        changes.push({ key, record, gone: 'expired', position, transition });
+      } else if (isFiltered && this.#dropped.has(record)) {
+        // A later record of the key reaches the watcher as an ordinary change. But after a drop the key seemed new, so
+        // the filter has skipped that change unless the new value matches. The watcher may still have the expired one.
+        changes.push({ ...store.state(key, clock.nowMs())!, position });
+      }
       bytes += stored?.latin1.length ?? 0;
     }
     this.#sent = { position, records };

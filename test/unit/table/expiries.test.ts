@@ -136,6 +136,17 @@ describe('the expiry of a value', () => {
     expect(await next()).to.deep.equal(['k2 expired']);
   });
 
+  it('reaches a late watcher with a filter if the store has dropped the value, and the next does not match', async () => {
+    await start();
+    const next = await watch('', '{"n":2}');
+    append('k', '{"n":2}', 300);
+    expect(await next()).to.deep.equal(['k put']);
+    await rig.clock.pass(300);
+    rig.store.sweep(rig.clock.nowMs(), 1);
+    append('k', '{"n":1}');
+    expect([...(await next()), ...(await next())]).to.deep.equal(['k deleted']);
+  });
+
   it('makes a watcher start again if too many wait for it', async () => {
     await start();
     const next = await watch('');
