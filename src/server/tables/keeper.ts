@@ -122,7 +122,8 @@ export class TableKeeper implements Service {
   /** Lists the troubles of all tables, and of the file that configures them. */
   get troubles(): Trouble[] {
     const all = troublesOf([...this.#slots.values(), this.#options.source]);
-    if (this.#whyUninformed === undefined || all.some(({ code }) => code === 'kafka_unreachable')) return all;
+    if (this.#whyUninformed === undefined || this.#list.every(({ readOnly }) => readOnly)) return all;
+    if (all.some(({ code }) => code === 'kafka_unreachable')) return all;
     const advice = 'Check the brokers that lead that topic, and the node’s rights to it.';
     return [trouble('writes_fail', `no table takes writes. ${this.#whyUninformed}`, advice), ...all];
   }

@@ -70,7 +70,7 @@ class TestNode {
       this.#opened.set(topic, request);
     };
     const table = {
-      ...{ name, topic, run, rowCountText: '0 keys', isReadyHere: true, relations: {} },
+      ...{ name, topic, run, rowCountText: '0 keys', isReadyHere: true, relations: {}, troubles: [] },
       status: () => ({ state: 'serving', ready: true }),
       stop: nothing,
       store: { listeners: { all: [] } },
@@ -180,5 +180,15 @@ describe('the keeper of the tables', () => {
     node.log.side.down = false;
     await clock.pass(2_000);
     expect([await node.write(), changes.whyNoWrites('rows')]).to.deep.equal(['old', undefined]);
+  });
+
+  it('reports that as failing writes only if some table takes writes', async () => {
+    const node = await serve('old');
+    node.log.side.down = true;
+    await clock.leap(5_000);
+    await clock.pass(2_000);
+    expect(node.keeper.troubles.map(({ code }) => code)).to.deep.equal(['writes_fail']);
+    node.keeper.change([{ ...named('old'), readOnly: true }]);
+    expect(node.keeper.troubles).to.deep.equal([]);
   });
 });
