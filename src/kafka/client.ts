@@ -175,6 +175,8 @@ class KafkaTopic implements Log {
   readonly #readerStats = new ReaderStats();
   /** The topic's id, as `describe` last found it. */
   #topicId: string | undefined;
+  /** The number of the topic's partitions, as `describe` last found it. */
+  #partitions = Number.POSITIVE_INFINITY;
   #maxMessageBytes = defaultMaxMessageBytes;
   #draining = false;
   /** Passes this process's acknowledged batches to the handler of the latest reader. */
@@ -204,6 +206,7 @@ class KafkaTopic implements Log {
   async describe(): Promise<TopicDescription | undefined> {
     const description = await this.#admin.describe();
     this.#topicId = description?.topicId;
+    this.#partitions = description?.partitions ?? this.#partitions;
     this.#maxMessageBytes = description?.maxMessageBytes ?? this.#maxMessageBytes;
     return description;
   }
@@ -308,7 +311,9 @@ class KafkaTopic implements Log {
   }
 
   whyWritesFail(): string | undefined {
-    return [...this.#writers.values()].map(({ whyFailing }) => whyFailing).find((why) => why !== undefined);
+    // The topic may have been created again with fewer partitions. The writers of the lost ones never recover.
+    const inUse = [...this.#writers].filter(([partition]) => partition < this.#partitions);
+    return inUse.map(([, { whyFailing }]) => whyFailing).find((why) => why !== undefined);
   }
 
   quotaError(): Throttled | undefined {

@@ -23,6 +23,12 @@ export const troubleTable = {
     title: 'The topic of a table does not exist',
     advice: 'Create the topic, or correct its name. The node then reads it by itself.',
   },
+  topic_unavailable: {
+    severity: 'error',
+    title: 'Kafka responds, but does not serve the topic of a table',
+    advice:
+      'Check that each partition has a leader, and that the node has its rights to the topic, as "bitacora doctor" does. The node keeps trying.',
+  },
   topic_unusable: {
     severity: 'error',
     title: 'The settings of a topic, or the rights to it, do not allow a table',

@@ -44,7 +44,7 @@ async function pair(): Promise<[Record<string, string>, Record<string, string>]>
 
 /** Switches to a broker that needs a login. */
 async function secure(stage: TroubleStage): Promise<void> {
-  await stage.ownBroker(['--access-file', stage.write('broker.txt', linesOf({ node: ['admin'] }))]);
+  await stage.ownBroker(['--access-file', stage.write('broker.txt', linesOf({ node: ['admin'], shop: ['admin'] }))]);
   stage.login = { KAFKA_SASL_MECHANISM: 'plain', KAFKA_SASL_USERNAME: 'node', KAFKA_SASL_PASSWORD: tokenOf('node') };
 }
 
@@ -64,6 +64,18 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     await stage.run('topics', 'delete', stage.topic);
     await stage.sees(node, stage.topic);
     await stage.createTopic();
+    await stage.seesItGo(node);
+  },
+
+  async topic_unavailable(stage) {
+    await secure(stage);
+    const other = `${stage.topic}-other`;
+    const grant = (...rights: string[]) => stage.write('broker.txt', linesOf({ node: ['admin'], shop: rights }));
+    const login = { KAFKA_SASL_USERNAME: 'shop', KAFKA_SASL_PASSWORD: tokenOf('shop') };
+    const node = await stage.start({ ...login, KAFKA_TOPIC: `${other},${stage.topic}` });
+    grant(`admin:${other}`);
+    expect((await stage.sees(node, stage.topic)).problem).to.include('TOPIC_AUTHORIZATION_FAILED');
+    grant('admin');
     await stage.seesItGo(node);
   },
 

@@ -183,15 +183,19 @@ export class Follower implements Service {
 
   /** Lists what keeps memory from following the topic. The caller judges whether reading is too slow. */
   get troubles(): Trouble[] {
-    const { logAnswers, lacksKafka, lacksTopic, whyNoTopic } = this.#finder;
+    const { logAnswers, lacksKafka, lacksTopic, whyNoTopic, brokerError } = this.#finder;
     if (this.#refusal !== undefined) return [trouble(lacksTopic ? 'topic_missing' : 'topic_unusable', this.#refusal)];
     if (logAnswers && whyNoTopic !== undefined)
       return [trouble('topic_missing', `the topic is not available: ${whyNoTopic}`)];
     const [unreadable, hidden] = [this.#whyUnreadable, this.#openTransactions.reason];
-    // Kafka does not count as silent while the first request about the topic is under way.
-    const isSilent = !logAnswers && (lacksKafka || this.#lineage !== undefined);
+    // Nothing has failed yet while the first request about the topic is under way.
+    const hasFailed = !logAnswers && (lacksKafka || this.#lineage !== undefined);
+    const failure =
+      brokerError === undefined
+        ? trouble('kafka_unreachable', kafkaIsSilent)
+        : trouble('topic_unavailable', `Kafka responds with ${brokerError}, so reads of the table may be out of date`);
     return [
-      ...(isSilent ? [trouble('kafka_unreachable', kafkaIsSilent)] : []),
+      ...(hasFailed ? [failure] : []),
       ...(unreadable === undefined ? [] : [trouble('records_unreadable', unreadable)]),
       ...(hidden === undefined ? [] : [trouble('transaction_open', hidden)]),
     ];
@@ -366,7 +370,7 @@ export class Follower implements Service {
       }
       return undefined;
     } catch (error) {
-      this.#finder.logAnswers = false;
+      this.#finder.failed(error);
       const topic = await log.describe().catch(() => lineage.topic);
       this.#finder.lacksTopic = topic === undefined;
       if (topic === undefined && recreates) return deleted(lineage.topic);

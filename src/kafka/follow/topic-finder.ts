@@ -2,6 +2,7 @@ import { Backoff, type Clock, pause, unlessAborted } from '../../runtime/clock.t
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Log, PartitionEnds, TopicSettings } from '../log.ts';
+import { KafkaError, type KafkaErrorName } from '../protocol/errors.ts';
 import { momentNow, type Opening } from './lineage.ts';
 import type { TopicMemory } from './topic-memory.ts';
 
@@ -37,6 +38,8 @@ export class TopicFinder {
   logAnswers = false;
   /** Whether Kafka said, when it was last asked, that the topic does not exist. */
   lacksTopic = false;
+  /** The error that a broker returned for the latest failed request. It is undefined if no broker responded. */
+  brokerError: KafkaErrorName | undefined;
   readonly #options: TopicFinderOptions;
   readonly #signal: AbortSignal;
   /** The current outage, which has been logged already. */
@@ -105,7 +108,7 @@ export class TopicFinder {
         } else this.unavailable('the topic', 'it was deleted; waiting until somebody creates it again');
       } catch (error) {
         if (!(error instanceof BitacoraError) || error.code !== 'log_unavailable') throw error;
-        this.logAnswers = false;
+        this.failed(error);
         this.unavailable('Kafka', `${error.detail}; retrying`);
         await meanwhile();
       }
@@ -131,6 +134,13 @@ export class TopicFinder {
     if (short.length === 0) return ends;
     const latest = await this.#options.log.latestEnds(short.length === 1 ? short[0]!.partition : undefined);
     return ends.map((each) => (isShort(each) ? { ...each, end: latest[each.partition] ?? each.end } : each));
+  }
+
+  /** Notes that a request about the topic has failed. */
+  failed(error: unknown): void {
+    const cause = error instanceof Error ? error.cause : undefined;
+    this.logAnswers = false;
+    this.brokerError = cause instanceof KafkaError ? cause.error : undefined;
   }
 
   /** Logs that Kafka or the topic is unavailable. Only the first call of an outage logs a warning, and later calls log at the debug level. */
