@@ -83,7 +83,8 @@ describe('nodes that share the register of a table', () => {
       };
       const fits = (other: TableSettings) => other.topic === settings.topic;
       const loaded = { isWhole: async () => true, whyNotLoaded: async () => undefined };
-      return { table, settings, fits, adopt: nothing, dropIndexes: nothing, ...loaded } as unknown as Reading;
+      const ignored = { adopt: nothing, leave: nothing, dropIndexes: nothing };
+      return { table, settings, fits, ...ignored, ...loaded } as unknown as Reading;
     };
     const host = {
       ownId: id,

@@ -13,12 +13,13 @@ describe('a table whose new topic has been read', () => {
     const open = (_: Slot, settings: TableSettings): Reading => {
       const { topic } = settings;
       const calls = { status: () => ({ state: 'serving', ready: true }), replica: { withdraw: nothing } };
-      const table = { topic, isReadyHere: true, rowCount: 0, indexes: { status: [index] }, ...calls };
+      const table = { topic, isReadyHere: true, rowCount: 0, indexes: { status: [index], all: [] }, ...calls };
       return {
         table,
         settings,
         fits: () => true,
         adopt: nothing,
+        leave: nothing,
         dropIndexes: nothing,
         isWhole: async () => true,
       } as unknown as Reading;

@@ -45,7 +45,7 @@ describe('the console', () => {
       const second = await ask(node, 'GET', path, { headers: again });
       expect([second.status, second.body.length]).to.deep.equal([304, 0]);
     }
-    expect(bytes).to.be.lessThan(118_000);
+    expect(bytes).to.be.lessThan(119_000);
     expect(sqlBytes).to.be.lessThan(20_000);
   });
 

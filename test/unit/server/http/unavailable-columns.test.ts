@@ -124,7 +124,9 @@ describe("Debezium's placeholder for a column that it has not sent", () => {
         await until(() => own.table.status().ready);
         await own.stop();
       }
-      expect(node!.complaints.join()).to.include('the snapshot has records that the topic does not have');
+      expect(node!.complaints.join()).to.match(
+        /the snapshot is kept as .*, because the topic has lost its latest records/,
+      );
       expect(await readdir(folder)).to.have.length(2);
     } finally {
       await rm(folder, { recursive: true });
