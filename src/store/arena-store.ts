@@ -234,6 +234,12 @@ export class ArenaStore implements Store {
     return hasEnded;
   }
 
+  hasKeyThat(test: (bytes: Buffer, start: number, end: number) => boolean): boolean {
+    const walk = new EntryWalk(this.#entries);
+    while (walk.step()) if (test(walk.entry.chunk.bytes, walk.entry.keyStart, walk.entry.keyEnd)) return true;
+    return false;
+  }
+
   sweep(nowMs: number, entriesMax: number, expired?: ExpiredValues): boolean {
     // Release the last record's buffer, which may be large, so that it can be garbage-collected.
     this.#sourceBuffer = empty;

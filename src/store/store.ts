@@ -96,6 +96,9 @@ export interface Store {
    */
   forget(forgetting: Forgetting): boolean;
 
+  /** Returns whether the key `bytes[start, end)` of any entry passes the test. It may walk the whole store in one step. */
+  hasKeyThat(test: (bytes: Buffer, start: number, end: number) => boolean): boolean;
+
   /**
    * Drops every copy whose offset is below the start of its partition, in steps of a few milliseconds. The store may change between steps, but must
    * not be cleared. `dropped` is called for each copy, and must not change the store.

@@ -41,6 +41,8 @@ export class Tombstones implements Forgettable {
   /** The number of tombstones that were left when a whole pass last found none to drop. */
   #neededCount = 0;
   #hasMetSpellings = false;
+  /** Whether keys with a schema have been in the store. It is undefined until that matters. */
+  #hasSchemaKeys: boolean | undefined;
   /** The last batch that was applied. The lineage's position moves past it only after the memory has been checked. */
   #latest = { partition: 0, nextOffset: 0 };
   /** Whether a record has come that a forgotten tombstone might have hidden. The table forgets no more after that. */
@@ -56,15 +58,15 @@ export class Tombstones implements Forgettable {
 
   get whyKept(): string | undefined {
     if (this.#parts.shard !== undefined) return 'with SHARD they may hide values at other nodes';
-    if (!this.#hasOnePlace)
-      return 'they may hide values in other partitions, unless PARTITIONER names the partitioner of all records';
-    return this.#hasMetSpellings ? 'they may hide values under other spellings of their keys' : undefined;
+    if (this.#hasMetSpellings || this.#hasSchemaKeys) return 'they may hide values under other spellings of their keys';
+    if (this.#hasOnePlace) return undefined;
+    return 'they may hide values in other partitions, unless PARTITIONER names the partitioner of all records';
   }
 
   forget(bytes: number, entriesMax: number): boolean {
     const { store, shard, clock, lineage, onFirstForgotten } = this.#parts;
     const applied = lineage()?.positions;
-    if (applied === undefined || shard !== undefined || !this.#hasOnePlace) return false;
+    if (applied === undefined || shard !== undefined || !this.#hasOnePlace || this.#isTextSpelled()) return false;
     const count = (): number => store.size.tombstones;
     const isUrgent = entriesMax === Number.POSITIVE_INFINITY;
     this.#neededCount = Math.min(this.#neededCount, count());
@@ -87,9 +89,13 @@ export class Tombstones implements Forgettable {
   /**
    * Call this after a batch has been applied. Returns true if a forgotten tombstone might have hidden one of its values,
    * so that the topic has to be read again. That takes a value that is no newer than such a tombstone, after partitions
-   * were added, or a producer has broken the promise of PARTITIONER.
+   * were added, a producer has broken the promise of PARTITIONER, or keys with a schema have joined plain ones.
    */
-  isMisledBy({ partition, nextOffset, count, timestampsMs, valueLengths, headers }: RecordSlices): boolean {
+  isMisledBy(records: RecordSlices): boolean {
+    const { partition, nextOffset, count, buffer, keyStarts, keyLengths, timestampsMs, valueLengths, headers } =
+      records;
+    for (let i = 0; i < count && this.#hasSchemaKeys === false; i += 1)
+      this.#hasSchemaKeys = keyLengths[i]! > 0 && this.#maySpell(buffer, keyStarts[i]!, keyStarts[i]! + keyLengths[i]!);
     this.#latest = { partition, nextOffset };
     const { forgottenMs } = this.#parts.store.drops;
     if (forgottenMs === undefined || this.#hasOnePlace) return false;
@@ -106,6 +112,7 @@ export class Tombstones implements Forgettable {
     this.#formerPass = undefined;
     this.#neededCount = 0;
     this.#hasMetSpellings = false;
+    this.#hasSchemaKeys = undefined;
     this.#latest = { partition: 0, nextOffset: 0 };
   }
 
@@ -114,18 +121,33 @@ export class Tombstones implements Forgettable {
     return tombstoneBytes + keyBytes / Math.max(1, values + tombstones);
   }
 
-  /** Whether all records with the same key bytes lie in one partition, where the offset alone orders them. */
+  /** Whether all records that a dropped tombstone could hide lie in its partition, where the offset alone orders them. */
   get #hasOnePlace(): boolean {
     const { homes, lineage } = this.#parts;
     const partitions = lineage()?.positions.length ?? 1;
-    return partitions === 1 || (!this.#wasMisled && homes.areKept(partitions));
+    return partitions === 1 || (!this.#wasMisled && homes.areKept(partitions) && !this.#isTextSpelled());
+  }
+
+  /**
+   * Whether a key in plain text may be a spelling of another key. With the key format `auto`, that is so once the table
+   * has a key with a schema. The first call searches the store, which may have come from a snapshot.
+   */
+  #isTextSpelled(): boolean {
+    const { format, store } = this.#parts;
+    if (!format?.keyValues?.takesText) return false;
+    this.#hasSchemaKeys ??= store.hasKeyThat((bytes, start, end) => end > start && this.#maySpell(bytes, start, end));
+    return this.#hasSchemaKeys;
+  }
+
+  #maySpell(bytes: Buffer, start: number, end: number): boolean {
+    const values = this.#parts.format?.keyValues;
+    return values?.areUnique === false && values.mayHaveValue(bytes.subarray(start, end));
   }
 
   #isNeeded(key: Buffer): boolean {
-    const { format, overruns } = this.#parts;
-    const maySpell = format?.keyValues?.areUnique === false && format.keyValues.mayHaveValue(key);
+    const maySpell = this.#maySpell(key, 0, key.length);
     this.#hasMetSpellings ||= maySpell;
-    return maySpell || overruns.concerns(key);
+    return maySpell || this.#parts.overruns.concerns(key);
   }
 
   /**

@@ -4,9 +4,13 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { plain } from '../../../src/formats/format.ts';
 import { tableFormat } from '../../../src/formats/formats.ts';
+import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { timeHeaders } from '../../../src/store/expiry.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
+import { local } from '../../../src/table/consistency.ts';
 import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { type OpenTableOptions, openTable } from '../../../src/table/open-table.ts';
 import type { Table } from '../../../src/table/table.ts';
@@ -14,7 +18,9 @@ import type { WatchPosition } from '../../../src/table/watch/watch-position.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { rejection } from '../../support/log-contract.ts';
 import { MemoryLog } from '../../support/memory-log.ts';
+import { framed } from '../../support/model/schemas.ts';
 import { keepingLogger, maxMessageBytes } from '../../support/replica-rig.ts';
+import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
 import { seededBytes } from '../../support/seeds.ts';
 import { SteeredLog } from '../../support/steered-log.ts';
 import { putIn } from '../../support/table-writes.ts';
@@ -215,6 +221,59 @@ describe('tombstones', () => {
     await fill();
     expect(table.store.size.tombstones).to.equal(sessions + 1);
     expect(memory.troubles[0]!.problem).to.include('other spellings');
+  });
+
+  describe('of keys in plain text, with a schema registry,', () => {
+    let server: Awaited<ReturnType<typeof scriptedRegistry>>;
+    let registry: SchemaRegistry;
+    beforeEach(async () => {
+      server = await scriptedRegistry({ 'schemas/ids/1': registered('"string"') });
+      registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: keepingLogger(lines) });
+    });
+    afterEach(() => Promise.all([registry.stop(), server.stop()]));
+
+    const auto = () => ({ format: tableFormat({ topic: 'topic', key: 'auto', value: 'string', registry }) });
+    const rowValue = async () => (await new TableApi(table).reads.get(Buffer.from('row'), local)).reading.found?.latin1;
+
+    it('stay if they may hide a key with a schema, also one from a snapshot', async () => {
+      topic.appendForeign(0, framed('text', 'row'), Buffer.from('older'), clock.nowMs());
+      await start({ ...auto(), ...withSnapshots() });
+      expect(await rowValue()).to.equal('older');
+      produce('row', null);
+      await read();
+      expect(await rowValue()).to.equal(undefined);
+      await table.close(true);
+      churn(3_000);
+      await start({ ...auto(), ...withSnapshots() });
+      expect(await rowValue()).to.equal(undefined);
+    });
+
+    it('go until the first key with a schema comes', async () => {
+      churn(3_000);
+      await start(auto());
+      const { tombstones } = table.store.size;
+      expect(tombstones).to.be.below(3_000);
+      topic.appendForeign(0, framed('text', 'row'), Buffer.from('older'), clock.nowMs());
+      churn(200);
+      await read();
+      expect(table.store.size.tombstones).to.equal(tombstones + 200);
+    });
+
+    it('are read again if an older key with a schema turns up in another partition', async () => {
+      await createTopic(2);
+      const schemaHome = (key: string): number => partitioners.murmur2(framed('text', key), partitions);
+      const key = [...'abcdefgh'].find((each) => homeOf(each) !== schemaHome(each))!;
+      await start({ ...auto(), partitioner: 'murmur2' });
+      produce(key, null);
+      churn(3_000);
+      await read();
+      expect(table.store.copies(Buffer.from(key), 0)).to.deep.equal([]);
+      topic.appendForeign(schemaHome(key), framed('text', key), Buffer.from('older'), clock.nowMs() - 1);
+      await until(() => lines.some((line) => line.includes('reading the topic from its beginning')));
+      await clock.pass(2_000);
+      await read();
+      expect(table.store.copies(Buffer.from(key), 0)).to.have.length(1);
+    });
   });
 
   it('stay for a record that an expiry has overrun', async () => {
