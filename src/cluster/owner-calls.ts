@@ -11,6 +11,7 @@ import {
 } from '../table/peers.ts';
 import {
   type Condition,
+  type KeyPlace,
   type NamedCall,
   type OwnedWrite,
   type RowTerms,
@@ -53,11 +54,15 @@ export function encodeCalls({ topic, partition, calls, ticket, timeoutMs }: Owne
   return Buffer.from(JSON.stringify({ topic, partition, timeoutMs, groups, authors, rows, ticket }));
 }
 
-function encodeRowTerms({ anchor, astray, readable, writable, isBurial }: RowTerms): Fields {
+function encodeRowTerms({ anchor, astray, foundAt, endedAt, readable, writable, isBurial }: RowTerms): Fields {
   const texts = (keys: readonly Buffer[] | undefined) => keys?.map((key) => key.toString('base64'));
+  const places = (all: readonly KeyPlace[] | undefined) =>
+    all?.map(({ key, partition, offset }) => [key.toString('base64'), partition, offset]);
   return {
     anchor: anchor?.toString('base64'),
     astray: texts(astray),
+    foundAt: places(foundAt),
+    endedAt: places(endedAt),
     readable: texts(readable),
     writable: texts(writable),
     isBurial,
@@ -65,15 +70,22 @@ function encodeRowTerms({ anchor, astray, readable, writable, isBurial }: RowTer
 }
 
 /** Parses the row terms of a call. Throws if they are invalid. */
-function parseRowTerms({ anchor, astray, readable, writable, isBurial }: Fields): RowTerms {
+function parseRowTerms({ anchor, astray, foundAt, endedAt, readable, writable, isBurial }: Fields): RowTerms {
   const key = (text: unknown): Buffer => {
     if (typeof text !== 'string') throw new TypeError('a key is no text');
     return Buffer.from(text, 'base64');
   };
   const keys = (texts: unknown) => (texts === undefined ? undefined : (texts as unknown[]).map(key));
+  const place = ([text, partition, offset]: readonly unknown[]): KeyPlace => {
+    if (!isCount(partition) || !isCount(offset)) throw new TypeError('a place has no partition or offset');
+    return { key: key(text), partition, offset };
+  };
+  const places = (all: unknown) => (all === undefined ? undefined : (all as unknown[][]).map(place));
   return {
     anchor: anchor === undefined ? undefined : key(anchor),
     astray: keys(astray),
+    foundAt: places(foundAt),
+    endedAt: places(endedAt),
     readable: keys(readable),
     writable: keys(writable),
     isBurial: isBurial === true,

@@ -1,9 +1,9 @@
 import type { Spelled } from '../index/spelled.ts';
-import type { OwnedWrite, RowTerms } from '../protocol/operation.ts';
+import type { KeyPlace, OwnedWrite, RowTerms } from '../protocol/operation.ts';
 import type { View } from '../view.ts';
 import type { KeyFinderOptions } from './key-finder.ts';
 import type { RowChange } from './keys.ts';
-import type { Row } from './row.ts';
+import { ownElsewhere, type Row } from './row.ts';
 import { dependsOnValue, isOperation } from './write-plan.ts';
 
 type RowHomesOptions = Pick<
@@ -87,8 +87,10 @@ export class RowHomes {
     if (rows.every(({ judgedIn }) => judgedIn === undefined)) return undefined;
     const anchor = rows.find((row) => row.anchor !== undefined)?.anchor;
     const astray = rows.filter((row, i) => row.isAstray && isOperation(changes[i]!)).map(({ key }) => key);
-    if (anchor === undefined && astray.length === 0) return rights ?? plainTerms;
-    return { ...rights, anchor, astray };
+    const foundAt = rows.flatMap(placeIfAstray);
+    const endedAt = rows.flatMap(endIfElsewhere);
+    if (anchor === undefined && foundAt.length === 0 && endedAt.length === 0) return rights ?? plainTerms;
+    return { ...rights, anchor, astray, foundAt, endedAt };
   }
 
   /** Adds terms to the conditional tombstone of one spelling, so that it goes to the owner that has the old record. */
@@ -114,4 +116,17 @@ export class RowHomes {
     const { homes, replica } = this.#options;
     return homes.of(key, replica.partitions ?? 1);
   }
+}
+
+function placeIfAstray({ key, isAstray, spellings: [first] }: Row): KeyPlace[] {
+  return isAstray ? [{ key, partition: first!.copy.partition, offset: first!.copy.offset }] : [];
+}
+
+/** Returns where the key's own bytes lost their value, if the row has none and its owner may not have read that. */
+function endIfElsewhere(row: Row): KeyPlace[] {
+  const copy = row.spellings[0]?.copy.isLive ? undefined : ownElsewhere(row);
+  // A live copy is hidden by a tombstone in another spelling, so it has ended too.
+  return copy === undefined
+    ? []
+    : [{ key: row.key, partition: copy.partition, offset: copy.offset + Number(copy.isLive) }];
 }

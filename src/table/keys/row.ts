@@ -67,6 +67,12 @@ export function countingKey(view: View, { key, spellings: [first] }: Row): Buffe
   return view.has(first.key) ? first.key : undefined;
 }
 
+/** Returns the latest record of the row's own bytes, if it lies outside the partition that judges the write. */
+export function ownElsewhere({ key, spellings, judgedIn }: Row): Spelled['copy'] | undefined {
+  if (judgedIn === undefined) return undefined;
+  return spellings.find((each) => each.copy.partition !== judgedIn && each.key.equals(key))?.copy;
+}
+
 export function lengthOf(key: Key): number {
   return (Buffer.isBuffer(key) ? key : key.text).length;
 }

@@ -2,7 +2,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
 import { holdsValue, type Spelled } from '../index/spelled.ts';
 import type { Condition, OwnedWrite } from '../protocol/operation.ts';
-import type { Row } from './row.ts';
+import { ownElsewhere, type Row } from './row.ts';
 
 /** Describes what a write does to a row, as far as that matters to the row's other spellings. */
 export interface Intent {
@@ -37,7 +37,7 @@ export interface WritePlan {
   readonly onlyIf: Condition | undefined;
   /**
    * The new record must get a later timestamp than this. If a key's spellings lie in different partitions, the one with the latest timestamp gives the row its
-   * value. The field is undefined if the key has no other spellings.
+   * value. The field is undefined if the key has no other spellings, and its latest record is not known to lie in another partition.
    */
   readonly beatsMs: number | undefined;
   /**
@@ -89,7 +89,9 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
     key,
     onlyIf,
     beatsMs:
-      others.length === 0 ? undefined : spellings.reduce((ms, { copy }) => Math.max(ms, rankMs(copy.timestampMs)), 0),
+      others.length === 0 && ownElsewhere(row) === undefined
+        ? undefined
+        : spellings.reduce((ms, { copy }) => Math.max(ms, rankMs(copy.timestampMs)), 0),
     after: isClearedFirst ? none : latestFirst(holding),
     refusal: isRefused ? ambiguous() : undefined,
   };

@@ -105,6 +105,11 @@ export function versionOf({ partition, offset }: Version): string {
   return `${partition}:${offset}`;
 }
 
+/** A place in the topic that concerns the row of one of a call's keys. */
+export interface KeyPlace extends Version {
+  readonly key: Buffer;
+}
+
 /**
  * Tells the owner that a call's keys stand for their rows, in whatever spelling these are stored. Without row terms,
  * the owner goes by bytes. See docs/adr/0050-conditions-on-rows.md.
@@ -114,6 +119,13 @@ export interface RowTerms {
   readonly anchor?: Buffer | undefined;
   /** The owner refuses the call with `condition_failed` unless the rows of these keys have a value. */
   readonly astray?: readonly Buffer[] | undefined;
+  /**
+   * Says where the sender has found the values of rows that are astray. The owner refuses the call with
+   * `condition_failed` if such a value has since moved to a partition other than the owner's.
+   */
+  readonly foundAt?: readonly KeyPlace[] | undefined;
+  /** The sender knows that the records of these keys before these places have been deleted or have expired. */
+  readonly endedAt?: readonly KeyPlace[] | undefined;
   /** The prefixes of the spellings that the client may read. They are undefined if it may read all. */
   readonly readable?: readonly Buffer[] | undefined;
   /** The prefixes of the spellings that the client may write. They are undefined if it may write all. */

@@ -3,7 +3,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { KeyWrite, OwnedWrite, Transaction } from '../protocol/operation.ts';
+import type { KeyPlace, KeyWrite, OwnedWrite, Transaction } from '../protocol/operation.ts';
 import { endingRecord, type HomeRecord, homeRecord, keptHeaders, noCopies } from '../protocol/records.ts';
 import { beginsWith } from '../view.ts';
 import type { Job } from './call.ts';
@@ -125,7 +125,9 @@ export class PendingState implements Transaction {
     }
     const pending = this.#pending(at);
     if (pending !== undefined) return pending.isLiveAt(this.nowMs) ? pending : undefined;
-    if (this.#job.elsewhere === undefined) return this.#options.store.view(key, this.#now)?.copy(withValue);
+    const { elsewhere, call } = this.#job;
+    if (elsewhere === undefined && !call.rows?.endedAt?.length)
+      return this.#options.store.view(key, this.#now)?.copy(withValue);
     return this.#copies(at, true)[0]?.found;
   }
 
@@ -183,8 +185,13 @@ export class PendingState implements Transaction {
   /** Throws if the job's row terms forbid its writes. */
   #checkRowTerms(): void {
     const { rows, declared } = this.#job.call;
-    const { astray = [], writable, readable, isBurial } = rows!;
+    const { astray = [], foundAt = [], writable, readable, isBurial } = rows!;
     for (const key of astray) if (!this.last(key)?.isLive) throw rowHasChanged();
+    for (const { key, partition } of foundAt) {
+      const last = this.last(key);
+      if (last?.isLive && last.partition !== partition && last.partition !== this.#options.partition)
+        throw rowHasChanged();
+    }
     if (!isBurial && writable === undefined && readable === undefined) return;
     for (const [at, key] of declared.writes.entries()) {
       const other = this.#latestBesides(at);
@@ -264,8 +271,14 @@ export class PendingState implements Transaction {
   #copies(at: number, withValues = false): readonly KeyCopy[] {
     const { call, elsewhere } = this.#job;
     const here = this.#options.store.copies(call.keys[at]!, this.nowMs, withValues);
-    return elsewhere === undefined ? here : [...here, ...elsewhere[at]!].sort((a, b) => (beats(a, b) ? -1 : 1));
+    const all = elsewhere === undefined ? here : [...here, ...elsewhere[at]!].sort((a, b) => (beats(a, b) ? -1 : 1));
+    const end = call.rows?.endedAt?.find(({ key }) => key.equals(call.keys[at]!));
+    return end === undefined ? all : all.map((copy) => endedIfBefore(copy, end));
   }
+}
+
+function endedIfBefore(copy: KeyCopy, { partition, offset }: KeyPlace): KeyCopy {
+  return copy.partition === partition && copy.offset < offset ? { ...copy, isLive: false, found: undefined } : copy;
 }
 
 function isAmong(key: Buffer, prefixes: readonly Buffer[] | undefined): boolean {

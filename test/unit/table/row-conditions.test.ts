@@ -55,7 +55,12 @@ describe('a condition on a row with several spellings', () => {
     (await api.writes.execute(addOperation, { key: bytes(key), amount: 1n })).result;
   const read = async (key: string) => (await owner.reads.read(bytes(key), linearizable)).found?.latin1;
   const produce = (key: string, value: string | null, aheadMs = 0) =>
-    topic.appendForeign(homeOf(key), bytes(key), value === null ? null : bytes(value), nodes[0]!.table.clock.nowMs() + aheadMs);
+    topic.appendForeign(
+      homeOf(key),
+      bytes(key),
+      value === null ? null : bytes(value),
+      nodes[0]!.table.clock.nowMs() + aheadMs,
+    );
   const stored = async () => {
     await catchUp();
     return [...nodes[0]!.table.store.entries(0)].map(([key]) => String(key)).filter((key) => key.includes('"s"'));
@@ -179,6 +184,50 @@ describe('a condition on a row with several spellings', () => {
     nodes[1]!.log.releaseReader();
     expect(await Promise.all(counted)).to.deep.equal([1n, 2n]);
     expect((await owner.reads.read(bytes(other), linearizable)).partition).to.equal(homeOf(agreed));
+  });
+
+  describe('that moves to the home of the agreed spelling', () => {
+    beforeEach(async () => {
+      await start(4);
+      expect(await outcomeOf(put(owner, agreed, null, 'present'))).to.equal('condition_failed');
+      produce(other, '41');
+      await catchUp();
+    });
+
+    /** Deletes the row where it lies. Only the sender reads that. */
+    async function deleteUnseen(aheadMs: number): Promise<void> {
+      await nodes[0]!.log.holdReader();
+      produce(other, null, aheadMs);
+      await nodes[1]!.table.reads.reach(linearizable);
+    }
+
+    it('has no value for an owner that has not read its deletion', async () => {
+      await deleteUnseen(0);
+      expect(await add(sender, other)).to.equal(1n);
+    });
+
+    it('is not hidden by a deletion from a clock that is ahead', async () => {
+      await deleteUnseen(30_000);
+      await put(sender, other, 'new');
+      nodes[0]!.log.releaseReader();
+      expect(await read(other)).to.equal('new');
+    });
+
+    for (const [name, change] of [
+      ['counter', () => add(sender, other)],
+      ['new expiry', () => sender.writes.amend({ key: bytes(other), ttlMs: 1e9, onlyIf: undefined }, 'logged')],
+    ] as const) {
+      it(`gets a ${name} there from a sender that has not read the move`, async () => {
+        await nodes[1]!.log.holdReader();
+        await put(owner, other, null);
+        await add(owner, other);
+        const changing = change();
+        await idle();
+        nodes[1]!.log.releaseReader();
+        await changing;
+        expect((await owner.reads.read(bytes(other), linearizable)).partition).to.equal(homeOf(agreed));
+      });
+    }
   });
 
   it('goes by bytes, and places no key outside its home, while a node has an older release', async () => {
