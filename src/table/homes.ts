@@ -87,12 +87,16 @@ export class Homes {
    * That holds if the user has named the partitioner, and so promised that all producers use it, and if no record has shown otherwise.
    */
   areKept(partitions: number): boolean {
+    // Nodes write a new row to the home of its agreed spelling, which need not be the home of its bytes.
+    return this.isFollowed(partitions) && !(partitions > 1 && this.isSpellingAgreed());
+  }
+
+  /** Returns whether a key can only be in its home, or in the home of its agreed spelling. */
+  isFollowed(partitions: number): boolean {
     const { agreed } = this;
     // After a rehome, report that keys may be outside their homes. A key may still be in its former home, of which this node may not have read all records yet.
     // Only a rehome sets the agreement's `markers` field, so that field shows whether one has happened.
     if (this.agreedInSide()?.markers !== undefined) return false;
-    // Nodes write a new row to the home of its agreed spelling, which need not be the home of its bytes.
-    if (partitions > 1 && this.isSpellingAgreed()) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
     return this.#chosen !== undefined && !isOther && (this.#keptPartitionCount ?? partitions) === partitions;
   }

@@ -224,6 +224,12 @@ export class Table implements Service {
     return homes.areKept(replica.partitions ?? 0);
   }
 
+  /** Whether this node can tell in which partitions a key may be written, as a watch of one key with SHARD needs. */
+  get isPartitionerFollowed(): boolean {
+    const { homes, replica } = this.#parts;
+    return homes.isFollowed(replica.partitions ?? 0);
+  }
+
   /** Whether all writes go through the owners of their partitions. */
   get hasOwners(): boolean {
     return this.#parts.homes.agreed !== undefined;

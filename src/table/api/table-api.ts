@@ -34,7 +34,7 @@ export type { Client };
 /** The members of a `Table` that doors may use directly, without a check of the client's rights. They reveal none of the stored keys or values. */
 export type TableFacts = Pick<
   Table,
-  'shard' | 'staleMs' | 'completeSince' | 'areHomesKept' | 'hasOwners' | 'hasKeysByValue'
+  'shard' | 'staleMs' | 'completeSince' | 'isPartitionerFollowed' | 'hasOwners' | 'hasKeysByValue'
 >;
 
 /**

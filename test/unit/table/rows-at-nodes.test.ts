@@ -4,6 +4,7 @@ import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { Watches } from '../../../src/server/avro/watches.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import type { Condition, Table } from '../../../src/table/table.ts';
 import { View } from '../../../src/table/view.ts';
@@ -127,6 +128,15 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     const lookup = await finder.gather!([], [key], linearizable);
     await finder.placesOf([Buffer.from(spellings[2]!(100))]);
     expect(lookup.spellings(finder.index.placeOf(key))).to.have.length(2);
+  });
+
+  it('can be watched on the Avro port after the nodes have agreed on a spelling', async () => {
+    const key = Buffer.from('{"shop":"a","item":1}');
+    const { table } = nodes.find(({ shard }) => shard.holds(partitioners.murmur2(key, partitions)))!;
+    await write(table, String(key), 'v', 'absent');
+    const parameters = { prefix: Buffer.alloc(0), key, initial: true, position: null, limit: 10, waitMs: 0 };
+    const page = await new Watches(systemClock).next(parameters, new TableApi(table));
+    expect(page).to.have.property('changes').with.length(1);
   });
 
   it('let one of the nodes that race for a new key have it, however each spells it', async () => {
