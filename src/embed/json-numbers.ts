@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { mayLoseDigits, parseNumbersAsText, replaceTokens } from '../formats/json/text.ts';
-import { losesDigits } from '../formats/query/javascript.ts';
+import { isPlainObject, losesDigits } from '../formats/query/javascript.ts';
 
 export interface NumberOptions {
   /**
@@ -38,6 +38,20 @@ export class JsonNumber {
   toJSON(): string {
     return this.text;
   }
+}
+
+/** Works like `structuredClone`, but keeps each `JsonNumber` in arrays and objects, which would become a plain object. */
+export function cloneOf(value: unknown): unknown {
+  const seen = new Set<unknown>();
+  const withNumbers = (original: unknown, copy: unknown): unknown => {
+    if (original instanceof JsonNumber) return original;
+    if (seen.has(original) || !(Array.isArray(original) || isPlainObject(original))) return copy;
+    seen.add(original);
+    const members = copy as Record<string, unknown>;
+    for (const [name, member] of Object.entries(original)) members[name] = withNumbers(member, members[name]);
+    return copy;
+  };
+  return withNumbers(value, structuredClone(value));
 }
 
 export function jsonTextOf({ exactNumbers = false }: NumberOptions = {}): JsonText {

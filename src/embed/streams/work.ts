@@ -2,6 +2,7 @@ import type { RecordHeaders } from '../../kafka/log.ts';
 import { partitioners } from '../../kafka/partitioner.ts';
 import type { EncodableRecord } from '../../kafka/protocol/batch-encoder.ts';
 import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
+import { cloneOf } from '../json-numbers.ts';
 import type { TopicTable } from '../topic-table.ts';
 import { asBuffer, type Format } from '../value-formats.ts';
 import type { Step, StreamRecord, TablePlan } from './plan.ts';
@@ -184,7 +185,7 @@ export class Fold implements Work {
     // `keepsFailedResults`, a key's previous result is copied too.
     if (result === undefined) {
       const { initial } = plan;
-      result = Buffer.isBuffer(initial) ? Buffer.from(initial) : structuredClone(initial);
+      result = Buffer.isBuffer(initial) ? Buffer.from(initial) : cloneOf(initial);
     } else if (keepsFailedResults) result = this.#copy(result);
     this.#results.set(key, returned('reduce', plan.fold(result, value, record)));
     this.#changed.add(key);
@@ -218,7 +219,7 @@ export class Fold implements Work {
     // registry are asynchronous, and they decode to plain data.
     if (!(encoded instanceof Promise)) return resultFormat.decode(Buffer.from(encoded));
     encoded.catch(() => {});
-    return structuredClone(result);
+    return cloneOf(result);
   }
 }
 

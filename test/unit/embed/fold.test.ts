@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { json, type TopicTable } from '../../../src/embed/embed.ts';
+import { JsonNumber, json, type TopicTable } from '../../../src/embed/embed.ts';
 import { Fold } from '../../../src/embed/streams/work.ts';
 
 const [topic, partition] = ['spent', 2];
@@ -39,6 +39,16 @@ describe('the results of a stream', () => {
     const [written, ...others] = await fold.written();
     expect([written!.topic, written!.partition, others]).to.deep.equal([topic, partition, []]);
     expect(written!.records.map(({ key, value }) => [`${key}`, `${value}`])).to.deep.equal([['ana', '11']]);
+  });
+
+  it('keep a JsonNumber of the initial value a number', async () => {
+    const format = json<unknown>({ exactNumbers: true });
+    const table = { topic, fresh: () => undefined } as unknown as TopicTable<unknown>;
+    const initial = { rates: [new JsonNumber('0.1234567890123456789')] };
+    const plan = { keyOf: () => '', fold: (result: unknown) => result, initial, format };
+    const fold = new Fold({ format, resultFormat: format, table, partition, keepsFailedResults: false, plan });
+    fold.take(1, order('ana', 0));
+    expect(`${(await fold.written())[0]!.records[0]!.value}`).to.equal('{"rates":[0.1234567890123456789]}');
   });
 
   it('forget what was not written', async () => {
