@@ -184,7 +184,7 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
     owners: owners.map((owner) => owner ?? undefined),
     copies: parsed,
     keys: keys.map(bytesOf),
-    after: after && bytesOf(after),
+    after: after === undefined ? undefined : bytesOf(after),
     ...(isList(orders, isNames) && { orders }),
     ...(matches !== undefined && { matches: matches as HolderAnswer['matches'] }),
   } as HolderAnswer;

@@ -48,6 +48,12 @@ describe('what nodes ask each other about keys', () => {
     expect({ ...parsed, copies: [] }).to.deep.equal({ ...answer, copies: [] });
   });
 
+  it('may end a page with the key that has no bytes', () => {
+    const after = Buffer.alloc(0);
+    const body = encodeHeld({ ...answer, after });
+    expect(parseHeld({ status: 200, headers, body }, question)).to.deep.include({ after });
+  });
+
   it('has no time limit if it comes from an earlier release', () => {
     const { timeoutMs: _, ...old } = jsonOf(encodeQuestion(question));
     expect(parseQuestion(old)).to.deep.equal({ ...question, timeoutMs: undefined });
