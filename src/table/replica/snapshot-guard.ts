@@ -122,7 +122,7 @@ export class SnapshotGuard {
     const onRecords = async ({ partition, count, buffer, keyStarts, keyLengths, offsets }: RecordSlices) => {
       for (let i = 0; i < count; i += 1) {
         const start = keyStarts[i]!;
-        if (keyLengths[i]! > 0) rows.confirm(buffer, start, start + keyLengths[i]!, partition, offsets[i]!);
+        if (keyLengths[i]! >= 0) rows.confirm(buffer, start, start + keyLengths[i]!, partition, offsets[i]!);
       }
       await yieldToEventLoop();
     };

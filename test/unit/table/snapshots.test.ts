@@ -4,6 +4,7 @@ import { appendFile, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { tableFormat } from '../../../src/formats/formats.ts';
 import type { LogReader, ReadFrom, ReadHandler } from '../../../src/kafka/log.ts';
 import { BitacoraError, type FatalError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
@@ -51,6 +52,7 @@ interface NodeOptions {
   readonly shard?: Shard;
   readonly disk?: SnapshotDisk;
   readonly allowsRetention?: boolean;
+  readonly format?: ReturnType<typeof tableFormat>;
   /** Else it is a failure of the test. */
   readonly onFatal?: (error: FatalError) => void;
 }
@@ -73,7 +75,7 @@ class Run {
     path: string,
     log: SteeredLog,
     clock: FakeClock,
-    { ordered = true, shard, disk, allowsRetention = false, onFatal = failTest }: NodeOptions,
+    { ordered = true, shard, disk, allowsRetention = false, format, onFatal = failTest }: NodeOptions,
   ) {
     seeds += 1;
     const seed: HashSeed = [seeds, -seeds];
@@ -85,6 +87,7 @@ class Run {
       store: this.store,
       snapshots: { file, intervalMs },
       retention: { isAllowed: allowsRetention },
+      ...(format !== undefined && { format }),
       shard,
       homes,
       settings: { partitions: 1, maxMessageBytes },
@@ -616,6 +619,16 @@ describe('snapshots of a replica', () => {
       log.inner.compact([5], 0);
       log.earliest = 1;
       expect(written(await cycle({ ordered: false, allowsRetention: true }))).to.equal(1);
+      expect(await keptFiles()).to.deep.equal([]);
+    });
+
+    it('are replaced if the topic has all their rows, also one whose key has no bytes', async () => {
+      const plain = tableFormat({ topic: 'topic', key: 'auto', value: 'auto', registry: undefined });
+      const format = { ...plain, names: { ...plain.names, key: 'registry' } };
+      for (let i = 0; i < 200; i += 1) write(`k${i}`, '1');
+      write('', '1');
+      expect(value(await cycle({ format }), '')).to.equal('1');
+      expect(written(await cycle({ format, ordered: false }))).to.equal(1);
       expect(await keptFiles()).to.deep.equal([]);
     });
 
