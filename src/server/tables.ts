@@ -66,8 +66,8 @@ export class Tables implements ClientTables {
   #byTopic: ReadonlyMap<string, Table> = new Map();
   /** Maps the name of each view to its table. */
   #byView: ReadonlyMap<string, Table> = new Map();
-  /** Whether `whyNotComplete` has found all tables complete at some time. */
-  #wasComplete = false;
+  /** The tables that `whyNotComplete` has found complete first. It is undefined until all were complete. */
+  #completed: WeakSet<Table> | undefined;
 
   constructor(tables: readonly Table[], changes = unchanging) {
     this.changes = changes;
@@ -146,20 +146,21 @@ export class Tables implements ClientTables {
 
   /**
    * Returns why a ready node cannot serve every kind of request yet, or undefined if it can. Once all tables have been
-   * complete, only the sorting of keys still counts. A topic that becomes unusable or a new index concerns all nodes at
-   * once, and must not take them all out of service.
+   * complete, only the sorting of their keys still counts. A topic that becomes unusable, a new table or a new index
+   * concerns all nodes at once, and must not take them all out of service.
    */
   whyNotComplete(): string | undefined {
-    for (const table of this.all.filter((each) => !this.changes.isLate(each))) {
+    const counted = this.all.filter((table) => this.#completed?.has(table) ?? !this.changes.isLate(table));
+    for (const table of counted) {
       const { ready, reason = 'the table is not ready' } = table.status();
       const { keepsOrder, isOrdered } = table.store;
       if (ready && keepsOrder && !isOrdered) return `${table.name}: the node is sorting the keys`;
-      if (this.#wasComplete) continue;
+      if (this.#completed !== undefined) continue;
       if (!ready) return `${table.name}: ${reason}`;
       if (table.indexes?.status.some(({ state }) => state === 'building'))
         return `${table.name}: the node is building the indexes`;
     }
-    this.#wasComplete = true;
+    this.#completed ??= new WeakSet(counted);
     return undefined;
   }
 

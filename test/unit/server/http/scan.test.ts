@@ -1,6 +1,7 @@
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect } from 'chai';
 import { openApi } from '../../../../src/server/http/openapi.ts';
+import { Tables } from '../../../../src/server/tables.ts';
 import { type Answer, ask, encodeBytes } from '../../../support/http-client.ts';
 import { HeldLog, type NodeOptions, startNode, startReadyNode, type TestNode } from '../../../support/http-node.ts';
 import { until } from '../../../support/until.ts';
@@ -231,6 +232,19 @@ describe('GET /rpc/scan', () => {
     Reflect.deleteProperty(indexes!, 'status');
     await until(async () => (await strict()).status === 200);
     expect((await scan()).status).to.equal(200);
+  });
+
+  it('does not make a node fail the strict check while it sorts a table that was added later', async () => {
+    await start();
+    const tables = new Tables([node.table]);
+    expect(tables.whyNotComplete()).to.equal(undefined);
+    const added = await startReadyNode({ orderedIndex: 'unfinished' });
+    try {
+      tables.replace([node.table, added.table], []);
+      expect(tables.whyNotComplete()).to.equal(undefined);
+    } finally {
+      await added.stop();
+    }
   });
 
   it('answers as it is described', async () => {
