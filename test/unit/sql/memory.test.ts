@@ -92,6 +92,16 @@ describe('the memory of DuckDB', function () {
       expect([rounds.length, new Set(rounds)]).to.deep.equal([250_000, new Set(['0'])]);
     });
 
+    it('keeps a copy that is rebuilt before its statement begins', async () => {
+      const tables = await rig.copies.open(['docs'], rig.ask);
+      const { relation, storedNames } = tables.tables[0]!;
+      for (let round = 1; round <= 4; round += 1) await overwrite(round);
+      expect(tables.outdatedBytes()).to.be.above(0);
+      const result = await tables.connection.runAndReadAll(`select count(*), max(${storedNames[0]}) from ${relation}`);
+      expect(result.getRows()[0]!.map(String)).to.deep.equal(['250', '0']);
+      await tables.close();
+    });
+
     it('is taken from those that hold outdated copies when it runs out', async () => {
       const cheap = await open(cheapSql);
       const costly: Result[] = [];
