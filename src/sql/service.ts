@@ -55,6 +55,8 @@ export interface SqlServiceOptions extends MemoryFacts {
 /** The size limit for a statement's text and its parameters together. */
 export const statementBytesMax = 1024 * 1024;
 const parametersMax = 65_535;
+/** A process with open results gives way to other rights only if nobody has read any of them for this long. */
+const givesWayAfterMs = 10_000;
 
 /**
  * Runs SQL in child processes, one for each set of read rights. Every door uses only this class. Its methods reject with a `SqlError`, or
@@ -202,14 +204,23 @@ export class SqlService {
   }
 
   #makeRoom({ processesMax, setting }: Room): void {
-    const idle = [...this.#processes.values()].find(({ jobCount }) => jobCount === 0);
-    if (idle !== undefined) return void idle.end('room');
+    const all = [...this.#processes.values()];
+    const idle = all.find(({ jobCount }) => jobCount === 0) ?? all.find(({ unreadMs }) => unreadMs >= givesWayAfterMs);
+    if (idle !== undefined) return void idle.end('room', displaced(setting));
     throw new SqlError({
       state: '53300',
       message: `Each set of rights needs a SQL process of its own. This node may have ${processesMax}, and none is idle.`,
       hint: `Try again later, or ${setting}.`,
     });
   }
+}
+
+function displaced(setting: string): SqlError {
+  return new SqlError({
+    state: '40001',
+    message: 'The result was closed, because nobody was reading it and a client with other rights needed its process.',
+    hint: `Run the statement again, and read its rows without a pause, or ${setting}.`,
+  });
 }
 
 function shuttingDown(): BitacoraError {

@@ -69,10 +69,12 @@ export class Job implements JobEvents {
   #isRunning = false;
   #isCopying = false;
   #usedMs = 0;
+  #readAtMs: number;
   #stopTimer: () => void = () => {};
 
   constructor(options: JobOptions) {
     this.#options = options;
+    this.#readAtMs = options.clock.monotonicMs();
     this.#id = options.process.open(this);
     if (options.signal.aborted) this.#abort();
     else options.signal.addEventListener('abort', this.#abort);
@@ -94,7 +96,9 @@ export class Job implements JobEvents {
    * statement's views have changed. It also works after the job has ended.
    */
   checkRights(): void {
-    const { client, rights } = this.#options;
+    const { client, rights, clock } = this.#options;
+    // This check precedes all rows that the client gets, also those that a door has buffered.
+    this.#readAtMs = clock.monotonicMs();
     try {
       if (client.rights() !== rights)
         throw new BitacoraError('access_denied', 'The rights of the token have changed. Run the statement again.');
@@ -104,6 +108,10 @@ export class Job implements JobEvents {
       this.onEnd(error as Error);
       throw error;
     }
+  }
+
+  get unreadMs(): number {
+    return this.#pending === undefined ? this.#options.clock.monotonicMs() - this.#readAtMs : 0;
   }
 
   /** Aborts when the job has ended, for whatever reason. */

@@ -18,8 +18,10 @@ import { SqlError } from '../sql-error.ts';
 
 export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
-/** The callbacks by which a `SqlProcess` reports events to a job. */
+/** A job as a `SqlProcess` sees it, with the callbacks by which the process reports events. */
 export interface JobEvents {
+  /** How long ago the job's client last asked for rows or got some. It is 0 while a call is under way. */
+  readonly unreadMs: number;
   /** Called when the child process can begin to work on the job's call: the call has left the queue, and the process has finished starting. */
   onRunning(): void;
   /** The call has finished copying tables, so its time limit applies again. */
@@ -96,6 +98,11 @@ export class SqlProcess {
 
   get jobCount(): number {
     return this.#jobs.size;
+  }
+
+  /** How long no client has used any of the jobs. It is infinite if there is no job. */
+  get unreadMs(): number {
+    return Math.min(...[...this.#jobs.values()].map(({ unreadMs }) => unreadMs));
   }
 
   /** Returns the id of a new job. */

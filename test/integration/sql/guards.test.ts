@@ -185,6 +185,20 @@ describe('the guards of SQL', function () {
     expect(await failure(run('select $1', { parameters: ['x'.repeat(2 ** 20)] }))).to.match(/^54000/);
   });
 
+  it('give the only process to other rights once nobody reads its results', async () => {
+    const other = clientWith(() => 'other');
+    const result = await run(manyRows);
+    await clock.pass(9_000);
+    // A door makes this check when its client reads a buffered row.
+    result.checkRights();
+    await clock.pass(9_000);
+    expect(await failure(run('select 1', {}, other))).to.match(/^53300/);
+    await result.next();
+    await clock.pass(10_000);
+    expect(await rows('select 1', {}, other)).to.deep.equal([['1']]);
+    expect(await failure(result.next())).to.match(/^40001 .*other rights/);
+  });
+
   it('kill a process that does not stop, and start another for the next statement', async () => {
     const bystander = await run(manyRows);
     await bystander.next();
