@@ -1,3 +1,9 @@
+import { forgetPositions } from '../embed/streams/saved-positions.ts';
+import { KafkaClient } from '../kafka/client.ts';
+import type { KafkaConnection } from '../kafka/options.ts';
+import { systemClock } from '../runtime/clock.ts';
+import { BitacoraError, FatalError } from '../runtime/errors.ts';
+import { createLogger } from '../runtime/logger.ts';
 import { UsageError } from '../runtime/options/read-options.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { kafkaCommand } from './command.ts';
@@ -36,10 +42,12 @@ export const groupCommands = [
     summary: 'delete consumer groups that have no members',
     takes: 'NAME...',
     flags: {},
+    notes: ['If the group belongs to a stream with "to", that stream then writes all its output again.'],
     async run({ positionals: names, connection }, { note }) {
       for (const group of names) {
         await groups.deleteGroup(connection, group);
         note(`deleted ${group}`);
+        await resetStream(connection, group, note);
       }
     },
   }),
@@ -107,4 +115,21 @@ function describeGroup({ group, type, state, protocol, members, offsets }: group
     parts.push(textTable(['TOPIC', 'PARTITION', 'OFFSET', 'END', 'LAG'], rows));
   }
   return parts.join('\n');
+}
+
+/** Deletes the copy that a stream keeps of its group's offsets. The stream would otherwise continue from that copy. */
+async function resetStream(connection: KafkaConnection, group: string, note: (line: string) => void): Promise<void> {
+  const logger = createLogger('silent', { terminal: false });
+  const kafka = new KafkaClient({ connection, writeTimeoutMs: 10_000, clock: systemClock, logger });
+  try {
+    await forgetPositions(kafka, group);
+  } catch (error) {
+    if (!(error instanceof BitacoraError)) throw error;
+    const problem = `a stream of group "${group}" may still continue where it was; use "groups reset-offsets": ${error.detail}`;
+    // The right to delete a group is enough for this command.
+    if (error.code !== 'log_rejected') throw new FatalError(problem, { cause: error });
+    note(`bitacora: warning: ${problem}`);
+  } finally {
+    await kafka.stop();
+  }
 }

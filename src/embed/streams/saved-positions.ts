@@ -1,3 +1,4 @@
+import type { KafkaClient } from '../../kafka/client.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, RecordSlices, TopicDescription } from '../../kafka/log.ts';
 import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
@@ -19,6 +20,7 @@ interface Saved {
 type TopicIds = Pick<Saved, 'sourceId' | 'targetId'>;
 
 const version = 1;
+const topicSuffix = '-positions';
 const settings = { partitions: 1, maxMessageBytes: 64 * 1024, uncompactedBytesMax: 16 * 1024 * 1024 };
 
 /**
@@ -46,7 +48,7 @@ export class SavedPositions {
     target: TopicDescription,
   ): Promise<SavedPositions | undefined> {
     const ids = { sourceId: source.topicId, targetId: target.topicId };
-    const positions = new SavedPositions(kafka, `${streamName}-positions`, ids);
+    const positions = new SavedPositions(kafka, streamName + topicSuffix, ids);
     return positions.#prepare().then(
       () => positions,
       (error: unknown) => positions.#warnIfRefused(error),
@@ -111,6 +113,19 @@ export class SavedPositions {
         `(offsets.retention.minutes); let it create, read and write that topic: ${error.detail}`,
     );
   }
+}
+
+/** Deletes the saved positions of the stream with this consumer group, if there are any, so that it starts over. */
+export async function forgetPositions(client: KafkaClient, group: string): Promise<void> {
+  if (!group.includes('-to-')) return;
+  const topic = group + topicSuffix;
+  const saved = [...((await client.compactedTopic(topic))?.values ?? [])];
+  // A topic with other records is a user's own.
+  if (!saved.every(([key, { value }]) => /^\d+$/.test(key) && parse(value) !== undefined)) return;
+  const log = client.topic(topic);
+  const forget = (key: string) =>
+    log.append({ partition: 0, key: Buffer.from(key), value: null, timestampMs: Date.now() });
+  await Promise.all(saved.map(([key]) => forget(key))).finally(() => log.stop());
 }
 
 function parse(text: string): Saved | undefined {

@@ -9,6 +9,7 @@ import {
   string,
   type Topology,
 } from '../../../src/embed/embed.ts';
+import { outputOf } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
   abortedTransaction,
@@ -138,6 +139,11 @@ describe(`stream on ${kafkaName}`, function () {
       const start = { groupId: copying().name, topic: orders, partitions: [{ partition: 0, offset: '1' }] };
       await withAdmin(kafka, (admin) => admin.setOffsets(start));
       expect(await outputAfter('third')).to.deep.equal(['first', 'second', 'second', 'third']);
+    });
+
+    it('writes everything again after "bitacora groups delete"', async () => {
+      await outputOf(kafka, ['groups', 'delete', copying().name]);
+      expect(await outputAfter('second')).to.deep.equal(['first', 'first', 'second']);
     });
 
     it('repeats no output of a release that saved no positions, after one run without new records', async () => {

@@ -99,7 +99,7 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'membership/',
   ],
   sql: ['service.ts', 'limits.ts', 'sql-error.ts', 'statement.ts', 'binary-forms.ts'],
-  embed: ['embed.ts'],
+  embed: ['embed.ts', 'streams/saved-positions.ts'],
   console: ['where.js'],
   web: ['types.ts', 'own-writes.ts'],
   server: [
