@@ -1,3 +1,4 @@
+import { BitacoraError } from '../../runtime/errors.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { KeyPlace, OwnedWrite, RowTerms } from '../protocol/operation.ts';
 import type { View } from '../view.ts';
@@ -39,7 +40,7 @@ export class RowHomes {
   needsAgreement({ key, value }: Row, change: RowChange): boolean {
     const { writes, values } = this.#options;
     if (value === undefined || writes.agreement.spelling !== undefined || !dependsOnValue(change)) return false;
-    return this.hasChoice && writes.agreement.whyOldRecords === undefined && values.mayHaveValue(key);
+    return this.hasChoice && !this.#hasTags && writes.agreement.whyOldRecords === undefined && values.mayHaveValue(key);
   }
 
   /** Whether the node has the schema of the agreed spelling, or needs none. */
@@ -59,9 +60,9 @@ export class RowHomes {
   /** Returns the row with the bytes and the partition for this write. */
   aim(found: Row, change: RowChange, view: View): Row {
     if (found.value === undefined) return found;
-    const current = found.spellings[0]?.copy.isLive ? found.spellings[0] : undefined;
-    if (current !== undefined && change.effect !== 'read' && !view.grants(current.key))
-      return { ...found, isForeign: true };
+    const live = found.spellings[0]?.copy.isLive ? found.spellings[0] : undefined;
+    if (live !== undefined && change.effect !== 'read' && !view.grants(live.key)) return { ...found, isForeign: true };
+    const current = live !== undefined && view.has(live.key) ? live : undefined;
     const keepsBytes = found.isElsewhere && dependsOnValue(change) && !isOperation(change);
     const row = keepsBytes ? { ...found, key: current!.key, isElsewhere: false } : found;
     if (!this.areRowsJudged) return row;
@@ -75,11 +76,13 @@ export class RowHomes {
     return { ...this.#atOwnHome(row), isAstray: dependsOnValue(change) || !Buffer.isBuffer(change.key) };
   }
 
-  /** Returns the aimed rows of one atomic request. If they have different homes, each goes to the home of its bytes. */
-  together(rows: readonly Row[]): readonly Row[] {
-    if (rows.length === 1 || rows.every(({ anchor }) => anchor === undefined)) return rows;
-    const homes = new Set(rows.map(({ anchor, key }) => this.#homeOf(anchor ?? key)));
-    return homes.size === 1 ? rows : rows.map((row) => (row.anchor === undefined ? row : this.#atOwnHome(row)));
+  /** Throws `partitions_differ` unless the aimed rows of one atomic request have the same home. */
+  checkTogether(rows: readonly Row[]): void {
+    if (rows.length === 1 || rows.every(({ anchor }) => anchor === undefined)) return;
+    const homes = [...new Set(rows.map(({ anchor, key }) => this.#homeOf(anchor ?? key)))].sort((a, b) => a - b);
+    if (homes.length === 1) return;
+    const detail = `The rows belong to partitions ${homes.join(', ')}, but an atomic batch can only write to one. Nothing was written. Write the rows one by one, or use a topic with one partition.`;
+    throw new BitacoraError('partitions_differ', detail);
   }
 
   /** Returns the terms for the owner of the aimed rows, or undefined if it is to go by bytes. */
@@ -102,14 +105,20 @@ export class RowHomes {
     return { ...tombstone, rows: { isBurial: true, anchor } };
   }
 
+  /** Whether clients choose the partitions of their keys by tags. Their atomic batches rely on the homes of the bytes. */
+  get #hasTags(): boolean {
+    const { homes, replica } = this.#options;
+    return (homes.agreed ?? homes.proposal(replica.partitions ?? 1)).partitioner === 'murmur2-tag';
+  }
+
   #atOwnHome(row: Row): Row {
-    return { ...row, anchor: undefined, judgedIn: this.#homeOf(row.key) };
+    return { ...row, judgedIn: this.#homeOf(row.key) };
   }
 
   #agreedFor(key: Buffer): Buffer | undefined {
     const { writes, values } = this.#options;
     const { spelling } = writes.agreement;
-    return spelling && values.respell(key, spelling);
+    return this.#hasTags ? undefined : spelling && values.respell(key, spelling);
   }
 
   #homeOf(key: Buffer): number {

@@ -186,15 +186,16 @@ export abstract class RowWrites extends Keys {
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
     const { rowHomes } = this.#options;
-    let rows = rowHomes.together(withOneSpellingEach(found, changes));
+    let rows = withOneSpellingEach(found, changes);
     const findAgain = async (): Promise<readonly Row[]> => {
       const finding = this.#find(changes, view, linearizable);
       this.#findingAgain = Promise.allSettled([this.#findingAgain, finding]).then(() => {});
       await this.#findingAgain;
-      return rowHomes.together(withOneSpellingEach(await finding, changes));
+      return withOneSpellingEach(await finding, changes);
     };
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       request.check(rows);
+      rowHomes.checkTogether(rows);
       const planned = rows.map((row, i) => planWrite(row, changes[i]!));
       let result: T;
       try {

@@ -230,6 +230,23 @@ describe('a condition on a row with several spellings', () => {
     }
   });
 
+  it('refuses an atomic batch whose bytes share a partition, if its rows do not', async () => {
+    await start(4);
+    const items = Array.from({ length: 200 }, (_, item) => 1_000 + item);
+    const [inAgreed, inOther] = [
+      (item: number) => `{"shop":"s","item":${item}}`,
+      (item: number) => `{"item":${item},"shop":"s"}`,
+    ];
+    const item = items.find(
+      (each) => homeOf(inOther(each)) === homeOf(other) && homeOf(inAgreed(each)) !== homeOf(agreed),
+    )!;
+    const writes = [other, inOther(item)].map((key) => ({ key: bytes(key), value: bytes('v') }));
+    expect([await outcomeOf(sender.writes.all(writes, 'applied')), await stored()]).to.deep.equal([
+      'partitions_differ',
+      [],
+    ]);
+  });
+
   it('goes by bytes, and places no key outside its home, while a node has an older release', async () => {
     await start(4);
     nodes[0]!.judgesRows = false;
