@@ -123,7 +123,7 @@ export class CopyRig {
     try {
       return await seenIn(open);
     } finally {
-      open.close();
+      await open.close();
     }
   }
 

@@ -117,8 +117,9 @@ export class SavedPositions {
 
 /** Deletes the saved positions of the stream with this consumer group, if there are any, so that it starts over. */
 export async function forgetPositions(client: KafkaClient, group: string): Promise<void> {
-  if (!group.includes('-to-')) return;
   const topic = group + topicSuffix;
+  // A group's name may have characters that Kafka refuses in a topic's.
+  if (!group.includes('-to-') || !/^[\w.-]{1,249}$/.test(topic)) return;
   const saved = [...((await client.compactedTopic(topic))?.values ?? [])];
   // A topic with other records is a user's own.
   if (!saved.every(([key, { value }]) => /^\d+$/.test(key) && parse(value) !== undefined)) return;

@@ -231,7 +231,7 @@ describe('the copy of a table for SQL', () => {
     }
     for (const [i, open] of opens.entries()) {
       expect((await seenIn(open, i % 2)).rows.map(({ n }) => n)).to.deep.equal(['1']);
-      open.close();
+      await open.close();
     }
   });
 
@@ -250,7 +250,7 @@ describe('the copy of a table for SQL', () => {
     const open = (name = 't') => rig.copies.open([name], rig.ask);
     await rig.see(undefined, 'other');
     const first = await open();
-    first.close(true);
+    await first.close(true);
     const second = await open('other');
     expect(second.connection).to.equal(first.connection);
     // The first change comes while a transaction is in use, and the second while one is kept.
@@ -258,14 +258,14 @@ describe('the copy of a table for SQL', () => {
     for (const n of ['2', '3']) {
       topic.write('k0', `{"n":${n}}`);
       await rig.see();
-      if (earlier === second) earlier.close(true);
+      if (earlier === second) await earlier.close(true);
       earlier = await open();
       expect((await seenIn(earlier)).rows[0]!.n).to.equal(n);
-      earlier.close(true);
+      await earlier.close(true);
     }
-    (await open()).close();
+    await (await open()).close();
     const last = await open();
-    last.close();
+    await last.close();
     expect(last.connection).not.to.equal(earlier.connection);
   });
 
@@ -299,7 +299,7 @@ describe('the copy of a table for SQL', () => {
     topic.log.releaseReader();
     const open = await waiting;
     expect(keysOf(await seenIn(open))).to.deep.equal(['k']);
-    open.close();
+    await open.close();
   });
 
   it('begins again with a recreated topic, and is refused until that is read', async () => {
@@ -386,7 +386,7 @@ describe('the copy of a table for SQL', () => {
     const numbered = `select ${storedNames.map((name, i) => `${name} c${i + 1}`)} from ${relation}`;
     const counts = `select count(*), count(c300), count(*) filter (${isRight}) from (${numbered})`;
     expect((await open.connection.runAndReadAll(counts)).getRows()).to.deep.equal([[8_000n, 26n, 26n]]);
-    open.close();
+    await open.close();
     expect(counter.steps).to.equal(2);
   });
 
