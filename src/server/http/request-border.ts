@@ -25,6 +25,15 @@ function executeAndRemember(this: Parser, bytes: Buffer): number | Error {
 }
 
 /**
+ * Whether the parser has ended a chunked request with `Upgrade` at its head. It does that if a tab follows "chunked",
+ * and the request's headers do not show the tab. `bytes` begin in the head or earlier, and end with the request.
+ */
+function lacksChunks({ headers, rawTrailers }: IncomingMessage, bytes: Buffer): boolean {
+  if (headers.upgrade === undefined || !/chunked$/i.test(headers['transfer-encoding'] ?? '')) return false;
+  return rawTrailers.length === 0 && !/\n0+(;.*)?\r\n\r\n$/.test(bytes.toString('latin1'));
+}
+
+/**
  * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no byte of the next has arrived. Only then
  * may `PlainReads` answer the next request without node:http.
  *
@@ -103,6 +112,11 @@ export class RequestBorder {
     if (taken !== piece.length && !isComplete) {
       // From a request with `Upgrade` to the end of the next head, the parser reports no error. It only stops early.
       refuseMalformed(new Error('The parser has stopped inside a request.'), this.#socket);
+      return piece.length;
+    }
+    if (this.#begun > 0 && isComplete && lacksChunks(this.#last!, piece.subarray(0, taken))) {
+      // This closes the connection, and keeps the handler from getting an empty body.
+      this.#last!.destroy(new Error('The parser has ignored the Transfer-Encoding.'));
       return piece.length;
     }
     if (this.#begun > 0) this.#isWhole = this.#endsWithRequest(piece.subarray(0, taken), wasWhole);

@@ -44,6 +44,8 @@ describe('a request behind one that offers an Upgrade', () => {
     'no body': offeringRead,
     'a body': `PUT /rpc?key=a HTTP/1.1\r\n${offer}Content-Length: 2\r\n\r\nab`,
     chunks: `PUT /rpc?key=a HTTP/1.1\r\n${offer}Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\n0\r\n\r\n`,
+    'only a last chunk': `PUT /rpc?key=a HTTP/1.1\r\n${offer}Transfer-Encoding: chunked\r\n\r\n00;x=y\r\n\r\n`,
+    trailers: `PUT /rpc?key=a HTTP/1.1\r\n${offer}Transfer-Encoding: chunked\r\n\r\n0\r\nX: y\r\n\r\n`,
   };
   for (const [name, first] of Object.entries(firsts)) {
     it(`is answered as it was sent, wherever the reads end, if the offer has ${name}`, async () => {
@@ -93,6 +95,15 @@ describe('a request behind one that offers an Upgrade', () => {
       expect(node.log.appends).to.equal(appends);
     });
   }
+
+  it('is not run, and nothing is written, if the parser ignores the chunks of the offer because of a tab', async () => {
+    const { appends } = node.log;
+    for (const method of ['PUT', 'DELETE']) {
+      const bytes = `${method} /rpc?key=b HTTP/1.1\r\n${offer}Transfer-Encoding: chunked\t\r\nX: 0\r\n\r\n${deletion}`;
+      for (let at = 1; at < bytes.length; at += 1) await connectionWith(bytes.slice(0, at), bytes.slice(at)).closed();
+    }
+    expect(node.log.appends).to.equal(appends);
+  });
 
   it('finds the connection closed at the port for metrics of the commands', async () => {
     const server = metricsServer(node.metrics).listen(0, '127.0.0.1');
