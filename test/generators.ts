@@ -54,6 +54,7 @@ export const generators: Readonly<Record<string, Generator>> = {
       'TEST_SEED=',
     ),
   },
+  spellings: { choices: each(named('integration', 'cluster/spellings'), embedded) },
   'cluster-faults': { choices: titled([clusterFaults], clusterFaultTitles) },
   'redis-faults': {
     choices: titled(named('nightly', 'redis-faults'), [
