@@ -1,7 +1,7 @@
 export interface TokenOptions {
   /**
-   * Returns the token of the user who is logged in now, or nothing if nobody is. The client calls it for each request
-   * and for each message of live queries, so it should return a stored token while that is valid.
+   * Returns the token of the user who is logged in now, or nothing if nobody is. The client calls it for each request,
+   * after each read, and for each message of live queries. So it should return a stored token while that is valid.
    */
   readonly currentToken?: (() => MaybeToken | Promise<MaybeToken>) | undefined;
   /**

@@ -59,7 +59,7 @@ interface Answer {
   readonly body: unknown;
   /** How far the node had read the table: each partition for a query, and only the key's for a look-up. */
   readonly position: string;
-  /** The topic behind a view, or a table's topic if that has another name than the table. */
+  /** The topic of a write or behind a view, or a table's topic if that has another name than the table. */
   readonly topic: string | undefined;
 }
 
@@ -163,10 +163,12 @@ export class Table<T, R = AnyRelated> {
       return answer;
     };
     try {
-      const answer = await withTimeout(timeoutMs, signal, read);
-      // A later call may have found another user meanwhile.
-      if (connection.logins.followsUser) onLogin(connection.logins.latest!);
-      return answer.body;
+      return await withTimeout(timeoutMs, signal, async (limited) => {
+        const answer = await read(limited);
+        // The user may have changed while the response was on its way.
+        if (connection.logins.followsUser) onLogin(await connection.logIn(limited));
+        return answer.body;
+      });
     } catch (error) {
       throw signal?.aborted ? signal.reason : error;
     }
@@ -221,8 +223,9 @@ export class Table<T, R = AnyRelated> {
       // `unavailable`.
       if (earlier !== undefined) await unlessAborted(earlier, limited).catch(() => {});
       const { count } = ownWrites;
-      const written = (await this.#call(() => request, limited)).body as Written;
-      ownWrites.add(written.topic ?? this.#name, written.partition, written.offset + 1, count);
+      const answer = await this.#call(() => request, limited);
+      const written = answer.body as Written;
+      ownWrites.add(answer.topic ?? written.topic ?? this.#name, written.partition, written.offset + 1, count);
       this.#advance(`${written.partition}:${written.offset + 1}${topicSuffix(written)}`);
       return written;
     });

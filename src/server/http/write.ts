@@ -95,13 +95,14 @@ function isRaw(contentType: string | undefined): boolean {
   return contentType !== undefined && /^application\/octet-stream *(;|$)/i.test(contentType);
 }
 
+/** Sends the response to a write. `Bitacora-Topic` tells a client that names no table which views must show the write. */
 function sendWritten({ api, table, request, response }: Call, written: Written): void {
   const { partition, offset, timestampMs } = written;
   const topic = namedTopic(table);
   const fields =
     `Content-Type: application/json; charset=utf-8\r\nBitacora-Partition: ${partition}\r\nBitacora-Offset: ${offset}\r\n` +
     `Bitacora-Timestamp: ${timestampMs}\r\nBitacora-Position: ${formatPosition(partition, offset + 1, topic)}\r\n` +
-    `ETag: ${versionTag(written, topic)}\r\n`;
+    `ETag: ${versionTag(written, topic)}\r\nBitacora-Topic: ${table.topic}\r\n`;
   api.responses.send(request, response, 200, fields, `${writtenJson(table, written)}\n`);
 }
 

@@ -2,6 +2,7 @@ import { mock } from 'node:test';
 import { expect } from 'chai';
 import { type Client, connect } from '../../../src/client/client.ts';
 import { NamedView } from '../../../src/formats/query/named-view.ts';
+import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { AvroServer } from '../../../src/server/avro/avro-server.ts';
 import { Tables } from '../../../src/server/tables.ts';
@@ -87,7 +88,8 @@ for (const { what, name, writtenAs } of cases) {
       expect((await view.groups({ by: ['n'] }).next()).value).to.equal(undefined);
     });
 
-    it("includes the write in the web client's views and included rows", async () => {
+    /** Returns a client that writes at `ahead` and reads at `behind`, and the consistency of each request. */
+    function webClient() {
       const send = fetch;
       const levels: unknown[] = [];
       mock.method(globalThis, 'fetch', (address: string, options: RequestInit) => {
@@ -96,7 +98,11 @@ for (const { what, name, writtenAs } of cases) {
         levels.push(url.searchParams.get('consistency'));
         return send(url, options);
       });
-      const db = connectWeb({ url: `http://127.0.0.1:${ahead.port}` });
+      return { db: connectWeb({ url: `http://127.0.0.1:${ahead.port}` }), levels };
+    }
+
+    it("includes the write in the web client's views and included rows", async () => {
+      const { db, levels } = webClient();
       const [writer, view] = [db.table(writtenAs), db.table('all')];
       await writer.put('k', { n: 1 });
       expect(await view.get('k', { consistency: 'local' })).to.equal(undefined);
@@ -105,12 +111,22 @@ for (const { what, name, writtenAs } of cases) {
       expect((await view.get('k'))?.value).to.deep.equal({ n: 2 });
       await writer.put('k', { n: 4 });
       expect((await view.query({})).entries[0]?.value).to.deep.equal({ n: 4 });
-      // A view's reads need no answer from Kafka if the write has told its topic.
-      expect(levels.includes('linearizable')).to.equal(writtenAs === undefined);
+      // A view's reads need no answer from Kafka, because each write has told its topic.
+      expect(levels).not.to.include('linearizable');
       await writer.put('k', { n: 3 });
       expect((await db.table('orders').get('o', { include }))?.included).to.deep.equal({ person: { n: 3 } });
       await writer.delete('k');
       expect(await view.get('k')).to.equal(undefined);
+    });
+
+    it("includes the write in the web client's look-up of a row that lay in another partition", async () => {
+      const { db } = webClient();
+      const key = Buffer.from('k');
+      const partition = (partitioners.murmur2(key, 3) + 1) % 3;
+      await ahead.log.append({ partition, key, value: Buffer.from('{"n":1}'), timestampMs: ahead.clock.nowMs() - 1 });
+      expect((await db.table('all').get('k', { consistency: 'linearizable' }))?.partition).to.equal(partition);
+      await db.table(writtenAs).put('k', { n: 2 });
+      expect((await db.table('all').get('k'))?.value).to.deep.equal({ n: 2 });
     });
   });
 }

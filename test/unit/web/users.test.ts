@@ -141,15 +141,20 @@ describe('the web client, when the user changes', () => {
     expect(await all().get('bo')).to.equal(undefined);
   });
 
-  it("returns no late response of the former user after the new user's", async () => {
+  it('returns no late response of the former user, although the page makes no further request', async () => {
     const mine = connect({ url, currentToken }).table('mine');
-    const holding = holdResponse();
-    const late = codeOf(mine.query({}));
-    const letGo = await holding;
-    user = bo;
-    expect(keysOf(await mine.query({}))).to.equal('s');
-    letGo();
-    expect(await late).to.equal('user_changed');
+    for (const [next, outcome] of [
+      [ana, 'no error'],
+      [bo, 'user_changed'],
+      [undefined, 'user_changed'],
+    ] as const) {
+      const holding = holdResponse();
+      const late = codeOf(mine.query({}));
+      const letGo = await holding;
+      user = next;
+      letGo();
+      expect(await late).to.equal(outcome);
+    }
   });
 
   it('takes any other token that is no JWT for another user', async () => {
