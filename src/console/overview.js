@@ -83,7 +83,9 @@ export function overview({ tables: all, members, troubles }, { traffic, queries,
             queryState(recentOf(queries, table)),
             progress && progressOf(progress),
             reason !== undefined && h('p.reason', reason),
-            skipped && h('p.reason', h('span.warn', `Skipped ${skipped.summary}.`), ` ${skipped.advice}`),
+            skipped &&
+              !troubles.some((each) => each.code === 'table_empty' && each.table === table) &&
+              h('p.reason', h('span.warn', `Skipped ${skipped.summary}.`), ` ${skipped.advice}`),
             swap && h('p.reason', `Switching to ${swap.topic}`),
           ],
           keys === undefined ? '–' : count(keys),

@@ -240,9 +240,9 @@ export class Table implements Service {
     return this.#parts.homes.of(key, this.check(key));
   }
 
-  /** Returns how many keys have a value, including expired ones that are not removed yet. Returns undefined if only a scan can tell. */
+  /** Returns how many rows have a value, including expired ones that are not removed yet. Returns undefined if only a scan can tell. */
   count(): number | undefined {
-    return this.shard === undefined && this.replica.hasCaughtUp ? this.store.size.values : undefined;
+    return this.shard === undefined && this.replica.hasCaughtUp ? this.rowCount : undefined;
   }
 
   /** Returns how many rows this node keeps, including expired ones that are not removed yet. */
@@ -260,7 +260,8 @@ export class Table implements Service {
    * also returns undefined with SHARD, with ORDERED_INDEX=off, or before the node has caught up. The table may still have keys then, which a scan can find.
    */
   randomKey(): string | undefined {
-    return this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
+    const key = this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
+    return key !== undefined && this.keys.finder?.index.isSuperseded(Buffer.from(key, 'latin1')) ? undefined : key;
   }
 
   get expiring(): Readonly<TableParts['replica']['sweeper']['expiring']> {

@@ -33,9 +33,10 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
   }
   // With the option TYPE, fetch the values too. The filter needs each key's content type, and with SHARD, other nodes send that only with the value.
   const range = { prefix: glob?.prefix, after, limit: Math.min(limit, scanLimitMax), keysOnly: type === undefined };
-  const page = (await (await table.scans.bytes(range, local)).first())();
+  const { scans } = table;
+  const page = (await (await scans.bytes(range, local)).first())();
   const typed = page.entries.flatMap(([key, value]) =>
-    type === undefined || typeOf(value) === type ? [key.toString('latin1')] : [],
+    (type === undefined || typeOf(value) === type) && !scans.isOutdated(key) ? [key.toString('latin1')] : [],
   );
   const found = glob === undefined ? typed : await glob.select(typed);
   return [page.after === undefined ? '0' : cursors.keep(page.after, cursor), found];
@@ -45,7 +46,7 @@ async function keys({ table, args }: Call): Promise<Reply> {
   const glob = globOf(args[0]!);
   let bytes = 0;
   const found: string[] = [];
-  for await (const page of keyPages(table, local, glob.prefix)) {
+  for await (const page of rowPages(table, glob.prefix)) {
     for (const key of await glob.select(page.map((each) => each.toString('latin1')))) {
       bytes += key.length + keyOverheadBytes;
       if (bytes > resultBytesMax) {
@@ -59,14 +60,14 @@ async function keys({ table, args }: Call): Promise<Reply> {
 
 async function countKeys(table: TableApi): Promise<Reply> {
   let count = 0;
-  for await (const page of keyPages(table, local)) count += page.length;
+  for await (const page of rowPages(table)) count += page.length;
   return count;
 }
 
 async function drawKey(table: TableApi): Promise<Reply> {
   let count = 0;
   let drawn: Reply = null;
-  for await (const page of keyPages(table, local)) {
+  for await (const page of rowPages(table)) {
     count += page.length;
     drawn = page[Math.floor(Math.random() * count)]?.toString('latin1') ?? drawn;
   }
@@ -97,7 +98,13 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
   return ok;
 }
 
-/** Yields all keys with the prefix, in pages. Other requests can run between the pages. */
+/** Yields the keys with the prefix in pages, without the outdated spellings of rows. */
+async function* rowPages(table: TableApi, prefix?: Buffer): AsyncGenerator<Buffer[], void> {
+  const { scans } = table;
+  for await (const page of keyPages(table, local, prefix)) yield page.filter((key) => !scans.isOutdated(key));
+}
+
+/** Yields all stored keys with the prefix, in pages. Other requests can run between the pages. */
 async function* keyPages(table: TableApi, level: Consistency, prefix?: Buffer): AsyncGenerator<Buffer[], void> {
   const scan = await table.scans.bytes({ prefix, keysOnly: true }, level);
   for await (const entries of scan.all()) yield entries.map(([key]) => key);

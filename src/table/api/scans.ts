@@ -63,6 +63,11 @@ export class ScanApi extends ApiGroup {
     return rangeScan(this.rights, await this.table.scan(consistency), checked);
   }
 
+  /** Whether a listed key is known to be an outdated spelling, so that a read by it does not return its stored value. */
+  isOutdated(key: Buffer): boolean {
+    return this.table.keys.finder?.index.isSuperseded(key) ?? false;
+  }
+
   /** Lists each row once. */
   async rows(range: RowRange, consistency: Consistency): Promise<RangeScan> {
     const { table } = this;

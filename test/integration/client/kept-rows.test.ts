@@ -47,6 +47,7 @@ describe(`a table that keeps only rows, at the Avro and Redis ports, with ${kafk
     expect(await redis.hgetall('42')).to.deep.equal({ ...row, id: '42', attrs: '{"color":"red"}' });
     const [, keys] = await redis.scan(0, 'COUNT', 100);
     expect((await redis.mget(keys)).map((json) => parsed(json).id)).to.include.members(ids);
+    expect([await redis.dbsize(), (await redis.keys('*')).length]).to.deep.equal([keys.length, keys.length]);
   });
 
   it('serves rows to the client', async () => {
