@@ -134,7 +134,8 @@ export const troubleTable = {
   config_file_ignored: {
     severity: 'error',
     title: 'CONFIG_FILE has changed but cannot be used',
-    advice: 'Correct the file. The node’s log says what is wrong with it.',
+    advice:
+      'Correct the file. The node’s log says what is wrong with it.',
   },
   restart_needed: {
     severity: 'warning',
@@ -144,7 +145,8 @@ export const troubleTable = {
   access_file_ignored: {
     severity: 'error',
     title: 'ACCESS_FILE has changed but cannot be used, so removed tokens still work',
-    advice: 'Correct the file. The node’s log says what is wrong with it, and so does "bitacora config check" with the node’s settings.',
+    advice:
+      'Correct the file. The node’s log says what is wrong with it, and so does "bitacora config check" with the node’s settings.',
   },
   certificate_ignored: {
     severity: 'error',
@@ -154,7 +156,8 @@ export const troubleTable = {
   credentials_ignored: {
     severity: 'error',
     title: 'The files with the login to Kafka or to the schema registry have changed but cannot be used',
-    advice: 'Correct the files. The node’s log says what is wrong with them, and so does "bitacora config check" with the node’s settings.',
+    advice:
+      'Correct the files. The node’s log says what is wrong with them, and so does "bitacora config check" with the node’s settings.',
   },
   issuer_keys_unavailable: {
     severity: 'error',
