@@ -134,8 +134,7 @@ export const troubleTable = {
   config_file_ignored: {
     severity: 'error',
     title: 'CONFIG_FILE has changed but cannot be used',
-    advice:
-      'Correct the file. The node’s log says what is wrong with it.',
+    advice: 'Correct the file. The node’s log says what is wrong with it.',
   },
   restart_needed: {
     severity: 'warning',
