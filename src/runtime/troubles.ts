@@ -4,7 +4,7 @@ interface Kind {
   /** An `error` means that something fails or is ignored now. A `warning` is only a risk, so `bitacora status` shows it as a note. */
   readonly severity: 'error' | 'warning';
   readonly title: string;
-  /** What to do, in plain text. A part that knows more gives its own advice instead. */
+  /** This plain text tells the operator what to do. The code that reports the trouble may replace it with more specific advice. */
   readonly advice: string;
 }
 
@@ -181,7 +181,7 @@ export interface Trouble {
   readonly severity: Kind['severity'];
   /** The name of the table. It is absent if the trouble concerns the whole node. */
   readonly table?: string;
-  /** What is wrong, in whole sentences. */
+  /** The message tells the operator what is wrong, in whole sentences. */
   readonly problem: string;
   readonly advice: string;
 }

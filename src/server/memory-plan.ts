@@ -57,7 +57,7 @@ export class MemoryPlan {
     const list = parts.map(([name, bytes]) => `${inMiB(bytes)} for ${name}`).join(', ');
     logger.warn(
       `this node may take ${inMiB(totalBytes)} MiB of memory, but its container or machine has ${inMiB(machineBytes)} MiB, ` +
-        `so the system may kill it when the tables grow. The MiB are ${list}. ${adviceFor(fittingBytes, sql)}`,
+        `so the system may kill it when the tables grow. In MiB, the total consists of ${list}. ${adviceFor(fittingBytes, sql)}`,
     );
   }
 }

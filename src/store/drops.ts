@@ -1,4 +1,4 @@
-/** What a store knows of the entries that it has dropped, and of when its tombstones are due. Snapshots save it. */
+/** A store records which entries it has dropped, and when its tombstones are due to be dropped. Snapshots save these facts. */
 export interface Drops {
   /** For each partition, the offset after the highest one that the store has dropped. */
   readonly to: number[];

@@ -12,6 +12,8 @@ import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
 import { RowWrites } from './row-writes.ts';
 
+const hasValidLength = ({ length }: Buffer): boolean => length > 0 && length <= keyBytesMax;
+
 /** The `Keys` of a table that identifies keys by their decoded values, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
 export class KeysByValue extends RowWrites {
   override recall(text: Buffer, view: View, { level }: Consistency = local): Buffer | undefined {
@@ -53,8 +55,13 @@ export class KeysByValue extends RowWrites {
     const { index } = finder;
     const isLocal = search.consistency.level === 'local';
     const isEarly = isLocal && !index.wasBuilt && finder.gather === undefined;
-    const areValid = keys.every(({ length }) => length > 0 && length <= keyBytesMax);
-    if (isEarly || !areValid || !this.haveSpellings) return keys.map(rowOfBytes);
+    if (isEarly || !this.haveSpellings) return keys.map(rowOfBytes);
+    if (!keys.every(hasValidLength)) {
+      // An empty or overlong key is read by its bytes. The other keys of the request still find their rows.
+      const valid = keys.filter(hasValidLength);
+      const rows = (valid.length === 0 ? [] : await this.#rowsOfBytes(valid, search)).values();
+      return keys.map((key) => (hasValidLength(key) ? rows.next().value! : rowOfBytes(key)));
+    }
     const soFar = async (): Promise<readonly Row[]> => {
       if (finder.gather !== undefined) return keys.map(rowOfBytes);
       await this.options.reads.reach(search.consistency);

@@ -83,6 +83,17 @@ describe('a condition on a row with several spellings', () => {
         expect([await read(agreed), await read(other)]).to.deep.equal(Array(2).fill(String(winner + 1)));
       });
 
+      it('is read at its latest spelling when the same request has an empty key', async () => {
+        produce(agreed, 'old');
+        produce(other, 'new', 1000);
+        await catchUp();
+        const readings = await owner.reads.readMany([bytes(''), bytes(agreed)], linearizable, 1024);
+        expect(readings.map((reading) => ('found' in reading ? reading.found?.latin1 : undefined))).to.deep.equal([
+          undefined,
+          'new',
+        ]);
+      });
+
       it('sees a plain write that the sender has not read, and keeps its bytes', async () => {
         await nodes[1]!.log.holdReader();
         await put(owner, other, '41');
