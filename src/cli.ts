@@ -1,9 +1,9 @@
 #!/usr/bin/env node
-import { brokerCommand } from './cli/broker-command.ts';
-import { dataCommands } from './cli/data-commands.ts';
+import { dataCommands } from './cli/data/data-commands.ts';
 import { dispatch, withDefault } from './cli/dispatch.ts';
-import { Output } from './cli/output.ts';
-import { startCommand } from './cli/start-command.ts';
+import { brokerCommand } from './cli/operate/broker-command.ts';
+import { startCommand } from './cli/operate/start-command.ts';
+import { Output } from './cli/print/output.ts';
 import { FatalError } from './runtime/errors.ts';
 import { stopSignals } from './runtime/process-end.ts';
 import { printableLines } from './runtime/terminal-text.ts';

@@ -19,7 +19,12 @@ function titled(files: readonly string[], titles: readonly string[]): Suite[] {
 }
 
 /** A unit test joins the long run as soon as it imports a seed, fast-check or the fuzzer. */
-const unit = marked(named('unit', '*'), 'support/seeds.ts', 'support/fast-check.ts', 'support/fuzz.ts');
+const unit = marked(
+  named('unit', '*'),
+  'support/generators/seeds.ts',
+  'support/generators/fast-check.ts',
+  'support/generators/fuzz.ts',
+);
 const unitOf = (...modules: string[]): string[] => unit.filter((file) => modules.includes(file.split('/')[2]!));
 const [unitOfTable, unitOfKafka] = [unitOf('table', 'store'), unitOf('kafka', 'broker')];
 
@@ -30,8 +35,8 @@ const clusterFaultTitles = faultTable.flatMap(({ shownBy }) => shownBy[clusterFa
 export const generators: Readonly<Record<string, Generator>> = {
   'unit-table': { choices: each(unitOfTable) },
   'unit-kafka': { choices: each(unitOfKafka) },
-  'unit-formats': { choices: each(unitOf('formats')) },
-  'unit-rest': { choices: each(without(unit, unitOfTable, unitOfKafka, unitOf('formats'))) },
+  'unit-formats': { choices: each(unitOf('formats', 'query')) },
+  'unit-rest': { choices: each(without(unit, unitOfTable, unitOfKafka, unitOf('formats', 'query'))) },
   combinations: { choices: each(named('model', 'combinations'), once) },
   rights: { choices: each(named('model', 'rights'), once) },
   records: { choices: each(named('model', 'records'), once) },

@@ -2,7 +2,7 @@
 // `--since COMMIT` leaves out the suites whose inputs have not changed. `--list` prints the names as JSON, and runs nothing.
 import { parseArgs } from 'node:util';
 import { groups } from './suites.ts';
-import { memoryFolder } from './support/memory-folder.ts';
+import { memoryFolder } from './support/nodes/memory-folder.ts';
 import { changedSince, isDue } from './support/runner/changes.ts';
 import { runSuites } from './support/runner/run-suites.ts';
 import { surroundings } from './support/runner/surroundings.ts';

@@ -52,7 +52,7 @@ const among = (files: readonly string[], some: readonly string[]): string[] => w
 
 const unitOfKafka = named('unit', 'broker/*', 'kafka/*');
 const unitOfTable = named('unit', 'store/*', 'table/*');
-const unitOfServer = named('unit', 'server/*');
+const unitOfServer = named('unit', 'doors/*', 'node/*', 'server/*');
 
 const embedded = 'TEST_BROKER=embedded';
 /** Runs a command on the oldest Node.js that bitacora supports, or on the image's if this process runs the oldest. */
@@ -78,10 +78,10 @@ const storedAndSent = [
   'src/cluster/',
   'src/embed/',
   'src/formats/',
-  'src/server/access/',
-  'src/server/config',
-  'src/server/options.ts',
-  'src/server/tables/',
+  'src/node/',
+  'src/query/',
+  'src/server/config/',
+  'src/server/table-opener.ts',
   'src/store/',
   'src/table/index/',
   'src/table/peers.ts',
@@ -126,7 +126,7 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
       'scripts/',
       'tsconfig',
       'src/cli.ts',
-      'test/support/installation.ts',
+      'test/support/nodes/installation.ts',
     ),
   },
   release: {

@@ -4,9 +4,9 @@ import { kafkaConnection } from '../kafka/settings/kafka-connection.ts';
 import { kafkaOptions } from '../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../kafka/settings/renewal.ts';
 import { type Options, readOptions, takesValue, type ValuesOf } from '../runtime/options/read-options.ts';
-import { type ConfigFile, fileOptions } from '../server/config-file.ts';
-import { options } from '../server/options.ts';
-import type { Output } from './output.ts';
+import { type ConfigFile, fileOptions } from '../server/config/config-file.ts';
+import { options } from '../server/config/options.ts';
+import type { Output } from './print/output.ts';
 
 /** The value of `takes` for a command whose optional argument is the path of a configuration file. The argument then counts as --config-file. */
 export const configFileArgument = '[CONFIG_FILE]';

@@ -2,7 +2,7 @@ import { FatalError } from '../runtime/errors.ts';
 import { readPositionals, suggestion, UsageError, withoutDashedValues } from '../runtime/options/read-options.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { packageVersion } from '../runtime/version.ts';
-import { readWithFile } from '../server/config-file.ts';
+import { readWithFile } from '../server/config/config-file.ts';
 import { type CliContext, type Command, configFileArgument } from './command.ts';
 import { commandHelp, overview } from './help.ts';
 

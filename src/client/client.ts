@@ -9,7 +9,7 @@ import {
   parseGroup,
   type Where,
   whereJson,
-} from '../formats/query/javascript.ts';
+} from '../query/javascript.ts';
 import { getOrAdd } from '../runtime/maps.ts';
 import { OwnWrites, type Reached, WriteCheck } from '../web/own-writes.ts';
 import type { AnyRelated, Include, Including, Strict } from '../web/types.ts';
@@ -70,7 +70,7 @@ import type {
   WrittenData,
 } from './wire/database-data.ts';
 
-export type { Aggregate, Aggregates, Every, Group, Where } from '../formats/query/javascript.ts';
+export type { Aggregate, Aggregates, Every, Group, Where } from '../query/javascript.ts';
 export type { Include } from '../web/types.ts';
 export type { Bytes, OnlyIf } from './arguments.ts';
 export type { TlsOptions } from './connection.ts';

@@ -1,4 +1,4 @@
-import { isPlainObject, type Where, warnOfOption, whereJson } from '../formats/query/javascript.ts';
+import { isPlainObject, type Where, warnOfOption, whereJson } from '../query/javascript.ts';
 
 const example = "such as ['customer', 'lines'] or { lines: { limit: 5 } }";
 /** Limits the nesting of includes, only to stop endless recursion on a circular object. A node allows fewer levels. */

@@ -1,5 +1,5 @@
 // The options and results of the client's methods. client.ts exports all of them, so each is part of the package's API.
-import type { Aggregates, GroupBy, Where } from '../formats/query/javascript.ts';
+import type { Aggregates, GroupBy, Where } from '../query/javascript.ts';
 import type { Bytes, OnlyIf } from './arguments.ts';
 import type { TlsOptions } from './connection.ts';
 

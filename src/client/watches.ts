@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Where, warnOfOptions, whereJson } from '../formats/query/javascript.ts';
+import { type Where, warnOfOptions, whereJson } from '../query/javascript.ts';
 import { Backoff } from '../runtime/clock.ts';
 import { type Bytes, bytesOf, flagOf, optionalBytesOf, withTopic } from './arguments.ts';
 import { CallQueue, type CallQueueOptions } from './call-queue.ts';

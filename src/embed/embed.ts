@@ -1,4 +1,4 @@
-export type { Aggregate, Aggregates, Every, Group, Where } from '../formats/query/javascript.ts';
+export type { Aggregate, Aggregates, Every, Group, Where } from '../query/javascript.ts';
 export { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
 export type { Entry } from './decoded-values.ts';
 export { JsonNumber, type NumberOptions } from './json-numbers.ts';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { mayLoseDigits, parseNumbersAsText, replaceTokens } from '../formats/json/text.ts';
-import { isPlainObject, losesDigits } from '../formats/query/javascript.ts';
+import { isPlainObject, losesDigits } from '../query/javascript.ts';
 
 export interface NumberOptions {
   /**

@@ -1,5 +1,5 @@
-import { type Aggregates, checkOptions, type Group, parseGroup } from '../formats/query/javascript.ts';
-import { parseQuery, type Query } from '../formats/query/query.ts';
+import { type Aggregates, checkOptions, type Group, parseGroup } from '../query/javascript.ts';
+import { parseQuery, type Query } from '../query/query.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { loggerTo } from '../runtime/logger.ts';
 import { type LiveOutcome, LiveResults, type QueryPage, type TableApi } from '../table/api/table-api.ts';

@@ -1,4 +1,5 @@
-import { columnsProblem, indexesProblem } from '../formats/query/index-list.ts';
+import { type TypeList, typesProblem } from '../formats/documents/types/types.ts';
+import { columnsProblem, indexesProblem } from '../query/index-list.ts';
 import {
   type Aggregates,
   checkOptions,
@@ -9,9 +10,8 @@ import {
   warnOfOption,
   warnOfOptions,
   whereJson,
-} from '../formats/query/javascript.ts';
-import type { QueryTexts } from '../formats/query/query.ts';
-import { type TypeList, typesProblem } from '../formats/query/types/types.ts';
+} from '../query/javascript.ts';
+import type { QueryTexts } from '../query/query.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { IndexList } from '../table/table.ts';
 

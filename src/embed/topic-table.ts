@@ -1,9 +1,9 @@
 import { setMaxListeners } from 'node:events';
+import { type TypeList, withTypes } from '../formats/documents/types/types.ts';
 import { plain } from '../formats/format.ts';
-import { type Aggregates, type CheckedBy, type Group, parseGroup, type Where } from '../formats/query/javascript.ts';
-import { parseQuery, type Query, queryLimitMax } from '../formats/query/query.ts';
-import { type TypeList, withTypes } from '../formats/query/types/types.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
+import { type Aggregates, type CheckedBy, type Group, parseGroup, type Where } from '../query/javascript.ts';
+import { parseQuery, type Query, queryLimitMax } from '../query/query.ts';
 import { Backoff, pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, type FatalError } from '../runtime/errors.ts';
 import { Metrics } from '../runtime/metrics.ts';

@@ -3,13 +3,13 @@ import { BitacoraError } from '../runtime/errors.ts';
 import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
 import { type Part, plainText } from './codec.ts';
 import type { DeclaredFields } from './declared.ts';
+import type { Path } from './documents/path.ts';
+import type { Sought, WordBytes } from './documents/sought.ts';
+import type { FieldType } from './documents/types/field-type.ts';
 import type { Field, FieldReader } from './fields/field.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
 import type { KeyValues } from './key-values.ts';
-import type { Path } from './query/path.ts';
-import type { Sought, WordBytes } from './query/sought.ts';
-import type { FieldType } from './query/types/field-type.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 

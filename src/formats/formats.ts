@@ -13,6 +13,7 @@ import {
   utf8Of,
 } from './codec.ts';
 import { ConnectFormat } from './connect/connect-format.ts';
+import { type TypeList, withTypes } from './documents/types/types.ts';
 import { editWith } from './edit.ts';
 import { encodedFormat } from './encodings/encoded-format.ts';
 import { encodingNames, isEncodingName } from './encodings/encodings.ts';
@@ -35,7 +36,6 @@ import { jsonSpelling } from './json-spelling.ts';
 import type { Keep } from './kept/kept-fields.ts';
 import { keepingRows } from './kept/row-keeper.ts';
 import { KeyValues } from './key-values.ts';
-import { type TypeList, withTypes } from './query/types/types.ts';
 import type { SchemaRegistry } from './registry.ts';
 import { RegistryFormat } from './registry-format.ts';
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';

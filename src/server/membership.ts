@@ -10,7 +10,7 @@ import { membersSuffix } from '../runtime/access.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type { FatalError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
-import type { Config } from './config.ts';
+import type { Config } from './config/config.ts';
 
 const zookeeperSessionTimeoutMs = 10_000;
 const defaultClusterName = 'bitacora';

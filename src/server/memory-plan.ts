@@ -2,7 +2,7 @@ import { totalmem } from 'node:os';
 import type { Logger } from '../runtime/logger.ts';
 import { liveResultBytesMax, loginCacheBytesMax, nodeBytes, queryPoolBytes } from '../runtime/memory-limits.ts';
 import type { SqlDemand } from '../sql/service.ts';
-import type { Config } from './config.ts';
+import type { Config } from './config/config.ts';
 
 export interface MemoryPlanOptions {
   readonly config: Pick<Config, 'readThreads' | 'issuers'>;

@@ -7,6 +7,7 @@ import type { Log, TopicDescription } from '../kafka/log.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
 import { partitioners } from '../kafka/partitioner.ts';
 import { loadRecord } from '../kafka/side-topic.ts';
+import type { TableSettings } from '../node/table-settings.ts';
 import { membersSuffix } from '../runtime/access.ts';
 import { systemClock as clock, pause } from '../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../runtime/errors.ts';
@@ -18,7 +19,6 @@ import { maxMessageBytesFor, openTable } from '../table/open-table.ts';
 import { keyBytesMax, type Table } from '../table/table.ts';
 import { SideTopic } from '../table/write/side-topic.ts';
 import { checkValueSize, checkWrittenKey } from '../table/write/write-checks.ts';
-import type { TableSettings } from './table-settings.ts';
 
 export interface TopicLoadOptions
   extends Pick<

@@ -1,7 +1,8 @@
+import { mayHavePlaceholder, unavailableColumns } from '../formats/documents/placeholders.ts';
 import type { Deletions, Format, Keeper, KeptRow, RecordKind, TableFormat } from '../formats/format.ts';
-import { checkKeptQuery, snapshotSettings } from '../formats/kept/kept-fields.ts';
+import { snapshotSettings } from '../formats/kept/kept-fields.ts';
 import { isFailure } from '../formats/kept/row-note.ts';
-import { mayHavePlaceholder, unavailableColumns } from '../formats/query/placeholders.ts';
+import { checkKeptQuery } from '../query/kept-query.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { View } from './view.ts';
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { QueryTexts } from '../formats/query/query.ts';
 import type { TopicDescription } from '../kafka/log.ts';
+import type { QueryTexts } from '../query/query.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
 import type { Consistency } from './consistency.ts';

@@ -1,4 +1,4 @@
-import type { NamedView } from '../formats/query/named-view.ts';
+import type { NamedView } from '../query/named-view.ts';
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Place } from '../runtime/user-limits.ts';

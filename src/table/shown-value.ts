@@ -1,5 +1,5 @@
+import { utf8Of } from '../formats/documents/documents.ts';
 import { asItIs, type Format, type TableFormat } from '../formats/format.ts';
-import { utf8Of } from '../formats/query/documents.ts';
 import type { StoredValue } from '../store/store.ts';
 
 /** A value that has only the fields that a named view shows. It replaces the stored value in the view's results, so that no door gets a hidden field. */

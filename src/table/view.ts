@@ -1,7 +1,7 @@
-import type { BoundView, InnerPath } from '../formats/query/named-view.ts';
-import type { Place } from '../formats/query/order.ts';
-import type { Query } from '../formats/query/query.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
+import type { BoundView, InnerPath } from '../query/named-view.ts';
+import type { Place } from '../query/order.ts';
+import type { Query } from '../query/query.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
 import type { Rows } from '../store/rows.ts';
 import type { StoredValue } from '../store/store.ts';

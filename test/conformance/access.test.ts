@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
 import { type Ended, requireKcat, run } from '../support/conformance/program.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
 
 describe('kcat on an embedded broker with an access file', () => {
   let broker: EmbeddedBroker | undefined;

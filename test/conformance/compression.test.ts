@@ -3,12 +3,12 @@ import { openTable, string } from '../../src/embed/embed.ts';
 import { Brokers } from '../../src/kafka/connection/brokers.ts';
 import { batchesAt } from '../../src/kafka/read/single-fetch.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
-import { program } from '../support/cli-process.ts';
 import { requireKcat, runWell } from '../support/conformance/program.ts';
 import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { silentLogger } from '../support/kafka-log.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { program } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
+import { silentLogger } from '../support/rigs/kafka-log.ts';
 
 const small = 'small '.repeat(100);
 /** Several blocks of LZ4, and compressed in a thread. */

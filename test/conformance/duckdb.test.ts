@@ -1,17 +1,17 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
-import { allGroups } from '../support/all-groups.ts';
-import { runCount } from '../support/counts.ts';
-import { avroSchema, columns, type DecimalRow, encodings, randomRow, textOf } from '../support/decimal-rows.ts';
-import { DuckDb } from '../support/duckdb.ts';
-import { type Exact, exact, exactNumber } from '../support/exact-json.ts';
-import { ask } from '../support/http-client.ts';
-import type { TestNode } from '../support/http-node.ts';
+import { allGroups } from '../support/clients/all-groups.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
+import { runCount } from '../support/generators/counts.ts';
+import { testSeed } from '../support/generators/seeds.ts';
+import { DuckDb } from '../support/judges/duckdb.ts';
+import { type Exact, exact, exactNumber } from '../support/judges/exact-json.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
+import type { TestNode } from '../support/nodes/http-node.ts';
+import { nodeOver } from '../support/nodes/schema-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { nodeOver } from '../support/schema-node.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
-import { testSeed } from '../support/seeds.ts';
+import { avroSchema, columns, type DecimalRow, encodings, randomRow, textOf } from '../support/samples/decimal-rows.ts';
 
 const runs = runCount(1);
 const keyCount = 1_500;

@@ -1,16 +1,16 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
 import { Decimal128, Long, MongoClient, MongoServerError } from 'mongodb';
-import { runCount, testCount } from '../support/counts.ts';
-import { ask } from '../support/http-client.ts';
-import { startReadyNode, type TestNode } from '../support/http-node.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { runCount, testCount } from '../support/generators/counts.ts';
+import { type Members, RandomQueries } from '../support/generators/random-queries.ts';
+import { testSeed } from '../support/generators/seeds.ts';
+import { type Documents, keyCount, MongoDocuments } from '../support/judges/mongo-documents.ts';
+import { GroupTrial } from '../support/judges/mongo-groups.ts';
+import { Mongod } from '../support/judges/mongod.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { type Documents, keyCount, MongoDocuments } from '../support/mongo-documents.ts';
-import { GroupTrial } from '../support/mongo-groups.ts';
-import { Mongod } from '../support/mongod.ts';
+import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { type Members, RandomQueries } from '../support/random-queries.ts';
-import { testSeed } from '../support/seeds.ts';
 
 const runs = runCount(testCount(20));
 const queriesPerRound = 25;

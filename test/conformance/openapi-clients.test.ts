@@ -3,14 +3,14 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { codeBlocks } from '../support/code-blocks.ts';
 import { goFolder } from '../support/conformance/go.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
+import { codeBlocks } from '../support/judges/code-blocks.ts';
 import { briefJvmFlags, javaProgram } from '../support/kafka/java.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const pythonGenerator = 'openapi-python-client==0.29.1';
 const goGenerator = 'github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen';

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { parseQuery } from '../../src/formats/query/query.ts';
-import { testCount } from '../support/counts.ts';
+import { parseQuery } from '../../src/query/query.ts';
 import { Postgres } from '../support/debezium/postgres.ts';
+import { testCount } from '../support/generators/counts.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { QueryBench } from '../support/query-bench.ts';
-import { testSeed as seed } from '../support/seeds.ts';
+import { QueryBench } from '../support/rigs/query-bench.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 
@@ -52,7 +52,7 @@ const startsInSql: Readonly<Record<string, (zone: string) => string>> = {
 
 /**
  * After these changes, PostgreSQL gives some times a start that lies inside another range, or after the time itself. That cannot be for ranges
- * without overlap, so the comparison leaves out so many minutes for these lengths. test/unit/formats/query/ranges.test.ts covers them.
+ * without overlap, so the comparison leaves out so many minutes for these lengths. test/unit/query/ranges.test.ts covers them.
  */
 const overlaps: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   '2025-04-05T15:00Z': { '1h': 30 },

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { findRedis, Redis } from '../bench/peers/redis.ts';
 import { type RedisPyTests, redisPyTests, runRedisPyTests } from '../support/conformance/redis-py.ts';
+import { findRedis, Redis } from '../support/judges/redis-server.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 /** Those of redis-py's tests that use only commands which a node has. */
 const tests: Readonly<Record<string, string>> = {

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { findRedis, Redis } from '../bench/peers/redis.ts';
-import { runCount, testCount } from '../support/counts.ts';
-import { fc } from '../support/fast-check.ts';
+import { runCount, testCount } from '../support/generators/counts.ts';
+import { fc } from '../support/generators/fast-check.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
+import { findRedis, Redis } from '../support/judges/redis-server.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { RedisClient, RedisRig } from '../support/redis/redis-rig.ts';
-import { testSeed as seed } from '../support/seeds.ts';
 
 const numRuns = runCount(testCount(400));
 

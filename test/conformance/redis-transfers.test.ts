@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { Transfers } from '../support/faults/transfers.ts';
+import { testSeed } from '../support/generators/seeds.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { testSeed } from '../support/seeds.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 describe(`Redis clients of three nodes, TEST_SEED=${testSeed}`, function () {
   this.timeout(180_000);

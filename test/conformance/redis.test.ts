@@ -9,8 +9,8 @@ import { briefJvmFlags, javaProgram } from '../support/kafka/java.ts';
 import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { patientWithPeers } from '../support/running-node.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
+import { patientWithPeers } from '../support/nodes/running-node.ts';
 import { until } from '../support/until.ts';
 
 const lettuceFolder = new URL('../support/redis/lettuce/', import.meta.url);

@@ -1,11 +1,11 @@
 import { Agent } from 'node:http';
 import { expect } from 'chai';
-import { runCount, testCount } from '../support/counts.ts';
-import { ask } from '../support/http-client.ts';
-import { startReadyNode, type TestNode } from '../support/http-node.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { runCount, testCount } from '../support/generators/counts.ts';
+import { testSeed } from '../support/generators/seeds.ts';
+import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { testSeed } from '../support/seeds.ts';
-import { putIn } from '../support/table-writes.ts';
+import { putIn } from '../support/rigs/table-writes.ts';
 
 // ICU's collation judges which texts differ only in case and accents. mongodb.test.ts judges `$contains` on arrays and paths.
 

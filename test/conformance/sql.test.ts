@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { isShortForm, runCount, testCount } from '../support/counts.ts';
+import { isShortForm, runCount, testCount } from '../support/generators/counts.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { testSeed as seed } from '../support/seeds.ts';
 import { Judge, type Verdict } from '../support/sql/judge.ts';
 import { Shop, shopTables } from '../support/sql/shop.ts';
 import { Statements } from '../support/sql/statements.ts';

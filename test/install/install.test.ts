@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { runWell } from '../support/conformance/program.ts';
-import { Installation, installTimeoutMs } from '../support/installation.ts';
+import { Installation, installTimeoutMs } from '../support/nodes/installation.ts';
 
 describe('the installed command starts a node, and sets and gets a key', function () {
   this.timeout(installTimeoutMs);

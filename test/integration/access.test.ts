@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
 import { makeCertificate } from '../support/broker/certificate.ts';
 import { kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 describe(`nodes with TLS and access control, on ${kafkaName}`, () => {
   const login = ['-u', `shop:${tokenOf('shop')}`];

@@ -8,13 +8,13 @@ import { metadataApi } from '../../src/kafka/protocol/messages/metadata.ts';
 import { produceApi } from '../../src/kafka/protocol/messages/produce.ts';
 import { batchHeaderBytes, sealBatch, writeBatch } from '../../src/kafka/protocol/record-batch.ts';
 import { WireWriter } from '../../src/kafka/protocol/wire.ts';
-import { type AttackedProcess, processWithstands } from '../support/attack.ts';
 import { onLinuxOnly } from '../support/broker/process-use.ts';
 import { WireClient } from '../support/broker/wire-client.ts';
-import { ask } from '../support/http-client.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { type AttackedProcess, processWithstands } from '../support/judges/attack.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const mebibyte = 1024 * 1024;
 const gzip = 1;

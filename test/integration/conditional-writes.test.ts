@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import type { NodeKind, RunningNode } from '../support/running-node.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
+import type { NodeKind, RunningNode } from '../support/nodes/running-node.ts';
 import { patiently, until } from '../support/until.ts';
 
 const partitions = 3;

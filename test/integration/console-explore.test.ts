@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
-import { expectAccessible } from '../support/accessible.ts';
-import { startBrowser } from '../support/browser.ts';
-import { Explored } from '../support/explored.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, produceRaw } from '../support/kafka/topics.ts';
+import { Explored } from '../support/nodes/explored.ts';
 
 describe(`the console under bitacora explore, on ${kafkaName}`, function () {
   this.timeout(120_000);

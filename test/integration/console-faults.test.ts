@@ -2,12 +2,12 @@ import { readFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import type { Browser, Page, Route } from 'playwright-core';
 import { recordsFormat } from '../../src/formats/records/record-format.ts';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { startBrowser } from '../support/browser.ts';
-import { ask } from '../support/http-client.ts';
-import { HeldLog, startReadyNode, type TestNode } from '../support/http-node.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { ask } from '../support/clients/http-client.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { nodeOver } from '../support/schema-node.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { HeldLog, startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
+import { nodeOver } from '../support/nodes/schema-node.ts';
 
 describe('the console, with odd rows and late responses,', function () {
   this.timeout(240_000);

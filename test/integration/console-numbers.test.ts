@@ -4,11 +4,11 @@ import type { Browser, Page } from 'playwright-core';
 import { tableFormat } from '../../src/formats/formats.ts';
 import { SchemaRegistry } from '../../src/formats/registry.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
-import { startBrowser } from '../support/browser.ts';
-import { ask } from '../support/http-client.ts';
-import { startReadyNode, type TestNode } from '../support/http-node.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
 import { until } from '../support/until.ts';
 
 const value = '{"id":9007199254740993,"huge":1e400,"value":["\\"value\\":1",12.50]}';

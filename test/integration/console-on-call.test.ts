@@ -2,12 +2,12 @@ import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { deferred } from '../../src/runtime/promises.ts';
-import { expectAccessible } from '../support/accessible.ts';
-import { startBrowser } from '../support/browser.ts';
-import { runCli } from '../support/cli-process.ts';
-import { Explored } from '../support/explored.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { Explored } from '../support/nodes/explored.ts';
 import { eventually } from '../support/until.ts';
 
 const hourMs = 3_600_000;

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/browser.ts';
+import { startBrowser } from '../support/clients/browser.ts';
 import { kafkaName, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { produceRaw } from '../support/kafka/topics.ts';
-import { adaId, startRelatedTables } from '../support/related-tables.ts';
-import { messagesOf } from '../support/twelve-topics.ts';
+import { adaId, startRelatedTables } from '../support/samples/related-tables.ts';
+import { messagesOf } from '../support/samples/twelve-topics.ts';
 
 describe(`related rows and kept rows in the console, on ${kafkaName}`, function () {
   this.timeout(60_000);

@@ -1,13 +1,13 @@
 import { readFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import type { Browser, Page, Request } from 'playwright-core';
-import { AccessFile, basic } from '../support/access-file.ts';
-import { expectAccessible } from '../support/accessible.ts';
-import { startBrowser } from '../support/browser.ts';
-import { ask } from '../support/http-client.ts';
-import { startReadyNode, type TestNode } from '../support/http-node.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { batchOf, products } from '../support/products.ts';
+import { AccessFile, basic } from '../support/nodes/access-file.ts';
+import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
+import { batchOf, products } from '../support/samples/products.ts';
 import { eventually } from '../support/until.ts';
 
 describe('rows in the console', function () {

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { AccessFile, basic, tokenOf } from '../support/access-file.ts';
-import { expectAccessible } from '../support/accessible.ts';
-import { startBrowser } from '../support/browser.ts';
-import { ask } from '../support/http-client.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { type SlowNode, startSlowNode } from '../support/slow-node.ts';
+import { AccessFile, basic, tokenOf } from '../support/nodes/access-file.ts';
+import { type SlowNode, startSlowNode } from '../support/nodes/slow-node.ts';
 
 describe("queries on the console's overview", function () {
   this.timeout(120_000);

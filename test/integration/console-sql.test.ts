@@ -1,14 +1,14 @@
 import { readFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { expectAccessible } from '../support/accessible.ts';
-import { startBrowser } from '../support/browser.ts';
-import { ConfiguredNodes } from '../support/configured-nodes.ts';
-import { Explored } from '../support/explored.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, openTransaction, produceRaw } from '../support/kafka/topics.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { ConfiguredNodes } from '../support/nodes/configured-nodes.ts';
+import { Explored } from '../support/nodes/explored.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { until } from '../support/until.ts';
 
 const markup = '<img src=x onerror=alert(1)>';

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/browser.ts';
-import { runCli } from '../support/cli-process.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
+import { startBrowser } from '../support/clients/browser.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 
 describe(`the console and bitacora status while tables change, on ${kafkaName}`, function () {
   this.timeout(90_000);

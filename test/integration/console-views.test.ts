@@ -1,13 +1,13 @@
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { AccessFile, linesOf, tokenOf } from '../support/access-file.ts';
-import { expectAccessible } from '../support/accessible.ts';
-import { startBrowser } from '../support/browser.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
-import { TestIssuer } from '../support/issuer.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { TestIssuer } from '../support/fakes/issuer.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
+import { AccessFile, linesOf, tokenOf } from '../support/nodes/access-file.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 
 const config = `
 tables:

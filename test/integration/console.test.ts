@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import type { Browser, BrowserContext, Locator, Page } from 'playwright-core';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { expectAccessible } from '../support/accessible.ts';
-import { startBrowser } from '../support/browser.ts';
-import { HeldLog, startNode } from '../support/http-node.ts';
+import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, orSkip, ownKafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { HeldLog, startNode } from '../support/nodes/http-node.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { patiently, until } from '../support/until.ts';
 
 describe(`the console in Chromium, on ${kafkaName}`, function () {

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { onLinuxOnly } from '../support/broker/process-use.ts';
+import { seededBytes } from '../support/generators/seeds.ts';
+import { checksLimits } from '../support/judges/limits.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { checksLimits } from '../support/limits.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { seededBytes } from '../support/seeds.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const value = 'x'.repeat(16_000);
 const batchKeys = 50;

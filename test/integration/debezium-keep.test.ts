@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
+import { EventStream } from '../support/clients/event-stream.ts';
 import type { Row } from '../support/debezium/shop/answers.ts';
 import { recordedShop } from '../support/debezium/shop/recorded-shop.ts';
 import type { Shop } from '../support/debezium/shop/shop.ts';
 import { ShopNode } from '../support/debezium/shop/shop-node.ts';
 import { type TableName, tableNames } from '../support/debezium/shop/tables.ts';
-import { EventStream } from '../support/event-stream.ts';
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { ignoreTimeout, until } from '../support/until.ts';
 

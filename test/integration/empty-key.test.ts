@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { outputOf } from '../support/cli-process.ts';
-import { sampleSchemas } from '../support/encoded-samples.ts';
 import { Cluster } from '../support/model/cluster.ts';
 import type { Query } from '../support/model/doors.ts';
 import { historyAt } from '../support/model/histories.ts';
 import { Stage } from '../support/model/stage.ts';
 import { Topic } from '../support/model/topic.ts';
+import { outputOf } from '../support/nodes/cli-process.ts';
+import { sampleSchemas } from '../support/samples/encoded-samples.ts';
 
 interface Page {
   readonly entries: readonly { readonly value: unknown }[];

@@ -4,7 +4,7 @@ import { connect } from '../../src/client/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName, withAdmin } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 describe(`the memory of a node, on ${kafkaName}`, () => {
   let kafka: Kafka;

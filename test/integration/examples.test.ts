@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { json, openTable, type StreamStatus } from '../../src/embed/embed.ts';
-import { CliProcess } from '../support/cli-process.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { CliProcess } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 const pathOf = (name: string) => fileURLToPath(new URL(`../../examples/${name}`, import.meta.url));

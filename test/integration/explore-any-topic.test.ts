@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import kafkajs from 'kafkajs';
 import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/browser.ts';
-import { Explored } from '../support/explored.ts';
+import { startBrowser } from '../support/clients/browser.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { type OwnKafka, onKafkaOnly, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, produceRaw, withAdmin } from '../support/kafka/topics.ts';
-import { type TwelveTopics, twelveTopics } from '../support/twelve-topics.ts';
+import { Explored } from '../support/nodes/explored.ts';
+import { type TwelveTopics, twelveTopics } from '../support/samples/twelve-topics.ts';
 import { until } from '../support/until.ts';
 
 const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } = kafkajs;

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { noteCheckedWrites } from '../support/faults/fault-run.ts';
+import { testSeed } from '../support/generators/seeds.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { testSeed } from '../support/seeds.ts';
 import { patiently, until } from '../support/until.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };

@@ -8,11 +8,10 @@ import { SchemaRegistry } from '../../src/formats/registry.ts';
 import type { Appended, AppendRecord } from '../../src/kafka/log.ts';
 import { partitioners } from '../../src/kafka/partitioner.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
-import { runCount, testCount } from '../support/counts.ts';
-import { type Answer, ask } from '../support/http-client.ts';
-import { HeldLog, startReadyNode, type TestNode } from '../support/http-node.ts';
+import { type Answer, ask } from '../support/clients/http-client.ts';
+import { runCount, testCount } from '../support/generators/counts.ts';
+import { testSeed } from '../support/generators/seeds.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { silentLogger } from '../support/kafka-log.ts';
 import {
   javaSerializers,
   pythonSerializers,
@@ -20,7 +19,8 @@ import {
   type Serializers,
   type Source,
 } from '../support/laws/serializers.ts';
-import { testSeed } from '../support/seeds.ts';
+import { HeldLog, startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
+import { silentLogger } from '../support/rigs/kafka-log.ts';
 
 const runs = runCount(testCount(2));
 const partitions = 3;

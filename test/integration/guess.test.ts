@@ -7,16 +7,16 @@ import { SchemaRegistry } from '../../src/formats/registry.ts';
 import { KafkaClient } from '../../src/kafka/client.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
 import { type Guess, guessTopic } from '../../src/server/guess/guess-topic.ts';
-import { configOf } from '../support/arguments.ts';
-import { outputOf, runCli } from '../support/cli-process.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { abortedTransaction, createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import { silentLogger } from '../support/kafka-log.ts';
-import { type TwelveTopics, twelveTopics } from '../support/twelve-topics.ts';
+import { configOf } from '../support/nodes/arguments.ts';
+import { outputOf, runCli } from '../support/nodes/cli-process.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { silentLogger } from '../support/rigs/kafka-log.ts';
+import { type TwelveTopics, twelveTopics } from '../support/samples/twelve-topics.ts';
 
 interface Entry {
   readonly key: string;

@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
-import { startBrowser } from '../support/browser.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
+import { startBrowser } from '../support/clients/browser.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { patientWithPeers } from '../support/nodes/running-node.ts';
 import { RedisClient } from '../support/redis/redis-rig.ts';
-import { patientWithPeers } from '../support/running-node.ts';
 
 const kept = {
   traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',

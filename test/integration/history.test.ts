@@ -2,14 +2,14 @@ import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { startBrowser } from '../support/browser.ts';
-import { runCli } from '../support/cli-process.ts';
+import { startBrowser } from '../support/clients/browser.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Cluster, type Environment } from '../support/model/cluster.ts';
 import { historyAt } from '../support/model/histories.ts';
 import { Stage } from '../support/model/stage.ts';
 import { Topic } from '../support/model/topic.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
 import { until } from '../support/until.ts';
 
 describe('the history of a key', function () {

@@ -1,17 +1,17 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { nodeConfig } from '../../src/server/config.ts';
-import { readWithFile } from '../../src/server/config-file.ts';
-import { options } from '../../src/server/options.ts';
-import { AccessFile, basic } from '../support/access-file.ts';
-import { ConfiguredNodes, settledOn, type TablesInFile, tableAt } from '../support/configured-nodes.ts';
-import { wrapped } from '../support/connect-records.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
+import { nodeConfig } from '../../src/server/config/config.ts';
+import { readWithFile } from '../../src/server/config/config-file.ts';
+import { options } from '../../src/server/config/options.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import { withExpiringKeyWaits } from '../support/key-waits.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { AccessFile, basic } from '../support/nodes/access-file.ts';
+import { ConfiguredNodes, settledOn, type TablesInFile, tableAt } from '../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { withExpiringKeyWaits } from '../support/rigs/key-waits.ts';
+import { wrapped } from '../support/samples/connect-records.ts';
 import { until } from '../support/until.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: responses are compared as a whole.

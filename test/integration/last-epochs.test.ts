@@ -5,7 +5,7 @@ import { systemClock as clock } from '../../src/runtime/clock.ts';
 import { batchEpochs, brokersOf, fenced, send } from '../support/kafka/epochs.ts';
 import { kafkaName, onTeardown, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { makeKafkaLog } from '../support/kafka-log.ts';
+import { makeKafkaLog } from '../support/rigs/kafka-log.ts';
 
 describe(`the last epochs of a partition’s producer id on ${kafkaName}`, () => {
   it('get a marker and no data, and the owner writes with the next id', async function () {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { testSeed } from '../support/generators/seeds.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import {
   abortedTransaction,
@@ -7,9 +8,8 @@ import {
   openTransaction,
   produceRaw,
 } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { testSeed } from '../support/seeds.ts';
 
 describe(`a node that starts while a transaction is open, on ${kafkaName}, TEST_SEED=${testSeed}`, () => {
   let kafka: Kafka;

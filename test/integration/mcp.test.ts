@@ -1,19 +1,19 @@
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { limits } from '../../src/server/mcp/answers.ts';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { CliProcess, program, runCli } from '../support/cli-process.ts';
+import { limits } from '../../src/doors/mcp/answers.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { callMessage, McpClient, mcpHeaders, type ToolResult, toolResult } from '../support/clients/mcp.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
-import { Explored } from '../support/explored.ts';
-import { ask } from '../support/http-client.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
-import { TestIssuer } from '../support/issuer.ts';
+import { TestIssuer } from '../support/fakes/issuer.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw, withAdmin } from '../support/kafka/topics.ts';
-import { callMessage, McpClient, mcpHeaders, type ToolResult, toolResult } from '../support/mcp.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { CliProcess, program, runCli } from '../support/nodes/cli-process.ts';
+import { Explored } from '../support/nodes/explored.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 const allTools = ['list_tables', 'describe_table', 'get', 'query', 'history', 'sql'];
@@ -445,7 +445,7 @@ describe(`MCP, on ${kafkaName}`, function () {
         ['query', { table: 'none' }],
       ];
       const stdin = JSON.stringify({ ...server, calls }).replace('"BIG"', bigId);
-      const script = fileURLToPath(new URL('../support/mcp-client.py', import.meta.url));
+      const script = fileURLToPath(new URL('../support/clients/mcp-client.py', import.meta.url));
       const runs: { version: string; tools: string[]; results: { isError: boolean; data: string }[] }[] = JSON.parse(
         (await runWell(python, [script], { stdin, timeoutMs: 300_000 })).stdout,
       );

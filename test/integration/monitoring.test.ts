@@ -11,7 +11,7 @@ import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 interface Rule {

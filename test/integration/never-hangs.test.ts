@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { systemClock, withDeadline } from '../../src/runtime/clock.ts';
-import { program } from '../support/cli-process.ts';
+import { checksLimits } from '../support/judges/limits.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic } from '../support/kafka/topics.ts';
-import { checksLimits } from '../support/limits.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { program } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 /** A process ends within 15 s. On a busy machine, the tests only see that it ends. */

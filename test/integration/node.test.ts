@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { kafkaTools } from '../support/kafka/tools.ts';
 import { abortedTransaction, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };
 

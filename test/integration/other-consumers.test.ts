@@ -2,15 +2,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
 import type { GroupOffset } from '../../src/cli/kafka/groups.ts';
 import { stream } from '../../src/embed/embed.ts';
-import { outputOf } from '../support/cli-process.ts';
-import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
 import {
   describeConsumers,
   type Histories,
   historiesOf,
   jsonLines,
   type OwnedTopic,
-} from '../support/other-consumers.ts';
+} from '../support/judges/other-consumers.ts';
+import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
+import { outputOf } from '../support/nodes/cli-process.ts';
 import { until } from '../support/until.ts';
 
 function ownTools(owned: OwnedTopic): void {

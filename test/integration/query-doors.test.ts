@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { type Client, connect, type QueryOptions } from '../../src/client/client.ts';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { runCli } from '../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { faultOf } from '../unit/client/fault.ts';
 
 const products = {

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { setQuotas } from '../support/kafka/quotas.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 describe(`a node that exceeds a quota of ${kafkaName}`, () => {

@@ -6,13 +6,13 @@ import { connect as connectTls } from 'node:tls';
 import { expect } from 'chai';
 import { createClient } from 'redis';
 import { WebSocket } from 'ws';
-import { AccessFile, basic, linesOf, tokenOf } from '../support/access-file.ts';
 import { makeCertificate } from '../support/broker/certificate.ts';
-import { HttpSocket } from '../support/http-socket.ts';
+import { HttpSocket } from '../support/clients/http-socket.ts';
 import { kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { AccessFile, basic, linesOf, tokenOf } from '../support/nodes/access-file.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 describe(`a node with reader threads, on ${kafkaName}`, () => {
   const folder = mkdtempSync(join(tmpdir(), 'bitacora-threads-'));

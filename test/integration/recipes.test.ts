@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { codeBlocks } from '../support/code-blocks.ts';
 import { runWell } from '../support/conformance/program.ts';
+import { codeBlocks } from '../support/judges/code-blocks.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 

@@ -1,10 +1,9 @@
 import { connect as connectSocket } from 'node:net';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
-import { complaintOf } from '../support/arguments.ts';
-import { runCli } from '../support/cli-process.ts';
-import { ConfiguredNodes } from '../support/configured-nodes.ts';
-import { EventStream } from '../support/event-stream.ts';
+import { EventStream } from '../support/clients/event-stream.ts';
+import { registered, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
+import { allRows, ask, entryOf } from '../support/judges/records.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import {
@@ -17,9 +16,10 @@ import {
   rawRecords,
   withAdmin,
 } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { allRows, ask, entryOf } from '../support/records.ts';
-import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
+import { complaintOf } from '../support/nodes/arguments.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { ConfiguredNodes } from '../support/nodes/configured-nodes.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 describe(`a table of records, on ${kafkaName}`, function () {
   this.timeout(120_000);

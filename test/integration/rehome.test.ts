@@ -3,15 +3,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { partitioners } from '../../src/kafka/partitioner.ts';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { outputOf, runCli } from '../support/cli-process.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { addPartitions, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
-import { patientWithPeers, type RunningNode } from '../support/running-node.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { outputOf, runCli } from '../support/nodes/cli-process.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
+import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/nodes/owners.ts';
+import { patientWithPeers, type RunningNode } from '../support/nodes/running-node.ts';
 
 const compact = { 'cleanup.policy': 'compact' };
 /** Their partition is 0 of three, and 3 of six. */

@@ -1,24 +1,23 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import type { Node } from '../../src/server/node.ts';
-import { storeDigest } from '../support/digest.ts';
+import { storeDigest } from '../support/judges/digest.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { kafkaTools } from '../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { nodeInProcess } from '../support/node-in-process.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { deleteIn, putIn } from '../support/table-writes.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
+import { deleteIn, putIn } from '../support/rigs/table-writes.ts';
 import { patiently, until } from '../support/until.ts';
 
 const compacted = { 'cleanup.policy': 'compact' };
 
-async function untilReady(node: Node): Promise<void> {
-  await until(() => node.tables.first.status().ready, patiently);
+async function untilReady(node: InProcessNode): Promise<void> {
+  await until(() => node.openTables.first.status().ready, patiently);
 }
 
 describe('replay of a real topic', () => {
   let kafka: Kafka;
-  const started: Node[] = [];
+  const started: InProcessNode[] = [];
   const processes: NodeProcess[] = [];
 
   before(async function () {
@@ -30,8 +29,13 @@ describe('replay of a real topic', () => {
     await Promise.all(processes.splice(0).map((node) => node.kill()));
   });
 
-  async function start(topic: string): Promise<Node & { port: number }> {
-    const node = await nodeInProcess(kafka, topic);
+  async function start(topic: string): Promise<InProcessNode> {
+    const node = await InProcessNode.start({
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: topic,
+      CREATE_TOPIC: 'true',
+      SNAPSHOT_INTERVAL_MS: '0',
+    });
     started.push(node);
     return node;
   }
@@ -58,13 +62,13 @@ describe('replay of a real topic', () => {
     const node = await start(topic);
     await untilReady(node);
     const held = new Map(
-      [...node.tables.first.store.entries(0)].map(([key, { value }]) => [key.toString(), value.toString()]),
+      [...node.openTables.first.store.entries(0)].map(([key, { value }]) => [key.toString(), value.toString()]),
     );
     const live = [...expected].filter(([, value]) => value !== null);
     expect(held.size).to.equal(live.length);
     for (const [key, value] of live)
       if (held.get(key) !== value) expect.fail(`${key} is ${held.get(key)}, not ${value}`);
-    expect(node.tables.first.store.size.tombstones).to.equal(keys - live.length);
+    expect(node.openTables.first.store.size.tombstones).to.equal(keys - live.length);
   });
 
   it('brings two nodes that both write to the same digest', async () => {
@@ -72,23 +76,23 @@ describe('replay of a real topic', () => {
     await createTopic(kafka, topic, { partitions: 3, config: compacted });
     const [one, two] = await Promise.all([start(topic), start(topic)]);
     await Promise.all([untilReady(one), untilReady(two)]);
-    const write = async (node: Node, i: number) => {
+    const write = async (node: InProcessNode, i: number) => {
       const key = Buffer.from(`key-${i % 97}`);
-      if (i % 5 === 0) await deleteIn(node.tables.first, key, { wait: 'logged' });
-      else await putIn(node.tables.first, key, Buffer.from(`${i}`), { wait: 'logged' });
+      if (i % 5 === 0) await deleteIn(node.openTables.first, key, { wait: 'logged' });
+      else await putIn(node.openTables.first, key, Buffer.from(`${i}`), { wait: 'logged' });
     };
     await Promise.all(Array.from({ length: 4_000 }, (_, i) => write(i % 2 === 0 ? one : two, i)));
     const ends = (await rawRecords(kafka, topic)).length;
-    const applied = (node: Node) =>
-      node.tables.first.status().partitions.reduce((sum, { position }) => sum + position, 0);
+    const applied = (node: InProcessNode) =>
+      node.openTables.first.status().partitions.reduce((sum, { position }) => sum + position, 0);
     await until(() => applied(one) === ends && applied(two) === ends);
-    const digest = storeDigest(one.tables.first.store, Date.now());
-    expect(storeDigest(two.tables.first.store, Date.now())).to.equal(digest);
+    const digest = storeDigest(one.openTables.first.store, Date.now());
+    expect(storeDigest(two.openTables.first.store, Date.now())).to.equal(digest);
 
     // And so does one that starts afterwards, which reads what they wrote.
     const three = await start(topic);
     await untilReady(three);
-    expect(storeDigest(three.tables.first.store, Date.now())).to.equal(digest);
+    expect(storeDigest(three.openTables.first.store, Date.now())).to.equal(digest);
   });
 
   it('becomes ready on a topic that compaction has thinned out, and holds what an uncompacted read would', async function () {
@@ -126,10 +130,10 @@ describe('replay of a real topic', () => {
 
     const node = await start(topic);
     await untilReady(node);
-    const [status] = node.tables.first.status().partitions;
+    const [status] = node.openTables.first.status().partitions;
     expect(status).to.deep.equal({ partition: 0, position: sent, end: sent, lag: 0 });
     const held = new Map(
-      [...node.tables.first.store.entries(0)].map(([key, { value }]) => [key.toString(), value.toString()]),
+      [...node.openTables.first.store.entries(0)].map(([key, { value }]) => [key.toString(), value.toString()]),
     );
     expect(held).to.deep.equal(expected);
   });
@@ -154,11 +158,11 @@ describe('replay of a real topic', () => {
     await untilReady(node);
     for (const codec of codecs) {
       for (const i of [0, 150, 299]) {
-        const { found } = await node.tables.first.read(Buffer.from(`${codec}-${i}`));
+        const { found } = await node.openTables.first.read(Buffer.from(`${codec}-${i}`));
         expect(found?.value.toString()).to.equal(`value of ${i} `.repeat(20));
       }
     }
-    expect(node.tables.first.store.size.values).to.equal(1_500);
+    expect(node.openTables.first.store.size.values).to.equal(1_500);
   });
 
   it('shows its lag to Kafka’s own tools under its group', async function () {

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { openTable, string } from '../../src/embed/embed.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, withAdmin } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 describe(`a topic that is not only compacted, on ${kafkaName}`, () => {
   let kafka: Kafka;

@@ -1,5 +1,5 @@
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
-import { expectSmoothRestarts } from '../support/rolling-restart.ts';
+import { expectSmoothRestarts } from '../support/nodes/rolling-restart.ts';
 
 describe(`a rolling restart of three nodes on ${kafkaName}`, () => {
   it('fails no request to another node, and loses no increment', async function () {

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { type Client, connect } from '../../src/client/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 interface Page {
   readonly entries: readonly { readonly key: string; readonly value?: string; readonly partition: number }[];

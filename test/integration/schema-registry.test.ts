@@ -7,7 +7,7 @@ import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { type Registry, startRegistry } from '../support/registry/registry.ts';
 
 const writer = fileURLToPath(new URL('../support/registry/writer.py', import.meta.url));

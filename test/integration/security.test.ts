@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import kafkajs from 'kafkajs';
-import { runCli } from '../support/cli-process.ts';
-import { stepsOf } from '../support/code-blocks.ts';
+import { stepsOf } from '../support/judges/code-blocks.ts';
+import { Reader } from '../support/judges/reader.ts';
 import { type OwnKafka, onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
-import { Reader } from '../support/reader.ts';
-import { current } from '../support/release.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
+import { createKey, oldKeysOf, problemsAbout } from '../support/nodes/owners.ts';
+import { current } from '../support/nodes/release.ts';
 
 const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } = kafkajs;
 

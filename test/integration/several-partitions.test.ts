@@ -5,7 +5,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import kafkajs from 'kafkajs';
 import { foreignProducers, type Producer } from '../support/conformance/producers.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import {
@@ -16,6 +15,7 @@ import {
   rawRecords,
   withAdmin,
 } from '../support/kafka/topics.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { patiently, until } from '../support/until.ts';
 
 const { ConfigResourceTypes } = kafkajs;

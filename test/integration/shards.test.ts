@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { EventStream } from '../support/event-stream.ts';
+import { EventStream } from '../support/clients/event-stream.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const partitions = 6;
 const keys = Array.from({ length: 60 }, (_, i) => `key-${i}`);

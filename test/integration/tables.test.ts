@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, deleteTopic, freshTopicName } from '../support/kafka/topics.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 
 describe('a node with several tables', function () {
   this.timeout(60_000);

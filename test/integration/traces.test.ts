@@ -9,7 +9,7 @@ import { connect } from '../../src/client/client.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 /** The part of OpenTelemetry's trace_service.proto that the test looks at. */

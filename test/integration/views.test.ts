@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
+import { LiveStream } from '../support/clients/live-stream.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import { LiveStream } from '../support/live-stream.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { until } from '../support/until.ts';
 
 describe('the views of a node', function () {

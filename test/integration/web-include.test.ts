@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { connect, type Database, type DatabaseError, ExactNumber } from '../../src/web/web.ts';
 import { kafkaName, ownKafka } from '../support/kafka/kafka.ts';
-import { adaId, startRelatedTables } from '../support/related-tables.ts';
+import { adaId, startRelatedTables } from '../support/samples/related-tables.ts';
 import { until } from '../support/until.ts';
 
 interface Order {

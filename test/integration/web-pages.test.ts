@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/browser.ts';
+import { startBrowser } from '../support/clients/browser.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 /** Resolves to this machine, as the name of an attacker's page may do from one moment to the next. */
 const stranger = 'stranger.test';
@@ -47,7 +47,7 @@ describe('a web page in Chromium', () => {
   });
   beforeEach(async () => {
     page = await browser.newPage();
-    await page.addInitScript({ path: fileURLToPath(new URL('../support/hostile-page.js', import.meta.url)) });
+    await page.addInitScript({ path: fileURLToPath(new URL('../support/clients/hostile-page.js', import.meta.url)) });
   });
   afterEach(() => page.close());
   after(async () => {

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { complaintOf } from '../support/arguments.ts';
 import { pairsIn } from '../support/model/covering.ts';
 import { runScenario, runViewScenario } from '../support/model/run.ts';
 import { dimensions, refusedPairs, scenarios, suitsShortForm, viewScenarios } from '../support/model/scenarios.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
+import { complaintOf } from '../support/nodes/arguments.ts';
 
 // A map is the model. Seeded writes go through every door and a foreign producer, and every way of reading must agree with the map.
 // Nodes with `keep: rows` read the same topic, and includes must agree with a join of the map.

@@ -5,13 +5,13 @@ import type { Message } from 'kafkajs';
 import { json, openTable, registry } from '../../src/embed/embed.ts';
 import { hashType } from '../../src/table/write/write-checks.ts';
 import { connect } from '../../src/web/web.ts';
-import { runCli } from '../support/cli-process.ts';
-import { ask } from '../support/http-client.ts';
+import { ask } from '../support/clients/http-client.ts';
+import { registered } from '../support/fakes/scripted-registry.ts';
 import { addPartitions, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { Cluster, type ClusterOptions, type Environment } from '../support/model/cluster.ts';
 import { Stage } from '../support/model/stage.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
 import type { HexRecord } from '../support/registry/apicurio/records.ts';
-import { registered } from '../support/scripted-registry.ts';
 import { until } from '../support/until.ts';
 
 const keySchema = { type: 'struct', fields: [{ type: 'int32', optional: false, field: 'id' }], name: 'Key' };

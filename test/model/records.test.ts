@@ -1,8 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Message } from 'kafkajs';
-import { tokenOf } from '../support/access-file.ts';
-import { isShortForm } from '../support/counts.ts';
-import { EventStream } from '../support/event-stream.ts';
+import { EventStream } from '../support/clients/event-stream.ts';
+import { LiveStream } from '../support/clients/live-stream.ts';
+import { isShortForm } from '../support/generators/counts.ts';
+import { allRows, ask, entryOf, keyAndValue, type RecordEntry } from '../support/judges/records.ts';
 import {
   abortedTransaction,
   addPartitions,
@@ -12,12 +13,11 @@ import {
   rawRecords,
   withAdmin,
 } from '../support/kafka/topics.ts';
-import { LiveStream } from '../support/live-stream.ts';
 import { Cluster } from '../support/model/cluster.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 import type { Stage } from '../support/model/stage.ts';
+import { tokenOf } from '../support/nodes/access-file.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { allRows, ask, entryOf, keyAndValue, type RecordEntry } from '../support/records.ts';
 import { until } from '../support/until.ts';
 
 // The model of a table of records is what kafkajs reads from the topic. Each token must get from every way of reading what it would get

@@ -1,4 +1,4 @@
-import { isShortForm } from '../support/counts.ts';
+import { isShortForm } from '../support/generators/counts.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 import { runSwap } from '../support/model/swap-run.ts';
 

@@ -2,15 +2,15 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { onLinuxOnly, residentMib } from '../support/broker/process-use.ts';
+import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import {
   ConfiguredNodes,
   filledTopic,
   swapTimeoutMs,
   swapUnderReads,
   type TablesInFile,
-} from '../support/configured-nodes.ts';
-import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
-import { NodeProcess } from '../support/node-process.ts';
+} from '../support/nodes/configured-nodes.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 const rounds = Number(process.env.TABLE_ROUNDS ?? 50);

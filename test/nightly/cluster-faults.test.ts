@@ -3,12 +3,12 @@ import { expect } from 'chai';
 import { isWrite, longestPauses, sinceNoticed, withoutGuarantees } from '../support/faults/history.ts';
 import { Stage, type StageOptions } from '../support/faults/stage.ts';
 import type { Workload } from '../support/faults/workload.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { changedProgram } from '../support/node-process.ts';
+import { changedProgram } from '../support/nodes/node-process.ts';
+import { type Build, released } from '../support/nodes/release.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { type Build, released } from '../support/release.ts';
-import { testSeed as seed } from '../support/seeds.ts';
 
 /** Acknowledged in each run, before the fault, while it lasts and after. */
 const valuesPerRun = Number(process.env.FAULT_VALUES ?? 10_000);

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { shellBlocks } from '../support/code-blocks.ts';
 import { longestPauses } from '../support/faults/history.ts';
 import { Stage } from '../support/faults/stage.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
+import { shellBlocks } from '../support/judges/code-blocks.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { ComposeShell } from '../support/kafka/compose-shell.ts';
-import { testSeed as seed } from '../support/seeds.ts';
 import { patiently, until } from '../support/until.ts';
 
 describe(`the commands of docs/contributors/COMPOSE-KAFKA.md, TEST_SEED=${seed}`, function () {

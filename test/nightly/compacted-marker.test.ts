@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { batchEpochs } from '../support/kafka/epochs.ts';
 import { onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { makeKafkaLog } from '../support/kafka-log.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
+import { makeKafkaLog } from '../support/rigs/kafka-log.ts';
 import { until } from '../support/until.ts';
 
 const topic = 'compacted';

@@ -1,9 +1,9 @@
 import { describeAnswers } from '../support/debezium/connectors/judge.ts';
 import { record } from '../support/debezium/connectors/record.ts';
 import { databases, type Recording, writeRecording } from '../support/debezium/connectors/recording.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
-import { testSeed as seed } from '../support/seeds.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 
 describe(`Debezium's connectors beside their databases, on ${kafkaName} with TEST_SEED=${seed}`, function () {
   this.timeout(1_200_000);

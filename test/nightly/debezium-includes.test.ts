@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { describeIncludes } from '../support/debezium/shop/includes-judge.ts';
 import { RealShop } from '../support/debezium/shop/real-shop.ts';
 import { saveRecording } from '../support/debezium/shop/recorded-shop.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
 import { kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
-import { testSeed as seed } from '../support/seeds.ts';
 
 describe(`includes beside PostgreSQL and Debezium, on ${kafkaName} with TEST_SEED=${seed}`, function () {
   this.timeout(1_200_000);

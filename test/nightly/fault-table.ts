@@ -92,7 +92,7 @@ export const faultTable: readonly FaultRow[] = [
   },
   {
     fault: 'The topic outgrows the memory',
-    shownBy: { [attacks]: ['MEMORY_MAX'], 'test/unit/server/http/memory-full.test.ts': ['MEMORY_MAX'] },
+    shownBy: { [attacks]: ['MEMORY_MAX'], 'test/unit/doors/http/writes/memory-full.test.ts': ['MEMORY_MAX'] },
   },
   {
     fault: 'Peers are dead, slow, silent, behind, or send garbage',
@@ -100,7 +100,7 @@ export const faultTable: readonly FaultRow[] = [
       [lookUps]: ['look-ups at other nodes'],
       [attacks]: ['200 peers'],
       'test/unit/cluster/peer.test.ts': ['asking peers for a key'],
-      'test/unit/table/lookup-race-property.test.ts': ['the race of a look-up'],
+      'test/unit/table/read/lookup-race-property.test.ts': ['the race of a look-up'],
     },
   },
   {
@@ -114,17 +114,17 @@ export const faultTable: readonly FaultRow[] = [
   {
     fault: 'Clients send slowly, never read, or send too much',
     shownBy: {
-      'test/unit/server/http/request-turns.test.ts': ['pipelined requests'],
-      'test/unit/server/http/stalled-connections.test.ts': ['a client that stops reading'],
-      'test/unit/server/http/wire.test.ts': ['the HTTP connection'],
-      'test/unit/server/avro/time-limits.test.ts': ['a connection of the Avro socket'],
-      'test/unit/server/avro/pressure.test.ts': ['a busy connection of the Avro socket'],
+      'test/unit/doors/http/transport/request-turns.test.ts': ['pipelined requests'],
+      'test/unit/doors/http/transport/stalled-connections.test.ts': ['a client that stops reading'],
+      'test/unit/doors/http/transport/wire.test.ts': ['the HTTP connection'],
+      'test/unit/doors/avro/time-limits.test.ts': ['a connection of the Avro socket'],
+      'test/unit/doors/avro/pressure.test.ts': ['a busy connection of the Avro socket'],
       'test/integration/broker/unruly-clients.test.ts': ['the embedded broker with unruly clients'],
     },
   },
   {
     fault: 'A watcher comes and goes, and moves to other nodes',
-    shownBy: { 'test/unit/table/watch-checker.test.ts': ['watchers that come and go'] },
+    shownBy: { 'test/unit/table/watch/watch-checker.test.ts': ['watchers that come and go'] },
   },
   {
     fault: 'The owner of a partition freezes, or two nodes compete for it',
@@ -137,7 +137,7 @@ export const faultTable: readonly FaultRow[] = [
     fault: 'A node freezes with writes that others have forwarded to it',
     shownBy: {
       [cluster]: ['nodes that freeze with forwarded writes'],
-      'test/unit/table/frozen-owner.test.ts': ['forwarded to a node that stands still'],
+      'test/unit/table/write/frozen-owner.test.ts': ['forwarded to a node that stands still'],
     },
   },
   {
@@ -173,8 +173,8 @@ export const faultTable: readonly FaultRow[] = [
   {
     fault: 'Certificates or credentials are wrong',
     shownBy: {
-      'test/unit/server/access/who-may-what.test.ts': ['access control'],
-      'test/unit/server/tls.test.ts': ['a node that speaks TLS'],
+      'test/unit/node/access/who-may-what.test.ts': ['access control'],
+      'test/unit/doors/tls.test.ts': ['a node that speaks TLS'],
       'test/integration/broker/security.test.ts': ['an embedded broker that asks for TLS and a login'],
     },
   },

@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { expect } from 'chai';
 import type { GroupDetails, GroupSummary } from '../../src/cli/kafka/groups.ts';
-import { failureOf, outputOf } from '../support/cli-process.ts';
 import { briefJvmFlags, javaKafka, killServer } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { LocalBroker } from '../support/kafka/local-broker.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
+import { failureOf, outputOf } from '../support/nodes/cli-process.ts';
 import { until } from '../support/until.ts';
 
 describe('bitacora groups on a real Kafka, with groups that are not classic', function () {

@@ -19,8 +19,8 @@ import { findCoordinatorApi } from '../../src/kafka/protocol/messages/find-coord
 import { includesVersion } from '../../src/kafka/protocol/schema.ts';
 import { WireWriter } from '../../src/kafka/protocol/wire.ts';
 import { askHandler } from '../support/broker/ask-handler.ts';
-import type { FakeClock } from '../support/fake-clock.ts';
-import { fc } from '../support/fast-check.ts';
+import type { FakeClock } from '../support/fakes/fake-clock.ts';
+import { fc } from '../support/generators/fast-check.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { onKafkaOnly, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Installation, installTimeoutMs } from '../support/installation.ts';
+import { Installation, installTimeoutMs } from '../support/nodes/installation.ts';
 
 describe('the command that npm has built starts a node, and sets and gets a key', function () {
   this.timeout(installTimeoutMs);

@@ -4,16 +4,16 @@ import { createServer, type Server } from 'node:http';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { AccessFile, linesOf, tokenOf } from '../support/access-file.ts';
-import { startBrowser } from '../support/browser.ts';
+import { startBrowser } from '../support/clients/browser.ts';
 import { run } from '../support/conformance/program.ts';
-import { bearer } from '../support/issuer.ts';
+import { bearer } from '../support/fakes/issuer.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
 import { type Keycloak, password, startKeycloak } from '../support/keycloak/keycloak.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { AccessFile, linesOf, tokenOf } from '../support/nodes/access-file.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { eventually, until } from '../support/until.ts';
 
 const accessLines = `customers jwt:keycloak/company read:my_orders

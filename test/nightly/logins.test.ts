@@ -7,14 +7,14 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { json, Kafka, openTable, stream } from '../../src/embed/embed.ts';
-import { CliProcess } from '../support/cli-process.ts';
 import { javaKafka } from '../support/kafka/java.ts';
 import { onKafkaOnly, orSkip } from '../support/kafka/kafka.ts';
 import { LocalBroker } from '../support/kafka/local-broker.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
 import { client, TokenEndpoint } from '../support/login/token-endpoint.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { CliProcess } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 type Environment = Record<string, string>;

@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import kafkajs, { type Producer } from 'kafkajs';
-import { CliProcess, failureOf, outputOf, runCli } from '../support/cli-process.ts';
+import { testSeed } from '../support/generators/seeds.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { CliProcess, failureOf, outputOf, runCli } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { testSeed } from '../support/seeds.ts';
 import { patiently, until } from '../support/until.ts';
 
 const keys = 5_000;

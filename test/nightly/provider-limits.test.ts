@@ -7,14 +7,14 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { json, openTable, replicate, stream } from '../../src/embed/embed.ts';
-import { runCli } from '../support/cli-process.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { javaKafka } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { LocalBroker } from '../support/kafka/local-broker.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, deleteTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { changedProgram, NodeProcess } from '../support/node-process.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { changedProgram, NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 const policyPath = fileURLToPath(new URL('../support/kafka/ProviderPolicy.java', import.meta.url));

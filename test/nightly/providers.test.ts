@@ -3,9 +3,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { Certificates } from '../support/certificates.ts';
-import { CliProcess } from '../support/cli-process.ts';
-import { codeBlocks } from '../support/code-blocks.ts';
+import { type ScriptedRegistry, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
+import { codeBlocks } from '../support/judges/code-blocks.ts';
 import { javaKafka } from '../support/kafka/java.ts';
 import { runJava } from '../support/kafka/java-host.ts';
 import { onKafkaOnly, orSkip } from '../support/kafka/kafka.ts';
@@ -13,8 +12,9 @@ import { LocalBroker } from '../support/kafka/local-broker.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { client, TokenEndpoint } from '../support/login/token-endpoint.ts';
-import { NodeProcess } from '../support/node-process.ts';
-import { type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { Certificates } from '../support/nodes/certificates.ts';
+import { CliProcess } from '../support/nodes/cli-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const page = 'docs/YOUR-KAFKA.md';
 /** How many blocks of properties the section of each provider has. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
-import { checkRowFile, type RowFile } from '../../src/cli/rows/row-file.ts';
+import { checkRowFile, type RowFile } from '../../src/cli/data/row-files/row-file.ts';
 import { fillTimeoutMs, keptFolder } from '../support/conformance/kept.ts';
 import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
@@ -80,7 +80,7 @@ describe('public CSV and TSV files, read with no flag but the key', () => {
     const vega = await orSkip(this, vegaFolder());
     const scratch = await mkdtemp(join(tmpdir(), 'public-files-'));
     try {
-      const script = fileURLToPath(new URL('../support/duckdb-columns.py', import.meta.url));
+      const script = fileURLToPath(new URL('../support/judges/duckdb-columns.py', import.meta.url));
       const { stdout } = await runWell(python, [script, vega, scratch], { timeoutMs: 300_000 });
       const references = JSON.parse(stdout) as Reference[];
       expect(references).to.have.length(30);

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import kafkajs from 'kafkajs';
 import { type BrokerId, KafkaCluster } from '../support/kafka/cluster.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { until } from '../support/until.ts';
 
 const brokers = [1, 2, 3] as const;

@@ -3,11 +3,11 @@ import { expect } from 'chai';
 import { noteCheckedWrites } from '../support/faults/fault-run.ts';
 import { Stage, type StageOptions } from '../support/faults/stage.ts';
 import { Transfers } from '../support/faults/transfers.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
-import { changedProgram } from '../support/node-process.ts';
+import { changedProgram } from '../support/nodes/node-process.ts';
+import { released } from '../support/nodes/release.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { released } from '../support/release.ts';
-import { testSeed as seed } from '../support/seeds.ts';
 
 const brokerIds = [1, 2, 3] as const;
 const settings = { 'offsets.topic.num.partitions': '3', 'transaction.state.log.num.partitions': '3' };

@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { findPeer, PeerServer } from '../bench/peers/peer-program.ts';
 import { goProgram } from '../support/conformance/go-program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
+import { findPeer, PeerServer } from '../support/judges/peer-program.ts';
 import { javaProgram } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { bothServers } from '../support/redis/both-servers.ts';

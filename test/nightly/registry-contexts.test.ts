@@ -4,11 +4,11 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { type ScriptedRegistry, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
 import { kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { type Registry, startRegistry } from '../support/registry/registry.ts';
-import { type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
 
 const context = ':.shop:';
 const record = (name: string, field: string, type: string): string =>

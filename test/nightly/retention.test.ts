@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
 import { onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/node-process.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { patiently, until } from '../support/until.ts';
 
 const partitions = 3;

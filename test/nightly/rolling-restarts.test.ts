@@ -1,5 +1,5 @@
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
-import { expectSmoothRestarts } from '../support/rolling-restart.ts';
+import { expectSmoothRestarts } from '../support/nodes/rolling-restart.ts';
 
 describe(`rolling restarts of three nodes on ${kafkaName} fail no request to another node, and lose no increment`, function () {
   this.timeout(600_000);

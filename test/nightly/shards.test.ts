@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Stage } from '../support/faults/stage.ts';
 import type { Workload } from '../support/faults/workload.ts';
+import { testSeed as seed } from '../support/generators/seeds.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { testSeed as seed } from '../support/seeds.ts';
 
 /** Acknowledged in each run, before the fault, while it lasts and after. */
 const valuesPerRun = Number(process.env.FAULT_VALUES ?? 5_000);

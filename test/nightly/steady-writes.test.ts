@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { EventStream } from '../support/event-stream.ts';
+import { EventStream } from '../support/clients/event-stream.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { changedProgram, NodeProcess } from '../support/node-process.ts';
+import { changedProgram, NodeProcess } from '../support/nodes/node-process.ts';
 
 const durationMs = Number(process.env.STEADY_MINUTES ?? 30) * 60_000;
 

@@ -4,15 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { CliProcess } from '../support/cli-process.ts';
-import { runCount } from '../support/counts.ts';
 import { Orders, openResults } from '../support/embed/orders.ts';
 import { spawnSpending, spendingFile } from '../support/embed/spending.ts';
+import { runCount } from '../support/generators/counts.ts';
+import { testSeed } from '../support/generators/seeds.ts';
 import { killServer } from '../support/kafka/java.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
+import { CliProcess } from '../support/nodes/cli-process.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { testSeed } from '../support/seeds.ts';
 
 const seeds = runCount(10);
 const count = Number(process.env.FAULT_VALUES ?? 1_000_000);

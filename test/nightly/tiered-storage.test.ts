@@ -5,12 +5,12 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { outputOf } from '../support/cli-process.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
 import { javaKafka } from '../support/kafka/java.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { LocalBroker } from '../support/kafka/local-broker.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
+import { outputOf } from '../support/nodes/cli-process.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { until } from '../support/until.ts';
 
 const storePath = fileURLToPath(new URL('../support/kafka/SlowRemoteStore.java', import.meta.url));

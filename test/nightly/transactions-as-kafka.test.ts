@@ -21,7 +21,7 @@ import {
 } from '../../src/kafka/protocol/schema.ts';
 import { WireWriter } from '../../src/kafka/protocol/wire.ts';
 import { askHandler } from '../support/broker/ask-handler.ts';
-import { fc } from '../support/fast-check.ts';
+import { fc } from '../support/generators/fast-check.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { runJava } from '../support/kafka/java-host.ts';
 import { ownKafka } from '../support/kafka/kafka.ts';

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { findPeer, PeerServer } from '../bench/peers/peer-program.ts';
+import { ask } from '../support/clients/http-client.ts';
 import { run } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
-import { ask } from '../support/http-client.ts';
-import { startReadyNode, type TestNode } from '../support/http-node.ts';
+import { findPeer, PeerServer } from '../support/judges/peer-program.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Unavailable } from '../support/kafka/unavailable.ts';
+import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
 import { until } from '../support/until.ts';
 
 const pathOf = (file: string): string => fileURLToPath(new URL(`../support/watch-clients/${file}`, import.meta.url));

@@ -2,10 +2,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { isShortForm } from '../support/counts.ts';
+import { isShortForm } from '../support/generators/counts.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { type Build, current, released } from '../support/release.ts';
+import { type Build, current, released } from '../support/nodes/release.ts';
 
 // The release itself takes these tests too, which shows that they ask for no more than it did.
 for (const commit of isShortForm ? [undefined] : ['825b14c0', undefined]) {

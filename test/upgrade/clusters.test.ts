@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { ConfiguredNodes, filledTopic, settledOn } from '../support/configured-nodes.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { rawRecords } from '../support/kafka/topics.ts';
-import { type Build, current, released, releases } from '../support/release.ts';
-import type { RunningNode } from '../support/running-node.ts';
+import { ConfiguredNodes, filledTopic, settledOn } from '../support/nodes/configured-nodes.ts';
+import { type Build, current, released, releases } from '../support/nodes/release.ts';
+import type { RunningNode } from '../support/nodes/running-node.ts';
 import { until } from '../support/until.ts';
 
 describe('clusters with tables in a file', function () {

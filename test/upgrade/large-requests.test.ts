@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { AccessFile, tokenOf } from '../support/access-file.ts';
-import { InProcessNode } from '../support/in-process-node.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../support/scripted-registry.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 
 /** A row of 600 small numbers takes 608 bytes in Avro, and 35 kB as JSON. */
 const sample = { type: 'record', name: 'Sample', fields: [{ name: 'n'.repeat(50), type: 'int' }] };

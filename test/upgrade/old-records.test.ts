@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { outputOf, runCli } from '../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { addPartitions, createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/owners.ts';
-import { type Build, current, released } from '../support/release.ts';
-import { patientWithPeers, type RunningNode } from '../support/running-node.ts';
+import { outputOf, runCli } from '../support/nodes/cli-process.ts';
+import { advisedRehome, createKey, oldKeysOf, problemsAbout } from '../support/nodes/owners.ts';
+import { type Build, current, released } from '../support/nodes/release.ts';
+import { patientWithPeers, type RunningNode } from '../support/nodes/running-node.ts';
 
 const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
-import { AccessFile } from '../support/access-file.ts';
-import { runCli } from '../support/cli-process.ts';
-import { isShortForm } from '../support/counts.ts';
+import { isShortForm } from '../support/generators/counts.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { type Build, current, released, releases } from '../support/release.ts';
-import { patientWithPeers, type RunningNode } from '../support/running-node.ts';
+import { AccessFile } from '../support/nodes/access-file.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { type Build, current, released, releases } from '../support/nodes/release.ts';
+import { patientWithPeers, type RunningNode } from '../support/nodes/running-node.ts';
 
 for (const commit of releases) {
   describe(`programs of release ${commit}`, function () {

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { notLinearizable } from '../support/faults/porcupine.ts';
 import { runSpelledLoad } from '../support/faults/spelled-load.ts';
+import { testSeed } from '../support/generators/seeds.ts';
 import { orSkip, sharedKafka } from '../support/kafka/kafka.ts';
-import { type Build, current, released } from '../support/release.ts';
-import { testSeed } from '../support/seeds.ts';
+import { type Build, current, released } from '../support/nodes/release.ts';
 
 describe('conditional writes at nodes of release 0.3.0', function () {
   this.timeout(300_000);

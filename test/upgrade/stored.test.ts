@@ -4,20 +4,20 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { errorTable } from '../../src/runtime/errors.ts';
-import { outputOf } from '../support/cli-process.ts';
-import { isShortForm } from '../support/counts.ts';
-import { EventStream } from '../support/event-stream.ts';
-import { TestIssuer } from '../support/issuer.ts';
+import { EventStream } from '../support/clients/event-stream.ts';
+import { TestIssuer } from '../support/fakes/issuer.ts';
+import { registered, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
+import { isShortForm } from '../support/generators/counts.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { batchEpochs } from '../support/kafka/epochs.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
-import { createKey } from '../support/owners.ts';
-import { type Build, current, released, releases } from '../support/release.ts';
-import type { RunningNode } from '../support/running-node.ts';
-import { registered, scriptedRegistry } from '../support/scripted-registry.ts';
+import { outputOf } from '../support/nodes/cli-process.ts';
+import { createKey } from '../support/nodes/owners.ts';
+import { type Build, current, released, releases } from '../support/nodes/release.ts';
+import type { RunningNode } from '../support/nodes/running-node.ts';
 import { until } from '../support/until.ts';
 
 for (const commit of releases) {

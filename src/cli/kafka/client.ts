@@ -9,7 +9,7 @@ import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError, rootMessage } from '../../runtime/errors.ts';
 import { createLogger } from '../../runtime/logger.ts';
 import { TokenError } from '../../runtime/token-source.ts';
-import { layers, loginFault } from '../login-fault.ts';
+import { layers, loginFault } from './login-fault.ts';
 
 const require = createRequire(import.meta.url);
 const { createErrorFromCode } = require('kafkajs/src/protocol/error') as {

@@ -11,11 +11,11 @@ import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
-import type { LoggedRecord } from '../record-json.ts';
 import { asFatal, withAdmin } from './client.ts';
 import { registerCodecs } from './codecs.ts';
 import { EndWatch, keyOf, type WatchedPartition } from './end-watch.ts';
 import { committedOffsets } from './groups.ts';
+import type { LoggedRecord } from './record-json.ts';
 import { maxMessageBytes, partitionBounds, topicMetadata } from './topics.ts';
 
 /** Where to start reading in each partition. `back` starts the given number of offsets before the end. */

@@ -11,8 +11,8 @@ import { PartitionWriter } from '../../kafka/write/writer.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { createLogger } from '../../runtime/logger.ts';
-import type { NewRecord } from '../record-json.ts';
 import { asFatal, hasAnswer, inKafkajsWords, isLoginFault, withAdmin } from './client.ts';
+import type { NewRecord } from './record-json.ts';
 import { maxMessageBytes, topicMetadata } from './topics.ts';
 
 export interface RecordWriterOptions {

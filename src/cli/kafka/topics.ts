@@ -14,8 +14,8 @@ import {
   untilShown,
 } from '../../kafka/topic-changes.ts';
 import { FatalError } from '../../runtime/errors.ts';
-import { withBrokers } from '../with-brokers.ts';
 import { noLeader, protocolAnswer, untilReady, withAdmin } from './client.ts';
+import { withBrokers } from './with-brokers.ts';
 
 type Note = (line: string) => void;
 

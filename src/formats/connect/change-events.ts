@@ -1,7 +1,7 @@
 import type { View } from '../codec.ts';
+import { withoutPlaceholders } from '../documents/placeholders.ts';
 import type { RecordKind } from '../format.ts';
 import { membersOf } from '../json/text.ts';
-import { withoutPlaceholders } from '../query/placeholders.ts';
 import { documentIn, queriedDocument } from './mongodb.ts';
 
 type Members = ReadonlyMap<string, string>;

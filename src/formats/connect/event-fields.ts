@@ -1,6 +1,6 @@
+import { holdsPlaceholder, placeholderText } from '../documents/placeholders.ts';
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { openBrace, quote } from '../json/bytes.ts';
-import { holdsPlaceholder, placeholderText } from '../query/placeholders.ts';
 import { kindOfOp, signNames } from './change-events.ts';
 
 /**

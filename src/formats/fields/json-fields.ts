@@ -1,6 +1,6 @@
+import { powersOfTen } from '../documents/constant.ts';
 import { afterNumber, areHex, missing, shortEscapes, skipSpace } from '../json/bytes.ts';
 import { depthMax } from '../json/depth.ts';
-import { powersOfTen } from '../query/constant.ts';
 import { type Field, type FieldReader, holds, type Label } from './field.ts';
 import { afterCharacter } from './scratch.ts';
 

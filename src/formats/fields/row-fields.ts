@@ -1,6 +1,6 @@
+import type { Path, Reached } from '../documents/path.ts';
 import type { Format } from '../format.ts';
 import { type Document, missing, passingDocumentOf } from '../json/bytes.ts';
-import type { Path, Reached } from '../query/path.ts';
 import { numberJson } from './binary.ts';
 import { type Field, type FieldReader, fieldTree, holds } from './field.ts';
 import { jsonReader, releaseView } from './json-fields.ts';

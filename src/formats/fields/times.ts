@@ -1,4 +1,4 @@
-import { writeIsoTime, writeTime } from '../query/types/time-bytes.ts';
+import { writeIsoTime, writeTime } from '../documents/types/time-bytes.ts';
 import { timeForms } from '../times/time.ts';
 import type { Field } from './field.ts';
 import { scratch } from './scratch.ts';

@@ -1,10 +1,10 @@
 import { getOrAdd } from '../../runtime/maps.ts';
+import { shown } from '../documents/path.ts';
+import { epochDigits, plausibleSeconds, type TypeName } from '../documents/types/field-type.ts';
+import { visitLeaves } from '../documents/types/leaves.ts';
+import { type TypeList, typesProblem } from '../documents/types/types.ts';
+import { timeMarkAt } from '../documents/value-text.ts';
 import { type Document, skipValue } from '../json/bytes.ts';
-import { shown } from '../query/path.ts';
-import { epochDigits, plausibleSeconds, type TypeName } from '../query/types/field-type.ts';
-import { visitLeaves } from '../query/types/leaves.ts';
-import { type TypeList, typesProblem } from '../query/types/types.ts';
-import { timeMarkAt } from '../query/value-text.ts';
 import { parseTime } from '../times/time.ts';
 
 export interface GuessedTypes {

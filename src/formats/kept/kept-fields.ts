@@ -1,8 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import { invalid, Path, shown } from '../documents/path.ts';
+import { Projection } from '../documents/projection.ts';
 import type { Keep } from '../format.ts';
-import { invalid, Path, shown } from '../query/path.ts';
-import { Projection } from '../query/projection.ts';
-import type { Query } from '../query/query.ts';
 
 export type { Keep };
 
@@ -90,21 +89,4 @@ export function checkKept(keep: Keep | undefined, names: Iterable<string>): void
   const kept = keep!.fields!.slice(0, 20).map(shown).join(', ');
   const more = keep!.fields!.length > 20 ? ' and others' : '';
   throw invalid(`The table does not keep the field ${shown(name)}, only ${kept}${more}. Add it to keepFields.`);
-}
-
-/** Throws `parameter_invalid` if a query names a field that is not kept. */
-export function checkKeptQuery(
-  keep: Keep | undefined,
-  query: { readonly [Name in keyof Query]?: Query[Name] | undefined },
-): void {
-  const kept = keep?.fields;
-  if (kept === undefined) return;
-  const { filter, grouping, order, fields } = query;
-  const paths = [
-    ...(filter?.fields.map(({ path }) => path) ?? []),
-    ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? []),
-  ];
-  // Collect the selected fields that must be in `keepFields`. The parent of a kept field is exempt: a query may select `a` even if `keepFields` has only `a.b`.
-  const shownNames = fields?.names.filter((name) => !kept.some((field) => field.startsWith(`${name}.`))) ?? [];
-  checkKept(keep, [...paths.map(({ name }) => name), ...shownNames]);
 }

@@ -1,5 +1,7 @@
 import { attempt } from '../codec.ts';
 import { isFramed } from '../connect/connect-format.ts';
+import { utf8Of } from '../documents/documents.ts';
+import { mayHavePlaceholder } from '../documents/placeholders.ts';
 import {
   type Deletions,
   type Format,
@@ -12,8 +14,6 @@ import {
 } from '../format.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { withoutSpace } from '../json/text.ts';
-import { utf8Of } from '../query/documents.ts';
-import { mayHavePlaceholder } from '../query/placeholders.ts';
 import { ConnectRows } from './connect-rows.ts';
 import { withOpenedColumns } from './json-columns.ts';
 import { type Keep, KeptFields, keptSettings } from './kept-fields.ts';

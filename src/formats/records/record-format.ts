@@ -1,5 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import type { DeclaredFields } from '../declared.ts';
+import type { Path } from '../documents/path.ts';
+import { showsStored } from '../documents/shown-row.ts';
+import type { Sought, WordBytes } from '../documents/sought.ts';
+import { withTypes } from '../documents/types/types.ts';
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { jsonReader, readJson } from '../fields/json-fields.ts';
 import { scratch } from '../fields/scratch.ts';
@@ -30,10 +34,6 @@ import {
   unescaped,
   valueAfter,
 } from '../json/bytes.ts';
-import type { Path } from '../query/path.ts';
-import { showsStored } from '../query/shown-row.ts';
-import type { Sought, WordBytes } from '../query/sought.ts';
-import { withTypes } from '../query/types/types.ts';
 import { comparableTimeJson } from '../times/time.ts';
 import {
   headBytes,

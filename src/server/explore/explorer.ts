@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
+import { HttpServer } from '../../doors/http/http-server.ts';
+import { PostgresServer } from '../../doors/postgres/postgres-server.ts';
+import { Access } from '../../node/access.ts';
 import { type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import { packageVersion } from '../../runtime/version.ts';
 import { maxMessageBytesFor } from '../../table/open-table.ts';
-import { Access } from '../access/access.ts';
-import { HttpServer } from '../http/http-server.ts';
-import { PostgresServer } from '../postgres/postgres-server.ts';
 import { explorerParts, type PartsOptions } from './parts.ts';
 import { enterPath, exploreRoutes } from './routes.ts';
 import { sharedCommand } from './shared-command.ts';

@@ -1,6 +1,6 @@
+import { defaultTopic } from '../../node/table-settings.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { defaultTopic } from '../options.ts';
 
 /** Whether the topic is internal to Kafka, to a tool around Kafka, or to bitacora's nodes. `names` has the names of all topics. */
 export function isInternal(topic: string, names: ReadonlySet<string>): boolean {

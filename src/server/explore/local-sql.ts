@@ -1,7 +1,7 @@
+import { resultJson, sqlProblem, tablesJson } from '../../doors/http/sql-text.ts';
+import { sqlClientOf } from '../../node/sql-client.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { Table } from '../../table/table.ts';
-import { resultJson, sqlProblem, tablesJson } from '../http/sql-text.ts';
-import { sqlClientOf } from '../sql.ts';
 import { explorerParts, type PartsOptions } from './parts.ts';
 import type { Opening, Wishes } from './topics.ts';
 

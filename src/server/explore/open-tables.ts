@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { Opener } from '../../node/opener.ts';
+import { Reading } from '../../node/reading.ts';
+import type { TableSettings } from '../../node/table-settings.ts';
+import { Tables } from '../../node/tables.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { bytesOf, type MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
-import type { TableSettings } from '../table-settings.ts';
-import type { Opener } from '../tables/opener.ts';
-import { Reading } from '../tables/reading.ts';
-import { Tables } from '../tables.ts';
 
 export interface OpenTablesOptions {
   readonly open: Opener;

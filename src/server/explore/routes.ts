@@ -1,11 +1,11 @@
-import { type TypeList, typesProblem } from '../../formats/query/types/types.ts';
+import { objectInBody } from '../../doors/http/handlers/query.ts';
+import { invalid, memberTexts } from '../../doors/http/json-members.ts';
+import type { Call } from '../../doors/http/operation.ts';
+import { type Parameter, Query } from '../../doors/http/parameters.ts';
+import { operation, type Route } from '../../doors/http/routes.ts';
+import { type TypeList, typesProblem } from '../../formats/documents/types/types.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { invalid, memberTexts } from '../http/json-members.ts';
-import type { Call } from '../http/operation.ts';
-import { type Parameter, Query } from '../http/parameters.ts';
-import { objectInBody } from '../http/query.ts';
-import { operation, type Route } from '../http/routes.ts';
-import { tableOptions } from '../table-settings.ts';
+import { tableOptions } from '../config/table-options.ts';
 import type { OpenTables } from './open-tables.ts';
 import type { SharedCommand } from './shared-command.ts';
 import type { Opening, Topics, Wishes } from './topics.ts';

@@ -1,5 +1,5 @@
 import { mayHaveSecret } from '../../runtime/options/as-typed.ts';
-import type { Config } from '../config.ts';
+import type { Config } from '../config/config.ts';
 
 export interface SharedCommand {
   readonly words: readonly string[];

@@ -1,12 +1,12 @@
+import { invalid } from '../../doors/http/json-members.ts';
 import { fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
+import type { TableSettings } from '../../node/table-settings.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Config } from '../config.ts';
+import type { Config } from '../config/config.ts';
 import { type Guess, guessTopic } from '../guess/guess-topic.ts';
 import { suggestedYaml } from '../guess/suggest.ts';
-import { invalid } from '../http/json-members.ts';
-import type { TableSettings } from '../table-settings.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 

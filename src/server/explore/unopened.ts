@@ -1,8 +1,8 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
+import type { Unopened } from '../../node/tables.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Unopened } from '../tables.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 import type { Opening, Topics } from './topics.ts';

@@ -1,4 +1,6 @@
 import type { Part } from '../../formats/codec.ts';
+import { DocumentReader } from '../../formats/documents/documents.ts';
+import type { TypeList } from '../../formats/documents/types/types.ts';
 import type { Bytes, Format } from '../../formats/format.ts';
 import {
   envelopeRatio,
@@ -11,8 +13,6 @@ import { chooseFormat } from '../../formats/guess/choose.ts';
 import { type GuessedTypes, TypeGuess } from '../../formats/guess/field-types.ts';
 import type { Finding } from '../../formats/guess/findings.ts';
 import { findKinds } from '../../formats/guess/kinds.ts';
-import { DocumentReader } from '../../formats/query/documents.ts';
-import type { TypeList } from '../../formats/query/types/types.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { policiesOf, retentionNotice } from '../../kafka/follow/retention.ts';

@@ -8,9 +8,9 @@ import { mayHaveSecret } from '../../runtime/options/as-typed.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
 import { type Option, topicName } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
-import { schemaPathOption } from '../format-options.ts';
-import { options } from '../options.ts';
-import { registryOptions } from '../registry-options.ts';
+import { schemaPathOption } from '../config/format-options.ts';
+import { options } from '../config/options.ts';
+import { registryOptions } from '../config/registry-options.ts';
 import type { Guess, GuessedSettings } from './guess-topic.ts';
 
 /** The options for connecting to Kafka and for finding schemas. */

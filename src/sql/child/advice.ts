@@ -1,4 +1,4 @@
-import { shown } from '../../formats/query/path.ts';
+import { shown } from '../../formats/documents/path.ts';
 import type { TableShape, WidenedColumn } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import type { SqlFault } from '../sql-error.ts';

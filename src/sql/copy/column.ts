@@ -1,9 +1,9 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
+import type { FieldType } from '../../formats/documents/types/field-type.ts';
 import { type Document, openBrace, quote, skipString } from '../../formats/json/bytes.ts';
 import { replaceTokens } from '../../formats/json/text.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
 import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
-import type { FieldType } from '../../formats/query/types/field-type.ts';
 import { readableText, timeForms } from '../../formats/times/time.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { Cells } from './cells.ts';

@@ -1,6 +1,6 @@
 import type { DuckDBConnection } from '@duckdb/node-api';
-import { shown } from '../../formats/query/path.ts';
-import { unavailableAdvice } from '../../formats/query/placeholders.ts';
+import { shown } from '../../formats/documents/path.ts';
+import { unavailableAdvice } from '../../formats/documents/placeholders.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withCommas } from '../../runtime/with-commas.ts';

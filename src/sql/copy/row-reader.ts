@@ -1,4 +1,6 @@
 import type { DeclaredFields } from '../../formats/declared.ts';
+import { rootOf, shown } from '../../formats/documents/path.ts';
+import { FieldType } from '../../formats/documents/types/field-type.ts';
 import {
   type Document,
   documentOf,
@@ -12,8 +14,6 @@ import {
   skipValue,
   valueAfter,
 } from '../../formats/json/bytes.ts';
-import { rootOf, shown } from '../../formats/query/path.ts';
-import { FieldType } from '../../formats/query/types/field-type.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
 import { Cells, type CellType } from './cells.ts';

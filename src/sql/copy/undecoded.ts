@@ -1,4 +1,4 @@
-import { shown } from '../../formats/query/path.ts';
+import { shown } from '../../formats/documents/path.ts';
 import type { RowBatch } from '../../table/api/table-api.ts';
 import { keyIn } from './row-reader.ts';
 

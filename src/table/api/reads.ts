@@ -1,5 +1,5 @@
-import type { Hint } from '../../formats/query/hints/field-check.ts';
 import type { HeaderList } from '../../kafka/log.ts';
+import type { Hint } from '../../query/hints/field-check.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { ValueView } from '../../store/store.ts';
 import { type Consistency, linearizable, local, timed } from '../consistency.ts';

@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import type { DeclaredFields } from '../../formats/declared.ts';
+import { DocumentReader, isJson } from '../../formats/documents/documents.ts';
+import { ShownRow } from '../../formats/documents/shown-row.ts';
 import { Field } from '../../formats/fields/field.ts';
 import { RowFields } from '../../formats/fields/row-fields.ts';
 import type { Bytes, Format, TableFormat } from '../../formats/format.ts';
 import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
-import { DocumentReader, isJson } from '../../formats/query/documents.ts';
-import { type BoundView, cutDocument } from '../../formats/query/named-view.ts';
-import { ShownRow } from '../../formats/query/shown-row.ts';
-import { isUndecoded } from '../../formats/records/undecoded.ts';
+import { type BoundView, cutDocument } from '../../query/named-view.ts';
+import { isUndecoded } from '../../query/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 
 /**

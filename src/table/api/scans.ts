@@ -1,4 +1,4 @@
-import { parseQuery } from '../../formats/query/query.ts';
+import { parseQuery } from '../../query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { KeyRange, ScanPage } from '../../store/store.ts';
 import { type Consistency, type Deadline, local, timed } from '../consistency.ts';

@@ -1,5 +1,5 @@
 import type { TableFormat } from '../../formats/format.ts';
-import type { NamedView } from '../../formats/query/named-view.ts';
+import type { NamedView } from '../../query/named-view.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { OtherTables } from '../include/includes.ts';
 import { type Client, Rights } from '../rights.ts';
@@ -14,12 +14,12 @@ import { ViewReadApi } from './view-reads.ts';
 import { WatchApi } from './watches.ts';
 import { type OnWritten, WriteApi } from './writes.ts';
 
+export { slowLimits } from '../execute/query-log.ts';
 export type { KeyVersion } from '../history/history.ts';
 export type { Included, IncludedTables } from '../include/inclusion.ts';
 export type { Key } from '../keys/row.ts';
 export { LiveResults } from '../live/live-results.ts';
 export type { LiveOutcome, Subscription } from '../live/shared-query.ts';
-export { slowLimits } from '../query/query-log.ts';
 export type { QueryPage } from '../query-page.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';

@@ -1,4 +1,4 @@
-import { awaitSchema, shownJson } from '../../formats/query/documents.ts';
+import { awaitSchema, shownJson } from '../../formats/documents/documents.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';

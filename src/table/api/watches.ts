@@ -1,4 +1,4 @@
-import type { Filter } from '../../formats/query/filter.ts';
+import type { Filter } from '../../query/filter.ts';
 import { local } from '../consistency.ts';
 import { isWithin } from '../keys/row.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';

@@ -1,8 +1,8 @@
+import { DocumentReader, isJson, type NoDocument } from '../../formats/documents/documents.ts';
 import { RowFields } from '../../formats/fields/row-fields.ts';
 import { scratch } from '../../formats/fields/scratch.ts';
 import type { Format } from '../../formats/format.ts';
-import { DocumentReader, isJson, type NoDocument } from '../../formats/query/documents.ts';
-import { isUndecoded, isValueField } from '../../formats/records/undecoded.ts';
+import { isUndecoded, isValueField } from '../../query/undecoded.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../index/field-indexes.ts';

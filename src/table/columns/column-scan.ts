@@ -1,6 +1,6 @@
-import { type Expr, hasSearch } from '../../formats/query/expr.ts';
-import type { InnerPath } from '../../formats/query/named-view.ts';
-import type { Path } from '../../formats/query/path.ts';
+import type { Path } from '../../formats/documents/path.ts';
+import { type Expr, hasSearch } from '../../query/expr.ts';
+import type { InnerPath } from '../../query/named-view.ts';
 import type { Walk } from '../index/walk.ts';
 import type { View } from '../view.ts';
 import { type Column, pageBits, pageRows } from './column.ts';

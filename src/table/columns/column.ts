@@ -1,8 +1,8 @@
+import { doubleAt } from '../../formats/documents/constant.ts';
+import { Path, type Reached } from '../../formats/documents/path.ts';
+import { isDateAt, momentAt } from '../../formats/documents/time-value.ts';
+import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { doubleAt } from '../../formats/query/constant.ts';
-import { Path, type Reached } from '../../formats/query/path.ts';
-import { isDateAt, momentAt } from '../../formats/query/time-value.ts';
-import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { codes, Dictionary } from './dictionary.ts';
 import { FoldedTexts } from './folded-texts.ts';
 

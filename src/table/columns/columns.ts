@@ -1,7 +1,7 @@
-import type { Expr } from '../../formats/query/expr.ts';
-import { columnsMax } from '../../formats/query/index-list.ts';
-import type { InnerPath } from '../../formats/query/named-view.ts';
-import { Path } from '../../formats/query/path.ts';
+import { Path } from '../../formats/documents/path.ts';
+import type { Expr } from '../../query/expr.ts';
+import { columnsMax } from '../../query/index-list.ts';
+import type { InnerPath } from '../../query/named-view.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { isTurnDue, nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
+import type { Reached } from '../../formats/documents/path.ts';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
-import type { Reached } from '../../formats/query/path.ts';
 import { timeForms } from '../../formats/times/time.ts';
 import { PagedUint32 } from '../../store/paged-uint32.ts';
 

@@ -1,5 +1,5 @@
-import { foldedAt, isBoundary } from '../../formats/query/fold.ts';
-import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
+import { foldedAt, isBoundary } from '../../formats/documents/fold.ts';
+import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import type { Dictionary } from './dictionary.ts';
 
 /** The result of testing a value of a column's dictionary against a filter condition. `unknown` means that the value has not been tested yet. */

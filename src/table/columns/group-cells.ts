@@ -1,9 +1,9 @@
-import type { Groups } from '../../formats/query/groups/groups.ts';
-import { groupLimits } from '../../formats/query/groups/limits.ts';
-import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
-import type { Operand, Pairs } from '../../formats/query/groups/totals.ts';
-import { valueTextOf } from '../../formats/query/groups/value-texts.ts';
 import { zoneWork } from '../../formats/times/zone.ts';
+import type { Groups } from '../../query/groups/groups.ts';
+import { groupLimits } from '../../query/groups/limits.ts';
+import type { RangeIds } from '../../query/groups/range-ids.ts';
+import type { Operand, Pairs } from '../../query/groups/totals.ts';
+import { valueTextOf } from '../../query/groups/value-texts.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';

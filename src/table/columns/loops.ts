@@ -1,4 +1,4 @@
-import type { RangeIds } from '../../formats/query/groups/range-ids.ts';
+import type { RangeIds } from '../../query/groups/range-ids.ts';
 
 // A scan of columns spends most of its time in the loops of this file. Each loop reads the values of four rows before it stores any result, which takes half as
 // long as going row by row. The parameter `offsets` lists the rows to process, as indexes into a column's arrays. The loops that filter move the passing rows

@@ -1,5 +1,5 @@
 import { documentOf } from '../../formats/json/bytes.ts';
-import type { Expr, Test } from '../../formats/query/expr.ts';
+import type { Expr, Test } from '../../query/expr.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import { codes, sharedCodesMax } from './dictionary.ts';

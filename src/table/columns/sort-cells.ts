@@ -1,8 +1,8 @@
 import { missing, openBracket } from '../../formats/json/bytes.ts';
-import { nearestOf } from '../../formats/query/groups/value-texts.ts';
-import type { Order, Place } from '../../formats/query/order.ts';
-import { sortTextAt } from '../../formats/query/sort-values.ts';
 import { numberText } from '../../formats/sort-text.ts';
+import { nearestOf } from '../../query/groups/value-texts.ts';
+import type { Order, Place } from '../../query/order.ts';
+import { sortTextAt } from '../../query/sort-values.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Column, noCodes } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';

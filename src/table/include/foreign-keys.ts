@@ -1,10 +1,10 @@
+import type { Path } from '../../formats/documents/path.ts';
+import type { FieldTypes } from '../../formats/documents/types/types.ts';
+import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, missing, openBracket, skipValue } from '../../formats/json/bytes.ts';
 import { plainNumber } from '../../formats/numbers.ts';
-import type { Link } from '../../formats/query/include.ts';
-import type { Path } from '../../formats/query/path.ts';
-import type { FieldTypes } from '../../formats/query/types/types.ts';
-import { kindAt, kinds, timeMarkAt } from '../../formats/query/value-text.ts';
 import { readableText, timeForms, withoutTimeMarks } from '../../formats/times/time.ts';
+import type { Link } from '../../query/include.ts';
 import { keyBytesMax } from '../key-limits.ts';
 
 /**

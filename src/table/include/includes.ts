@@ -1,6 +1,6 @@
-import { parseIncludes } from '../../formats/query/include.ts';
-import { checkHaveFields, type PlannedInclude, planIncludes } from '../../formats/query/include-plan.ts';
-import { invalid, shown } from '../../formats/query/path.ts';
+import { invalid, shown } from '../../formats/documents/path.ts';
+import { parseIncludes } from '../../query/include.ts';
+import { checkHaveFields, type PlannedInclude, planIncludes } from '../../query/include-plan.ts';
 import { orError } from '../../runtime/errors.ts';
 import type { Consistency } from '../consistency.ts';
 import { type Client, Rights } from '../rights.ts';

@@ -1,15 +1,15 @@
 import { attempt } from '../../formats/codec.ts';
+import { type Path, shown } from '../../formats/documents/path.ts';
 import { type Document, documentOf, isValid, missing } from '../../formats/json/bytes.ts';
 import { membersOf } from '../../formats/json/text.ts';
-import { Filter } from '../../formats/query/filter.ts';
-import type { CheckedField, Hint } from '../../formats/query/hints/field-check.ts';
-import { passedKindOf } from '../../formats/query/hints/passed-over.ts';
-import type { PlannedInclude } from '../../formats/query/include-plan.ts';
-import { type Path, shown } from '../../formats/query/path.ts';
-import { parseQuery } from '../../formats/query/query.ts';
+import { Filter } from '../../query/filter.ts';
+import type { CheckedField, Hint } from '../../query/hints/field-check.ts';
+import { passedKindOf } from '../../query/hints/passed-over.ts';
+import type { PlannedInclude } from '../../query/include-plan.ts';
+import { parseQuery } from '../../query/query.ts';
 import type { Deadline } from '../consistency.ts';
-import { hintsFor, idsOf, needing } from '../query/hints.ts';
-import { rowOf } from '../query/search.ts';
+import { hintsFor, idsOf, needing } from '../execute/hints.ts';
+import { rowOf } from '../execute/search.ts';
 import type { Steps } from '../steps.ts';
 import type { Source } from './source.ts';
 

@@ -1,12 +1,12 @@
 import type { Keep } from '../../formats/kept/kept-fields.ts';
-import type { Includable, Relations } from '../../formats/query/include-plan.ts';
-import type { Query } from '../../formats/query/query.ts';
+import type { Includable, Relations } from '../../query/include-plan.ts';
+import type { Query } from '../../query/query.ts';
 import { pause } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Consistency, Deadline } from '../consistency.ts';
+import type { QueryResult } from '../execute/result.ts';
 import { countingKey, isWithin } from '../keys/row.ts';
-import type { QueryResult } from '../query/result.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { awaited, type Steps } from '../steps.ts';

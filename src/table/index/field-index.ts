@@ -1,7 +1,7 @@
+import type { NoDocument } from '../../formats/documents/documents.ts';
+import { Path } from '../../formats/documents/path.ts';
+import { writeText } from '../../formats/documents/value-text.ts';
 import { type Document, missing } from '../../formats/json/bytes.ts';
-import type { NoDocument } from '../../formats/query/documents.ts';
-import { Path } from '../../formats/query/path.ts';
-import { writeText } from '../../formats/query/value-text.ts';
 import { copyText, IdSet, SortedTexts, TextList, TextSorter, uint32Text } from '../../store/sorted-texts.ts';
 
 /**

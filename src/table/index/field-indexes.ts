@@ -1,6 +1,6 @@
+import { DocumentReader, type NoDocument } from '../../formats/documents/documents.ts';
+import { type RowFormat, ShownRow } from '../../formats/documents/shown-row.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { DocumentReader, type NoDocument } from '../../formats/query/documents.ts';
-import { type RowFormat, ShownRow } from '../../formats/query/shown-row.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';

@@ -1,7 +1,7 @@
+import type { NoDocument } from '../../formats/documents/documents.ts';
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import type { NoDocument } from '../../formats/query/documents.ts';
 import { WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';

@@ -1,5 +1,5 @@
+import { typesText } from '../../formats/documents/types/types.ts';
 import { type Format, type TableFormat, valueReading } from '../../formats/format.ts';
-import { typesText } from '../../formats/query/types/types.ts';
 import type { DumpPart, PartKeeper, PartName } from '../../store/snapshot/snapshot-file.ts';
 import { IdSet } from '../../store/sorted-texts.ts';
 import type { FieldIndex } from './field-index.ts';

@@ -1,9 +1,9 @@
+import { DocumentReader } from '../../formats/documents/documents.ts';
+import type { ShownRow } from '../../formats/documents/shown-row.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { DocumentReader } from '../../formats/query/documents.ts';
-import type { Filter } from '../../formats/query/filter.ts';
-import type { Place } from '../../formats/query/order.ts';
-import type { ShownRow } from '../../formats/query/shown-row.ts';
-import { isUndecoded, isValueField, mayBe } from '../../formats/records/undecoded.ts';
+import type { Filter } from '../../query/filter.ts';
+import type { Place } from '../../query/order.ts';
+import { isUndecoded, isValueField, mayBe } from '../../query/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Listener } from '../../store/listeners.ts';
 import { documentIn, shownRowIn } from '../index/field-indexes.ts';

@@ -1,6 +1,6 @@
 import { attempt } from '../../formats/codec.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import type { Condition } from '../../formats/query/expr.ts';
+import type { Condition } from '../../query/expr.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { cut, FieldIndex, sections } from '../index/field-index.ts';
 import type { Table } from '../table.ts';

@@ -1,13 +1,13 @@
 import { hash } from 'node:crypto';
-import type { Place } from '../../formats/query/order.ts';
-import { queryAt } from '../../formats/query/query.ts';
+import type { Place } from '../../query/order.ts';
+import { queryAt } from '../../query/query.ts';
 import { Backoff } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
 import { type Consistency, timed } from '../consistency.ts';
-import { PinnedRows } from '../query/pinned-rows.ts';
-import { typeHints } from '../query/typed-fields.ts';
+import { PinnedRows } from '../execute/pinned-rows.ts';
+import { typeHints } from '../execute/typed-fields.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
 import { inSteps } from '../steps.ts';
 import type { Table } from '../table.ts';

@@ -1,6 +1,6 @@
-import { shown } from '../../formats/query/path.ts';
-import { unavailableAdvice } from '../../formats/query/placeholders.ts';
-import type { Query } from '../../formats/query/query.ts';
+import { shown } from '../../formats/documents/path.ts';
+import { unavailableAdvice } from '../../formats/documents/placeholders.ts';
+import type { Query } from '../../query/query.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 

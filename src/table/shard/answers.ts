@@ -1,11 +1,11 @@
-import { parseQuery, queryAt, typedQuery } from '../../formats/query/query.ts';
-import { typesText } from '../../formats/query/types/types.ts';
+import { typesText } from '../../formats/documents/types/types.ts';
+import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import { Deadline } from '../consistency.ts';
+import type { GroupsEnd } from '../execute/sinks/groups.ts';
 import { type HolderAnswer, type HolderQuestion, topicIn } from '../peers.ts';
-import type { GroupsEnd } from '../query/sinks/groups.ts';
 import { firstPartitions } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';

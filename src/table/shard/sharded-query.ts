@@ -1,19 +1,19 @@
+import { awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
+import type { RowFormat } from '../../formats/documents/shown-row.ts';
+import { typesText } from '../../formats/documents/types/types.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { awaitSchema, DocumentReader } from '../../formats/query/documents.ts';
-import { Order, type Place } from '../../formats/query/order.ts';
-import { queryLimitMax } from '../../formats/query/query.ts';
-import type { RowFormat } from '../../formats/query/shown-row.ts';
-import { typesText } from '../../formats/query/types/types.ts';
+import { Order, type Place } from '../../query/order.ts';
+import { queryLimitMax } from '../../query/query.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Consistency, Deadline, Timed } from '../consistency.ts';
+import { pageBytesMax, type QueryFacts, type QueryResult } from '../execute/result.ts';
+import { GroupSink } from '../execute/sinks/groups.ts';
+import { PageSink } from '../execute/sinks/page.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Fits } from '../memory/allowance.ts';
 import type { HeldMatches, HolderQuery } from '../peers.ts';
-import { pageBytesMax, type QueryFacts, type QueryResult } from '../query/result.ts';
-import { GroupSink } from '../query/sinks/groups.ts';
-import { PageSink } from '../query/sinks/page.ts';
 import type { ViewedQuery } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 

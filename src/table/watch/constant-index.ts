@@ -1,8 +1,8 @@
+import type { Path, Visitor } from '../../formats/documents/path.ts';
+import { textAt } from '../../formats/documents/value-text.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import type { Clause } from '../../formats/query/expr.ts';
-import { filterLimits } from '../../formats/query/filter.ts';
-import type { Path, Visitor } from '../../formats/query/path.ts';
-import { textAt } from '../../formats/query/value-text.ts';
+import type { Clause } from '../../query/expr.ts';
+import { filterLimits } from '../../query/filter.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 
 /**

@@ -1,7 +1,7 @@
+import { type DocumentReader, isDecoded, type NoDocument, shownJson } from '../../formats/documents/documents.ts';
+import type { Projection } from '../../formats/documents/projection.ts';
 import type { Format } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { type DocumentReader, isDecoded, type NoDocument, shownJson } from '../../formats/query/documents.ts';
-import type { Projection } from '../../formats/query/projection.ts';
 import type { StoredValue } from '../../store/store.ts';
 
 const scratch = Buffer.allocUnsafeSlow(16 * 1024);

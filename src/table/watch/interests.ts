@@ -1,4 +1,4 @@
-import type { DocumentReader } from '../../formats/query/documents.ts';
+import type { DocumentReader } from '../../formats/documents/documents.ts';
 import { firstWhere } from '../../runtime/first-where.ts';
 import { ConstantIndex } from './constant-index.ts';
 import type { Decoded, Transition } from './decoded.ts';

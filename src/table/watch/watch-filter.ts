@@ -1,7 +1,7 @@
+import { awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
+import type { RowFormat } from '../../formats/documents/shown-row.ts';
 import type { Format } from '../../formats/format.ts';
-import { awaitSchema, DocumentReader } from '../../formats/query/documents.ts';
-import type { Filter } from '../../formats/query/filter.ts';
-import type { RowFormat } from '../../formats/query/shown-row.ts';
+import type { Filter } from '../../query/filter.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextTurn, paced } from '../../runtime/turns.ts';
 import type { Change, ChangePage, WatchedKeys } from './change.ts';

@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import avsc from 'avsc';
 import { expect } from 'chai';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: data as their schemas say, which the assertions look into.
 type Data = any;

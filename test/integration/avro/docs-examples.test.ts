@@ -9,7 +9,7 @@ import { runWell } from '../../support/conformance/program.ts';
 import { pythonWith } from '../../support/conformance/python.ts';
 import { kafkaName, orSkip, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 const downloadTimeoutMs = 300_000;
 const root = fileURLToPath(new URL('../../../', import.meta.url));

@@ -13,9 +13,9 @@ import {
   goldenFrames,
   goldenText,
 } from '../../support/avro/java-golden.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 /** What the node answers to one message. Positions and offsets are the same in every run. */
 interface Answer {

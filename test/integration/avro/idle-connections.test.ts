@@ -4,10 +4,10 @@ import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { type Client, connect } from '../../../src/client/client.ts';
 import type { AllAsked, AskAll, Held, HoldTask } from '../../support/avro/hold-connections.ts';
+import { checksLimits } from '../../support/judges/limits.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
-import { checksLimits } from '../../support/limits.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 const holder = fileURLToPath(new URL('../../support/avro/hold-connections.ts', import.meta.url));
 const connections = 10_000;

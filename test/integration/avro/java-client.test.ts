@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { avroVersion, javaAvro, runJavaClient } from '../../support/avro/java-client.ts';
 import { kafkaName, orSkip, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: what Java has printed, which the assertions look into.
 type Printed = any;

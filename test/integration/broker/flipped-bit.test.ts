@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 import { until } from '../../support/until.ts';
 
 const keys = Array.from({ length: 60 }, (_, i) => `key-${i + 10}`);

@@ -4,11 +4,11 @@ import { expect } from 'chai';
 import { fuzzSources, type LiveNames } from '../../support/broker/fuzz-frames.ts';
 import { type FuzzResult, fuzz } from '../../support/broker/fuzz-run.ts';
 import { onLinuxOnly } from '../../support/broker/process-use.ts';
-import { runCount, testCount } from '../../support/counts.ts';
+import { runCount, testCount } from '../../support/generators/counts.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
+import { checksLimits } from '../../support/judges/limits.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
-import { checksLimits } from '../../support/limits.ts';
-import { testSeed } from '../../support/seeds.ts';
 
 /** `TEST_RUNS=1000000` sends so many frames, `TEST_SEED=n` begins with another seed: each frame has a seed of its own, counted up. */
 const count = runCount(testCount(20_000));

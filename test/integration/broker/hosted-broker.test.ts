@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { SASLOptions } from 'kafkajs';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 describe('nodes without a Kafka', () => {
   const nodes: NodeProcess[] = [];

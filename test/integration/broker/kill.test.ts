@@ -4,13 +4,13 @@ import { expect } from 'chai';
 import { CountingLoad, TransactionalLoad } from '../../support/broker/acknowledged-load.ts';
 import { dumpLogSegments } from '../../support/broker/dump-log-segments.ts';
 import { type Tear, tearTail } from '../../support/broker/torn-tail.ts';
-import { runCount } from '../../support/counts.ts';
+import { runCount } from '../../support/generators/counts.ts';
+import { testSeed as seed } from '../../support/generators/seeds.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, type RawRecord, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { testSeed as seed } from '../../support/seeds.ts';
 import { idle, until } from '../../support/until.ts';
 
 /** `TEST_RUNS=50` kills so often, and `TEST_SEED=n` at other moments. */

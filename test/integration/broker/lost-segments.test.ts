@@ -2,13 +2,13 @@ import { mkdtemp, readdir, rm, stat, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { outputOf } from '../../support/cli-process.ts';
 import { noteCheckedWrites } from '../../support/faults/fault-run.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { outputOf } from '../../support/nodes/cli-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { testSeed } from '../../support/seeds.ts';
 
 const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
 const topic = 'lost';

@@ -2,13 +2,13 @@ import { expect } from 'chai';
 import { Kafka, kafkaSettings, openTable } from '../../../src/embed/embed.ts';
 import { kafkajsClient } from '../../../src/kafka/kafkajs-client.ts';
 import { entryLine } from '../../../src/runtime/access.ts';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
-import { Certificates } from '../../support/certificates.ts';
-import { CliProcess } from '../../support/cli-process.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { Certificates } from '../../support/nodes/certificates.ts';
+import { CliProcess } from '../../support/nodes/cli-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 describe('a broker that asks for a client certificate and a password', function () {
   this.timeout(120_000);

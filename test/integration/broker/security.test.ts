@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { expect } from 'chai';
 import kafkajs, { type Kafka, type SASLOptions } from 'kafkajs';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 import { until } from '../../support/until.ts';
 
 const { KafkaJSSASLAuthenticationError } = kafkajs;

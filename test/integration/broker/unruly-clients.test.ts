@@ -8,9 +8,9 @@ import { produceApi } from '../../../src/kafka/protocol/messages/produce.ts';
 import { writeBatch } from '../../../src/kafka/protocol/record-batch.ts';
 import { onLinuxOnly, residentMib } from '../../support/broker/process-use.ts';
 import { requestFrame, WireClient, withLength } from '../../support/broker/wire-client.ts';
+import { checksLimits } from '../../support/judges/limits.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
-import { checksLimits } from '../../support/limits.ts';
 import { until } from '../../support/until.ts';
 
 const fetchVersion = 12;

@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { expect } from 'chai';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
-import { CliProcess, type CliResult, runCli } from '../../support/cli-process.ts';
+import { seededBytes } from '../../support/generators/seeds.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
-import { seededBytes } from '../../support/seeds.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { CliProcess, type CliResult, runCli } from '../../support/nodes/cli-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function () {
   this.timeout(120_000);

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
-import { CliProcess, outputOf, runCli } from '../../support/cli-process.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { kafkaName, type OwnKafka, onEmbeddedBroker, ownKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
-import type { NodeKind, RunningNode } from '../../support/running-node.ts';
-import { messagesOf } from '../../support/twelve-topics.ts';
+import { CliProcess, outputOf, runCli } from '../../support/nodes/cli-process.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
+import type { NodeKind, RunningNode } from '../../support/nodes/running-node.ts';
+import { messagesOf } from '../../support/samples/twelve-topics.ts';
 import { eventually, until } from '../../support/until.ts';
 
 interface Problem {

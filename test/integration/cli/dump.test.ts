@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { failureOf, outputOf, runCli } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { failureOf, outputOf, runCli } from '../../support/nodes/cli-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 describe(`bitacora dump with ${kafkaName}`, function () {
   this.timeout(180_000);

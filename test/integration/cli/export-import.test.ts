@@ -4,9 +4,8 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { ExportEncoder } from '../../../src/cli/export-format.ts';
+import { ExportEncoder } from '../../../src/cli/kafka/export-format.ts';
 import { needsFileSizeLimits } from '../../support/broker/file-size-limit.ts';
-import { CliProcess, failureOf, outputOf, runCli } from '../../support/cli-process.ts';
 import { run } from '../../support/conformance/program.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
@@ -17,6 +16,7 @@ import {
   produceRaw,
   rawRecords,
 } from '../../support/kafka/topics.ts';
+import { CliProcess, failureOf, outputOf, runCli } from '../../support/nodes/cli-process.ts';
 import { until } from '../../support/until.ts';
 
 const program = fileURLToPath(new URL('../../../dist/cli.js', import.meta.url));

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { CliProcess, failureOf, outputOf } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, keepsOldRecords, produceRaw } from '../../support/kafka/topics.ts';
+import { CliProcess, failureOf, outputOf } from '../../support/nodes/cli-process.ts';
 
 interface Details {
   readonly state: string;

@@ -6,15 +6,15 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
+import { loadCommand } from '../../../src/cli/data/load/load-command.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
-import { loadCommand } from '../../../src/cli/load-command.ts';
-import { Output } from '../../../src/cli/output.ts';
+import { Output } from '../../../src/cli/print/output.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
-import { runCli } from '../../support/cli-process.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { runCli } from '../../support/nodes/cli-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 const compact = { 'cleanup.policy': 'compact' };
 const stock = {

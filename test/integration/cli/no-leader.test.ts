@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import type { GroupDetails } from '../../../src/cli/kafka/groups.ts';
 import type { TopicDescription } from '../../../src/cli/kafka/topics.ts';
-import { failureOf, outputOf } from '../../support/cli-process.ts';
 import { type KafkaCluster, sharedCluster } from '../../support/kafka/cluster.ts';
 import { onKafkaOnly } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { failureOf, outputOf } from '../../support/nodes/cli-process.ts';
 
 describe('the commands, while a partition in the cluster has no leader', function () {
   this.timeout(120_000);

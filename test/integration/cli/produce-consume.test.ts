@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { CliProcess, failureOf, outputOf, runCli } from '../../support/cli-process.ts';
+import { seededBytes } from '../../support/generators/seeds.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { kafkaTools } from '../../support/kafka/tools.ts';
 import {
@@ -11,7 +11,7 @@ import {
   rawRecords,
   withAdmin,
 } from '../../support/kafka/topics.ts';
-import { seededBytes } from '../../support/seeds.ts';
+import { CliProcess, failureOf, outputOf, runCli } from '../../support/nodes/cli-process.ts';
 
 describe(`bitacora produce and consume on ${kafkaName}`, function () {
   this.timeout(120_000);

@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { CliProcess, outputOf } from '../../support/cli-process.ts';
 import { freePort } from '../../support/kafka/ports.ts';
+import { CliProcess, outputOf } from '../../support/nodes/cli-process.ts';
 
 describe('bitacora produce while the broker restarts', function () {
   this.timeout(120_000);

@@ -1,11 +1,11 @@
 import { PassThrough, Writable } from 'node:stream';
 import { expect } from 'chai';
+import { queryCommand } from '../../../src/cli/data/query/query-command.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
-import { Output } from '../../../src/cli/output.ts';
-import { queryCommand } from '../../../src/cli/query-command.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
+import { Output } from '../../../src/cli/print/output.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 describe(`bitacora query --live with ${kafkaName}`, function () {
   this.timeout(120_000);

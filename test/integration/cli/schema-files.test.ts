@@ -2,14 +2,14 @@ import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { failureOf, outputOf } from '../../support/cli-process.ts';
-import { sample, sampleSchemas } from '../../support/encoded-samples.ts';
-import { Explored } from '../../support/explored.ts';
-import { ask } from '../../support/http-client.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
+import { ask } from '../../support/clients/http-client.ts';
 import { type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
+import { failureOf, outputOf } from '../../support/nodes/cli-process.ts';
+import { Explored } from '../../support/nodes/explored.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { sample, sampleSchemas } from '../../support/samples/encoded-samples.ts';
 
 describe('a topic with Protobuf whose schemas are in a folder', function () {
   this.timeout(60_000);

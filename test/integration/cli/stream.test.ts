@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { json, openTable } from '../../../src/embed/embed.ts';
-import { CliProcess } from '../../support/cli-process.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
+import { CliProcess } from '../../support/nodes/cli-process.ts';
 import { until } from '../../support/until.ts';
 
 const totals = fileURLToPath(new URL('../../../examples/totals.js', import.meta.url));

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { failureOf, outputOf, runCli } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
+import { failureOf, outputOf, runCli } from '../../support/nodes/cli-process.ts';
 
 interface Description {
   readonly topic: string;

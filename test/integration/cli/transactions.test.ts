@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import type { OpenTransaction } from '../../../src/kafka/transactions.ts';
-import { failureOf, outputOf } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, openTransaction } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { failureOf, outputOf } from '../../support/nodes/cli-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 
 describe(`bitacora transactions on ${kafkaName}`, function () {
   this.timeout(120_000);

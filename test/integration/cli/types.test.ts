@@ -1,10 +1,10 @@
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
-import { runCli } from '../../support/cli-process.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { runCli } from '../../support/nodes/cli-process.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 const fields = [
   { name: 'id', type: 'int' },

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { Client, connect, DatabaseError } from '../../../src/client/client.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, freshTopicName, openTransaction, rawRecords } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
-import type { NodeKind, RunningNode } from '../../support/running-node.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
+import type { NodeKind, RunningNode } from '../../support/nodes/running-node.ts';
 import { idle, until } from '../../support/until.ts';
 
 const compacted = { config: { 'cleanup.policy': 'compact' } };

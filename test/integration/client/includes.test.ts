@@ -1,18 +1,18 @@
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { dataCommands } from '../../../src/cli/data-commands.ts';
+import { dataCommands } from '../../../src/cli/data/data-commands.ts';
+import { queryCommand } from '../../../src/cli/data/query/query-command.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
-import { Output } from '../../../src/cli/output.ts';
-import { queryCommand } from '../../../src/cli/query-command.ts';
+import { Output } from '../../../src/cli/print/output.ts';
 import { type Client, connect } from '../../../src/client/client.ts';
 import type { QueryPageData } from '../../../src/client/wire/database-data.ts';
 import { avroClientOn } from '../../support/avro/avro-rig.ts';
 import { AvroSocket } from '../../support/avro/avro-socket.ts';
-import { ConfiguredNodes } from '../../support/configured-nodes.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
+import { optionWarningsOf } from '../../support/judges/option-warnings.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import { optionWarningsOf } from '../../support/option-warnings.ts';
+import { ConfiguredNodes } from '../../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 const manyOrders = 5_001;
 const rows: Readonly<Record<string, readonly string[]>> = {

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { type Client, connect } from '../../../src/client/client.ts';
-import { ConfiguredNodes } from '../../support/configured-nodes.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import { recorded } from '../../support/schema-node.ts';
+import { ConfiguredNodes } from '../../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { recorded } from '../../support/nodes/schema-node.ts';
 
 describe(`a table that keeps only rows, at the Avro and Redis ports, with ${kafkaName}`, function () {
   this.timeout(60_000);

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { codeBlocks } from '../../support/code-blocks.ts';
+import { codeBlocks } from '../../support/judges/code-blocks.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 
 const run = promisify(execFile);
@@ -93,7 +93,7 @@ describe('the package of the client', function () {
   });
 
   it('has types that follow an include', async () => {
-    const cases = await readFile(join(root, 'test/support/client-types.ts'), 'utf8');
+    const cases = await readFile(join(root, 'test/support/judges/client-types.ts'), 'utf8');
     const programs = { 'client-types.ts': cases.replace('../../src/client/client.ts', 'bitacora-db/client') };
     expect(await typeCheck(programs)).to.equal('');
   });
@@ -118,7 +118,7 @@ describe('the package of the client', function () {
   });
 
   it('has types for the web client that reject misspelled names, and need none of Node.js', async () => {
-    const cases = await readFile(join(root, 'test/support/web-types.ts'), 'utf8');
+    const cases = await readFile(join(root, 'test/support/judges/web-types.ts'), 'utf8');
     const programs = {
       'web-types.ts': cases.replace('../../src/web/web.ts', 'bitacora-db/web'),
       'web-manual.ts': codeBlocks('docs/WEB.md', 'ts').join('\n'),

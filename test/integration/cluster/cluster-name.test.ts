@@ -2,10 +2,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { runCli } from '../../support/cli-process.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
+import { runCli } from '../../support/nodes/cli-process.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 describe(`the name of a cluster, on ${kafkaName}`, function () {
   this.timeout(90_000);

@@ -2,12 +2,12 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect } from 'chai';
 import { connect } from '../../../src/client/client.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
-import type { NodeKind, RunningNode } from '../../support/running-node.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
+import type { NodeKind, RunningNode } from '../../support/nodes/running-node.ts';
 import { RawClient } from '../../support/zookeeper/raw-client.ts';
 import { type OwnZookeeper, ownZookeeper } from '../../support/zookeeper/zookeeper.ts';
 

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import type { Trouble } from '../../../src/runtime/troubles.ts';
-import { ConfiguredNodes, filledTopic, settledOn, tableAt } from '../../support/configured-nodes.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
+import { seededBytes } from '../../support/generators/seeds.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { produceRaw } from '../../support/kafka/topics.ts';
-import type { RunningNode } from '../../support/running-node.ts';
-import { seededBytes } from '../../support/seeds.ts';
+import { ConfiguredNodes, filledTopic, settledOn, tableAt } from '../../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import type { RunningNode } from '../../support/nodes/running-node.ts';
 import { until } from '../../support/until.ts';
 
 describe(`a node whose index takes a fifth of its memory, on ${kafkaName}`, function () {

@@ -1,14 +1,14 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { failureOf, outputOf } from '../../support/cli-process.ts';
-import { ConfiguredNodes, settledOn, tableAt } from '../../support/configured-nodes.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import type { RunningNode } from '../../support/running-node.ts';
-import { recorded } from '../../support/schema-node.ts';
+import { failureOf, outputOf } from '../../support/nodes/cli-process.ts';
+import { ConfiguredNodes, settledOn, tableAt } from '../../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import type { RunningNode } from '../../support/nodes/running-node.ts';
+import { recorded } from '../../support/nodes/schema-node.ts';
 import { until } from '../../support/until.ts';
 
 const json = async (response: Promise<Response>) => (await (await response).json()) as Record<string, unknown>;

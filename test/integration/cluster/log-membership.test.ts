@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { systemClock } from '../../../src/runtime/clock.ts';
+import { membershipContract } from '../../support/judges/membership-contract.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
-import { makeKafkaLog } from '../../support/kafka-log.ts';
-import { logMembershipCluster } from '../../support/log-membership-rig.ts';
-import { membershipContract } from '../../support/membership-contract.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
+import { makeKafkaLog } from '../../support/rigs/kafka-log.ts';
+import { logMembershipCluster } from '../../support/rigs/log-membership-rig.ts';
 import { until } from '../../support/until.ts';
 
 describe(`log membership on ${kafkaName}`, () => {

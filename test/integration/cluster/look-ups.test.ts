@@ -1,14 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { InProcessNode } from '../../support/in-process-node.ts';
+import { Pipeline } from '../../support/clients/pipeline.ts';
 import { heldBytes, holdConsumer } from '../../support/kafka/hold-consumer.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
-import { Pipeline } from '../../support/pipeline.ts';
-import type { NodeKind, RunningNode } from '../../support/running-node.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
+import type { NodeKind, RunningNode } from '../../support/nodes/running-node.ts';
 import { patiently, until } from '../../support/until.ts';
 
 /** Long enough that no deadline decides a test that another event is to decide. */

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { testCount } from '../../support/counts.ts';
 import { notLinearizable } from '../../support/faults/porcupine.ts';
 import { runSpelledLoad } from '../../support/faults/spelled-load.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
 import { kafkaName, orSkip, sharedKafka } from '../../support/kafka/kafka.ts';
-import { current } from '../../support/release.ts';
-import { testSeed } from '../../support/seeds.ts';
+import { current } from '../../support/nodes/release.ts';
 
 describe(`conditional writes in mixed spellings at three nodes, on ${kafkaName}`, function () {
   this.timeout(300_000);

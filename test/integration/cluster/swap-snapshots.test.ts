@@ -2,12 +2,12 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Trouble } from '../../../src/runtime/troubles.ts';
-import { outputOf } from '../../support/cli-process.ts';
-import { ConfiguredNodes, filledTopic, settledOn } from '../../support/configured-nodes.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic, deleteTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import type { RunningNode } from '../../support/running-node.ts';
+import { outputOf } from '../../support/nodes/cli-process.ts';
+import { ConfiguredNodes, filledTopic, settledOn } from '../../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import type { RunningNode } from '../../support/nodes/running-node.ts';
 import { until } from '../../support/until.ts';
 
 const keys = Array.from({ length: 6 }, (_, i) => `old-${i}`);

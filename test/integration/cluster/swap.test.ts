@@ -2,7 +2,11 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { loadRecord } from '../../../src/kafka/side-topic.ts';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
+import { EventStream } from '../../support/clients/event-stream.ts';
+import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
+import { freePort } from '../../support/kafka/ports.ts';
+import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
 import {
   ConfiguredNodes,
   filledTopic,
@@ -10,14 +14,10 @@ import {
   swapTimeoutMs,
   swapUnderReads,
   tableAt,
-} from '../../support/configured-nodes.ts';
-import { EventStream } from '../../support/event-stream.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
-import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
-import { freePort } from '../../support/kafka/ports.ts';
-import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
+} from '../../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { patientWithPeers, type RunningNode } from '../../support/nodes/running-node.ts';
 import { RedisClient } from '../../support/redis/redis-rig.ts';
-import { patientWithPeers, type RunningNode } from '../../support/running-node.ts';
 import { until } from '../../support/until.ts';
 
 const json = async (response: Promise<Response>) => (await (await response).json()) as Record<string, unknown>;

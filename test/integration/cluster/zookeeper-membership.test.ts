@@ -4,9 +4,9 @@ import { Connection } from '../../../src/cluster/membership/zookeeper/connection
 import { ZookeeperMembership } from '../../../src/cluster/membership/zookeeper/zookeeper-membership.ts';
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
 import type { FatalError } from '../../../src/runtime/errors.ts';
+import { membershipContract, WatchedMember } from '../../support/judges/membership-contract.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { membershipContract, WatchedMember } from '../../support/membership-contract.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { until } from '../../support/until.ts';
 import { CuttableProxy } from '../../support/zookeeper/cuttable-proxy.ts';
 import { HurriedClock } from '../../support/zookeeper/hurried-clock.ts';

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { codeBlocks } from '../../support/code-blocks.ts';
 import { runWell } from '../../support/conformance/program.ts';
+import { codeBlocks } from '../../support/judges/code-blocks.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 

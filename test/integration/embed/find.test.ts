@@ -12,10 +12,10 @@ import {
   string,
   type TopicTable,
 } from '../../../src/embed/embed.ts';
+import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
+import { optionWarningsOf } from '../../support/judges/option-warnings.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
-import { optionWarningsOf } from '../../support/option-warnings.ts';
-import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
 
 const payment = {
   type: 'record',

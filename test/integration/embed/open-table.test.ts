@@ -13,10 +13,10 @@ import {
   type TopicTable,
   UndecodableError,
 } from '../../../src/embed/embed.ts';
+import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { kafkaName, sharedKafka, type Kafka as TestKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import { NodeProcess } from '../../support/node-process.ts';
-import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
 import { until } from '../../support/until.ts';
 
 interface Profile {

@@ -9,10 +9,10 @@ import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { Kafka as Connection, replicate } from '../../../src/embed/embed.ts';
 import { chain } from '../../support/embed/chain.mjs';
+import { testSeed as seed } from '../../support/generators/seeds.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords } from '../../support/kafka/topics.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { testSeed as seed } from '../../support/seeds.ts';
 import { until } from '../../support/until.ts';
 
 /** Of all members together. */

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { CliProcess } from '../../support/cli-process.ts';
 import { Orders, openResults } from '../../support/embed/orders.ts';
 import { spendingFile } from '../../support/embed/spending.ts';
+import { testSeed as seed } from '../../support/generators/seeds.ts';
 import { killServer } from '../../support/kafka/java.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
+import { CliProcess } from '../../support/nodes/cli-process.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { testSeed as seed } from '../../support/seeds.ts';
 
 const ordersMin = Number(process.env.FAULT_VALUES ?? 40_000);
 const rounds = 8;

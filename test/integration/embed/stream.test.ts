@@ -9,7 +9,6 @@ import {
   string,
   type Topology,
 } from '../../../src/embed/embed.ts';
-import { outputOf } from '../../support/cli-process.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
   abortedTransaction,
@@ -21,6 +20,7 @@ import {
   rawRecords,
   withAdmin,
 } from '../../support/kafka/topics.ts';
+import { outputOf } from '../../support/nodes/cli-process.ts';
 import { eventually, until } from '../../support/until.ts';
 
 interface Order {

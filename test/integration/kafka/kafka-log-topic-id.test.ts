@@ -5,7 +5,7 @@ import { kafkaErrors } from '../../../src/kafka/protocol/errors.ts';
 import { FrameReader, readRequestHeader, writeResponse } from '../../../src/kafka/protocol/frames.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
-import { makeKafkaLog } from '../../support/kafka-log.ts';
+import { makeKafkaLog } from '../../support/rigs/kafka-log.ts';
 
 /** The first version of Metadata that has topic ids: kafkajs, which creates the topic, uses earlier ones. */
 const topicIdVersion = 10;

@@ -8,7 +8,7 @@ import { ReaderStats, TopicReader } from '../../../src/kafka/read/reader.ts';
 import { systemClock as clock } from '../../../src/runtime/clock.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
-import { silentLogger as logger } from '../../support/kafka-log.ts';
+import { silentLogger as logger } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
 
 const numbers = Array.from({ length: 40 }, (_, partition) => partition);

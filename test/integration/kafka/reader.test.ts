@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import type { Admin } from 'kafkajs';
 import { ReaderStats } from '../../../src/kafka/read/reader.ts';
-import { CliProcess, outputOf } from '../../support/cli-process.ts';
+import { CollectingReader } from '../../support/clients/read-log.ts';
+import { seededBytes } from '../../support/generators/seeds.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { abortedTransaction, createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import { CollectingReader } from '../../support/read-log.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
-import { seededBytes } from '../../support/seeds.ts';
+import { CliProcess, outputOf } from '../../support/nodes/cli-process.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { eventually, until } from '../../support/until.ts';
 import { readOnlyLog } from '../../support/wire/read-only-log.ts';
 

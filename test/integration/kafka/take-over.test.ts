@@ -4,8 +4,8 @@ import type { Log } from '../../../src/kafka/log.ts';
 import { brokersOf, fenced, send } from '../../support/kafka/epochs.ts';
 import { type Kafka, kafkaName, onKafkaOnly, ownKafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, openTransaction, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
-import { makeKafkaLog } from '../../support/kafka-log.ts';
-import { NodeProcess } from '../../support/node-process.ts';
+import { NodeProcess } from '../../support/nodes/node-process.ts';
+import { makeKafkaLog } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
 
 describe(`taking a partition over on ${kafkaName}`, () => {

@@ -12,13 +12,13 @@ import { noUuid } from '../../../src/kafka/protocol/schema.ts';
 import { PartitionWriter } from '../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
 
 function brokersOf(brokerList: string, security: { tls?: TlsSettings; sasl?: SaslSettings } = {}): Brokers {

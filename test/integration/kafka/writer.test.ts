@@ -8,7 +8,7 @@ import { PartitionWriter, sequenceAfter } from '../../../src/kafka/write/writer.
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, rawRecords } from '../../support/kafka/topics.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
 
 const record = (key: string, value: string | null = 'v'): AppendRecord => ({

@@ -1,10 +1,10 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { expect } from 'chai';
-import { AccessFile, tokenOf } from '../../support/access-file.ts';
-import { CliProcess, runCli } from '../../support/cli-process.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, produceRaw, withAdmin } from '../../support/kafka/topics.ts';
+import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { CliProcess, runCli } from '../../support/nodes/cli-process.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 /** Returns the sockets on which a process of Linux listens for TCP. */
 function listeningSockets(pid: number): string[] {

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 describe('a node that cannot run SQL', function () {
   this.timeout(60_000);

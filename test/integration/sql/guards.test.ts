@@ -11,10 +11,10 @@ import type { Statement } from '../../../src/sql/statement.ts';
 import { RowFeed } from '../../../src/table/api/feeds.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
-import { type CopiedTopic, CopyRig } from '../../support/copy-rig.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
-import { procFile, sqlProcessesOf } from '../../support/sql-processes.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { procFile, sqlProcessesOf } from '../../support/nodes/sql-processes.ts';
+import { type CopiedTopic, CopyRig } from '../../support/rigs/copy-rig.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { patiently, until } from '../../support/until.ts';
 
 describe('the guards of SQL', function () {

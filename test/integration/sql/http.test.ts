@@ -1,12 +1,12 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { AccessFile, linesOf, tokenOf } from '../../support/access-file.ts';
-import { Explored } from '../../support/explored.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
-import { procFile, sqlProcessesOf } from '../../support/sql-processes.ts';
+import { AccessFile, linesOf, tokenOf } from '../../support/nodes/access-file.ts';
+import { Explored } from '../../support/nodes/explored.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
+import { procFile, sqlProcessesOf } from '../../support/nodes/sql-processes.ts';
 import { until } from '../../support/until.ts';
 
 interface Reply {

@@ -1,10 +1,10 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { AccessFile, linesOf, tokenOf } from '../../support/access-file.ts';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { AccessFile, linesOf, tokenOf } from '../../support/nodes/access-file.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { WireClient, wire } from '../../support/postgres-clients/wire-client.ts';
 
 describe('an open SQL result', function () {

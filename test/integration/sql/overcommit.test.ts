@@ -1,8 +1,8 @@
 import { totalmem } from 'node:os';
 import { expect } from 'chai';
-import { InProcessNode } from '../../support/in-process-node.ts';
 import { sharedKafka } from '../../support/kafka/kafka.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 describe('a node whose settings exceed the memory of its machine', function () {
   this.timeout(60_000);

@@ -1,10 +1,10 @@
+import { AvroServer } from '../../../src/doors/avro/avro-server.ts';
+import type { ServerTls } from '../../../src/doors/tls.ts';
+import { Access, type AccessOptions } from '../../../src/node/access.ts';
+import { Tables } from '../../../src/node/tables.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { Access, type AccessOptions } from '../../../src/server/access/access.ts';
-import { AvroServer } from '../../../src/server/avro/avro-server.ts';
-import { Tables } from '../../../src/server/tables.ts';
-import type { ServerTls } from '../../../src/server/tls.ts';
 import type { Table } from '../../../src/table/table.ts';
-import { keepingLogger, ReplicaRig, testStore } from '../replica-rig.ts';
+import { keepingLogger, ReplicaRig, testStore } from '../rigs/replica-rig.ts';
 import { type CallAnswer, ClientProtocol, lengthPrefixed, long, ownJson } from './avro-bytes.ts';
 import { AvroSocket } from './avro-socket.ts';
 

@@ -2,16 +2,16 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { Slab } from '../../../src/client/wire/outbox.ts';
 import { ownProtocol } from '../../../src/client/wire/protocol.ts';
+import { Connection, type ConnectionLimits, type HeldMemory } from '../../../src/doors/avro/connection.ts';
+import { CallMetrics } from '../../../src/doors/avro/metrics.ts';
+import type { Handler, ServedProtocol } from '../../../src/doors/avro/protocols.ts';
+import { Handshakes } from '../../../src/doors/avro/protocols.ts';
+import type { Access } from '../../../src/node/access.ts';
+import type { ClientTables } from '../../../src/node/tables.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import type { Access } from '../../../src/server/access/access.ts';
-import { Connection, type ConnectionLimits, type HeldMemory } from '../../../src/server/avro/connection.ts';
-import { CallMetrics } from '../../../src/server/avro/metrics.ts';
-import type { Handler, ServedProtocol } from '../../../src/server/avro/protocols.ts';
-import { Handshakes } from '../../../src/server/avro/protocols.ts';
-import type { ClientTables } from '../../../src/server/tables.ts';
 import type { TableApi } from '../../../src/table/api/table-api.ts';
-import { FakeClock, settled } from '../fake-clock.ts';
-import { keepingLogger } from '../replica-rig.ts';
+import { FakeClock, settled } from '../fakes/fake-clock.ts';
+import { keepingLogger } from '../rigs/replica-rig.ts';
 import { framed } from './avro-bytes.ts';
 
 /** The server's end of a connection without a network. The test is the other end. */

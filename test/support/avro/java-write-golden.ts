@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { EmbeddedBroker } from '../kafka/embedded-broker.ts';
-import { NodeProcess } from '../node-process.ts';
+import { NodeProcess } from '../nodes/node-process.ts';
 import { javaAvro } from './java-client.ts';
 import { captureGolden, goldenUrl } from './java-golden.ts';
 

@@ -1,4 +1,4 @@
-import { fc } from '../fast-check.ts';
+import { fc } from '../generators/fast-check.ts';
 
 type SchemaJson = string | object;
 

@@ -4,9 +4,9 @@ import type { Kafka } from '../kafka/kafka.ts';
 import { freePort } from '../kafka/ports.ts';
 import { createTopic, freshTopicName } from '../kafka/topics.ts';
 import { Doors } from '../model/doors.ts';
+import type { Build } from '../nodes/release.ts';
+import { patientWithPeers, type RunningNode } from '../nodes/running-node.ts';
 import { Random } from '../protocol/mutations.ts';
-import type { Build } from '../release.ts';
-import { patientWithPeers, type RunningNode } from '../running-node.ts';
 import { until } from '../until.ts';
 import type { Operation } from './history.ts';
 

@@ -1,6 +1,6 @@
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ask, type Answer as HttpAnswer } from '../http-client.ts';
+import { ask, type Answer as HttpAnswer } from '../clients/http-client.ts';
 import { Random } from '../protocol/mutations.ts';
 import { patiently, until } from '../until.ts';
 import { CounterClient, type CounterKind } from './counters.ts';

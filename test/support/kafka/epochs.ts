@@ -2,7 +2,7 @@ import { Brokers } from '../../../src/kafka/connection/brokers.ts';
 import type { Epoch } from '../../../src/kafka/log.ts';
 import { batchesAt } from '../../../src/kafka/read/single-fetch.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { silentLogger } from '../kafka-log.ts';
+import { silentLogger } from '../rigs/kafka-log.ts';
 import type { Reachable } from './client.ts';
 
 export interface BatchEpoch {

@@ -2,7 +2,7 @@ import { Brokers } from '../../../src/kafka/connection/brokers.ts';
 import { alterClientQuotasApi } from '../../../src/kafka/protocol/messages/alter-client-quotas.ts';
 import { describeClientQuotasApi } from '../../../src/kafka/protocol/messages/describe-client-quotas.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { silentLogger } from '../kafka-log.ts';
+import { silentLogger } from '../rigs/kafka-log.ts';
 import type { Reachable } from './client.ts';
 
 /** Sets quotas of a client id, such as `producer_byte_rate`. A real Kafka applies them a moment later. */

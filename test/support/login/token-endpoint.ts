@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { keyPair } from '../key-pair.ts';
+import { keyPair } from '../nodes/key-pair.ts';
 
 export interface TokenRequest {
   readonly path: string;

@@ -2,15 +2,15 @@ import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
-import { nodeConfig } from '../../../src/server/config.ts';
-import { readWithFile } from '../../../src/server/config-file.ts';
+import { nodeConfig } from '../../../src/server/config/config.ts';
+import { readWithFile } from '../../../src/server/config/config-file.ts';
+import { options } from '../../../src/server/config/options.ts';
 import { createNode, type Node } from '../../../src/server/node.ts';
-import { options } from '../../../src/server/options.ts';
-import { linesOf, tokenOf } from '../access-file.ts';
-import { countingClock } from '../counted-work.ts';
-import type { TestIssuer } from '../issuer.ts';
+import { countingClock } from '../fakes/counted-work.ts';
+import type { TestIssuer } from '../fakes/issuer.ts';
 import { freePort } from '../kafka/ports.ts';
-import { silentLogger } from '../kafka-log.ts';
+import { linesOf, tokenOf } from '../nodes/access-file.ts';
+import { silentLogger } from '../rigs/kafka-log.ts';
 import { until } from '../until.ts';
 import { Doors, type Ports } from './doors.ts';
 

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { Redis } from 'ioredis';
 import { type Client, connect } from '../../../src/client/client.ts';
 import { getOrAdd } from '../../../src/runtime/maps.ts';
-import { type Answer, ask, encodeBytes } from '../http-client.ts';
+import { type Answer, ask, encodeBytes } from '../clients/http-client.ts';
 import { until } from '../until.ts';
 import { noteProgress } from './stalls.ts';
 

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { contentOf, type LiveResult, LiveStream } from '../live-stream.ts';
+import { contentOf, type LiveResult, LiveStream } from '../clients/live-stream.ts';
 import { ignoreTimeout, until } from '../until.ts';
 import type { Doors } from './doors.ts';
 import { rangeGroups } from './groups.ts';

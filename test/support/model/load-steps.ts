@@ -1,7 +1,7 @@
 import { PassThrough, Readable } from 'node:stream';
+import { loadCommand } from '../../../src/cli/data/load/load-command.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
-import { loadCommand } from '../../../src/cli/load-command.ts';
-import { Output } from '../../../src/cli/output.ts';
+import { Output } from '../../../src/cli/print/output.ts';
 import type { Row } from './key-kinds.ts';
 import { acknowledged, newDelete, type Step } from './step.ts';
 import { timeOf, type World } from './world.ts';

@@ -1,4 +1,4 @@
-import { contentOf } from '../live-stream.ts';
+import { contentOf } from '../clients/live-stream.ts';
 import { HttpLiveClient, lastingDifferences } from './live-results.ts';
 import type { RightsCase } from './rights-cases.ts';
 import { includesOfLinks, includesOfPeople } from './rights-includes.ts';

@@ -1,4 +1,4 @@
-import { isShortForm } from '../counts.ts';
+import { isShortForm } from '../generators/counts.ts';
 import type { KeySpace, RightsCase } from './rights-cases.ts';
 import { expecting, http, type Probe } from './rights-probes.ts';
 import type { Response } from './rights-responses.ts';

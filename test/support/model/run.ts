@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { isShortForm } from '../counts.ts';
+import { isShortForm } from '../generators/counts.ts';
 import { ignoreTimeout, until } from '../until.ts';
 import { changesUnderQueries } from './changes-under-queries.ts';
 import { Comparison } from './comparison.ts';

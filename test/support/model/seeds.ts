@@ -1,6 +1,6 @@
-import { isShortForm, runCount } from '../counts.ts';
+import { isShortForm, runCount } from '../generators/counts.ts';
+import { seedOr } from '../generators/seeds.ts';
 import type { Random } from '../protocol/mutations.ts';
-import { seedOr } from '../seeds.ts';
 import { withEachValue } from './covering.ts';
 import { Stage } from './stage.ts';
 import { unlessStalled } from './stalls.ts';

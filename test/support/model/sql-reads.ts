@@ -1,4 +1,4 @@
-import { isShortForm } from '../counts.ts';
+import { isShortForm } from '../generators/counts.ts';
 import { Comparison } from './comparison.ts';
 import type { Doors } from './doors.ts';
 import { tableAt } from './readers.ts';

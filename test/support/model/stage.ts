@@ -1,8 +1,8 @@
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { countedWork } from '../counted-work.ts';
-import { TestIssuer } from '../issuer.ts';
+import { countedWork } from '../fakes/counted-work.ts';
+import { TestIssuer } from '../fakes/issuer.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../fakes/scripted-registry.ts';
 import { EmbeddedBroker } from '../kafka/embedded-broker.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../scripted-registry.ts';
 import { avroSchemas, idOf, type SchemaName } from './schemas.ts';
 
 /** The servers that all runs share. */

@@ -1,4 +1,4 @@
-import type { NodeProcess } from '../node-process.ts';
+import type { NodeProcess } from '../nodes/node-process.ts';
 
 /** The latest change of a file. */
 interface Command {

@@ -6,7 +6,7 @@ import { loadRecord } from '../../../src/kafka/side-topic.ts';
 import type { Kafka } from '../kafka/kafka.ts';
 import { freePort } from '../kafka/ports.ts';
 import { createTopic, produceRaw, rawRecords } from '../kafka/topics.ts';
-import { NodeProcess } from '../node-process.ts';
+import { NodeProcess } from '../nodes/node-process.ts';
 import { Random } from '../protocol/mutations.ts';
 import { until } from '../until.ts';
 import { shuffled } from './seeds.ts';

@@ -1,8 +1,8 @@
 import kafkajs, { type Admin, type Message, type Producer } from 'kafkajs';
 import type { Log } from '../../../src/kafka/log.ts';
+import { CollectingReader, type ReadRecord } from '../clients/read-log.ts';
 import { kafkajsClient } from '../kafka/client.ts';
-import { makeKafkaLog } from '../kafka-log.ts';
-import { CollectingReader, type ReadRecord } from '../read-log.ts';
+import { makeKafkaLog } from '../rigs/kafka-log.ts';
 import { until } from '../until.ts';
 import type { Stage } from './stage.ts';
 

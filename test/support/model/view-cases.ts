@@ -1,5 +1,5 @@
 import avro from 'avsc';
-import { registered } from '../scripted-registry.ts';
+import { registered } from '../fakes/scripted-registry.ts';
 import { type Combination, pairwise } from './covering.ts';
 import { packings } from './packings.ts';
 import type { keySpaces } from './rights-cases.ts';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { McpClient, type ToolResult } from '../mcp.ts';
+import { McpClient, type ToolResult } from '../clients/mcp.ts';
 import type { Random } from '../protocol/mutations.ts';
 import type { Doors, Query } from './doors.ts';
 import { collected } from './readers.ts';

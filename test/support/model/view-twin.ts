@@ -1,5 +1,5 @@
 import type { Message } from 'kafkajs';
-import { encodeBytes } from '../http-client.ts';
+import { encodeBytes } from '../clients/http-client.ts';
 import type { Random } from '../protocol/mutations.ts';
 import { until } from '../until.ts';
 import { Cluster, type Login } from './cluster.ts';

@@ -1,7 +1,7 @@
 import { openTable, type TopicTable } from '../../../src/embed/embed.ts';
-import { encodeBytes } from '../http-client.ts';
+import { encodeBytes } from '../clients/http-client.ts';
+import type { ReadRecord } from '../clients/read-log.ts';
 import { Random } from '../protocol/mutations.ts';
-import type { ReadRecord } from '../read-log.ts';
 import { Cluster, type Environment } from './cluster.ts';
 import { Crowd, type CrowdKeys } from './crowd.ts';
 import type { Doors } from './doors.ts';

@@ -1,5 +1,5 @@
 // Has the same orders as Debezium's change events and as a table of PostgreSQL.
-import { wrapped } from '../connect-records.ts';
+import { wrapped } from '../samples/connect-records.ts';
 
 const dayMs = 86_400_000;
 const customers = ['Ada', 'Zoë', "O'Neil", '東京'];

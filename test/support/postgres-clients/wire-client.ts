@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import { Fields, message } from '../../../src/server/postgres/messages.ts';
+import { Fields, message } from '../../../src/doors/postgres/messages.ts';
 import { until } from '../until.ts';
 
 const int16 = (value: number): Buffer => Buffer.of(value >> 8, value);

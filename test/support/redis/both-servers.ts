@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { findRedis, Redis } from '../../bench/peers/redis.ts';
 import { runWell } from '../conformance/program.ts';
+import { findRedis, Redis } from '../judges/redis-server.ts';
 import { orSkip, sharedKafka } from '../kafka/kafka.ts';
 import { freePort } from '../kafka/ports.ts';
 import { freshTopicName } from '../kafka/topics.ts';
 import { Unavailable } from '../kafka/unavailable.ts';
-import { NodeProcess } from '../node-process.ts';
+import { NodeProcess } from '../nodes/node-process.ts';
 
 /** Starts Redis and a node for the tests of a `describe`. */
 export function bothServers() {

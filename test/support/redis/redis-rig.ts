@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import { RedisServer } from '../../../src/doors/redis/redis-server.ts';
+import { Access, type AccessOptions } from '../../../src/node/access.ts';
+import { Tables } from '../../../src/node/tables.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { Access, type AccessOptions } from '../../../src/server/access/access.ts';
-import { RedisServer } from '../../../src/server/redis/redis-server.ts';
-import { Tables } from '../../../src/server/tables.ts';
 import type { Table } from '../../../src/table/table.ts';
-import { keepingLogger, ReplicaRig, testStore } from '../replica-rig.ts';
+import { keepingLogger, ReplicaRig, testStore } from '../rigs/replica-rig.ts';
 import { until } from '../until.ts';
 
 /** A busy machine must not end a script or a transaction. */

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import kafkajs, { type Producer } from 'kafkajs';
 import { Postgres } from '../debezium/postgres.ts';
-import { type Exact, exact, parseExactly } from '../exact-json.ts';
+import { registered, scriptedRegistry } from '../fakes/scripted-registry.ts';
+import { type Exact, exact, parseExactly } from '../judges/exact-json.ts';
 import { kafkajsClient } from '../kafka/client.ts';
 import type { Kafka } from '../kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../kafka/topics.ts';
-import { NodeProcess } from '../node-process.ts';
-import { registered, scriptedRegistry } from '../scripted-registry.ts';
+import { NodeProcess } from '../nodes/node-process.ts';
 import { avroSchemaOf, encoderOf, type Row, type Table } from './tables.ts';
 
 export interface Question {

@@ -6,7 +6,7 @@ import { systemClock } from '../../../src/runtime/clock.ts';
 import type { Logger } from '../../../src/runtime/logger.ts';
 import type { Reachable } from '../kafka/client.ts';
 import { freshTopicName } from '../kafka/topics.ts';
-import { silentLogger } from '../kafka-log.ts';
+import { silentLogger } from '../rigs/kafka-log.ts';
 
 export interface ReadOnlyLogOptions {
   readonly isolation?: IsolationLevel;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { barChart, ticksFor } from '../../bench/bar-chart.ts';
+import { barChart, ticksFor } from '../../../bench/bar-chart.ts';
 
 describe('the bar chart of the benchmarks', () => {
   it('has round numbers at its axis, around all ratios and 1', () => {

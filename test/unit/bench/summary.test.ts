@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import type { Bench, Measure } from '../../bench/bench.ts';
-import { inDigits, resultsOf, tableOf } from '../../bench/summary.ts';
+import type { Bench, Measure } from '../../../bench/bench.ts';
+import { inDigits, resultsOf, tableOf } from '../../../bench/summary.ts';
 
 const run: Bench['run'] = async () => [];
 

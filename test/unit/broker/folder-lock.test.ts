@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads';
 import { expect } from 'chai';
 import { FolderInUseError, FolderLock } from '../../../src/broker/folder-lock.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { typeScriptFlags, typeScriptLoader } from '../../support/typescript/flags.ts';
 import { until } from '../../support/until.ts';
 

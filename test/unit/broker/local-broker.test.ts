@@ -3,7 +3,7 @@ import { BrokerTakenError, type HostedBroker } from '../../../src/broker/hosted-
 import { LocalBroker } from '../../../src/broker/local-broker.ts';
 import { Services } from '../../../src/runtime/lifecycle.ts';
 import { createLogger } from '../../../src/runtime/logger.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 
 describe('the broker of a machine', () => {

@@ -3,7 +3,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { expect } from 'chai';
 import { commands } from '../../../src/cli/commands.ts';
 import { completionCommand } from '../../../src/cli/completion-command.ts';
-import { Output } from '../../../src/cli/output.ts';
+import { Output } from '../../../src/cli/print/output.ts';
 
 async function scriptFor(shell: string): Promise<string> {
   const stream = new PassThrough({ encoding: 'utf8', highWaterMark: 1_048_576 });

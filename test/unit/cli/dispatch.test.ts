@@ -4,7 +4,7 @@ import { type Command, kafkaCommand } from '../../../src/cli/command.ts';
 import { commands } from '../../../src/cli/commands.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
 import { commandHelp } from '../../../src/cli/help.ts';
-import { Output } from '../../../src/cli/output.ts';
+import { Output } from '../../../src/cli/print/output.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
 import { packageVersion } from '../../../src/runtime/version.ts';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Call, PendingCalls, pendingCallsMax } from '../../../src/client/calls.ts';
-import { fc } from '../../support/fast-check.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 
 const question = { message: 'get', bytes: 1, parameters: () => null } as const;
 

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { Client, connect, DatabaseError } from '../../../src/client/client.ts';
+import { useQuietTime } from '../../support/fakes/quiet-time.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { useQuietTime } from '../../support/quiet-time.ts';
 import { until } from '../../support/until.ts';
 import { faultOf } from './fault.ts';
 import { type ScriptedCall, ScriptedNode } from './scripted-node.ts';

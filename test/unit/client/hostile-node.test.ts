@@ -2,8 +2,8 @@ import type { Socket } from 'node:net';
 import { expect } from 'chai';
 import { type Client, connect } from '../../../src/client/client.ts';
 import type { HandshakeResponse } from '../../../src/client/wire/protocol.ts';
-import { useQuietTime } from '../../support/quiet-time.ts';
-import { seededBytes } from '../../support/seeds.ts';
+import { useQuietTime } from '../../support/fakes/quiet-time.ts';
+import { seededBytes } from '../../support/generators/seeds.ts';
 import { faultOf } from './fault.ts';
 import { database, framed, otherProtocol, type ScriptedCall, ScriptedNode } from './scripted-node.ts';
 

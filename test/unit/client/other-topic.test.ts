@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { type Client, connect, type Written } from '../../../src/client/client.ts';
 import { SessionPositions } from '../../../src/client/session.ts';
+import { AvroServer } from '../../../src/doors/avro/avro-server.ts';
+import { Tables } from '../../../src/node/tables.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { AvroServer } from '../../../src/server/avro/avro-server.ts';
-import { Tables } from '../../../src/server/tables.ts';
 import { AvroRig } from '../../support/avro/avro-rig.ts';
-import { ask } from '../../support/http-client.ts';
-import { startReadyNode } from '../../support/http-node.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { ask } from '../../support/clients/http-client.ts';
+import { startReadyNode } from '../../support/nodes/http-node.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { faultOf } from './fault.ts';
 
 /** Serves a table of this name, whose topic is `test`. */

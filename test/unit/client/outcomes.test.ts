@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Client, DatabaseError } from '../../../src/client/client.ts';
-import { testCount } from '../../support/counts.ts';
-import { fc } from '../../support/fast-check.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 import { type ScriptedCall, ScriptedNode } from './scripted-node.ts';
 
 /** What a node does with a call. */

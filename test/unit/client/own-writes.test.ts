@@ -1,17 +1,17 @@
 import { mock } from 'node:test';
 import { expect } from 'chai';
 import { type Client, connect } from '../../../src/client/client.ts';
-import { NamedView } from '../../../src/formats/query/named-view.ts';
+import { AvroServer } from '../../../src/doors/avro/avro-server.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
+import { Tables } from '../../../src/node/tables.ts';
+import { NamedView } from '../../../src/query/named-view.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { AvroServer } from '../../../src/server/avro/avro-server.ts';
-import { Tables } from '../../../src/server/tables.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
 import { OwnWrites, WriteCheck } from '../../../src/web/own-writes.ts';
 import { connect as connectWeb } from '../../../src/web/web.ts';
-import { CopiedTopic } from '../../support/copy-rig.ts';
-import { startReadyNode, type TestNode } from '../../support/http-node.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { startReadyNode, type TestNode } from '../../support/nodes/http-node.ts';
+import { CopiedTopic } from '../../support/rigs/copy-rig.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { until } from '../../support/until.ts';
 
 const cases = [

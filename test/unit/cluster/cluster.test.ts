@@ -6,9 +6,9 @@ import { StaticMembership } from '../../../src/cluster/membership/static-members
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
-import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { answerText, ScriptedPeer } from '../../support/fakes/scripted-peer.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { idle, until } from '../../support/until.ts';
 
 const vitals = (node: string, more: Record<string, unknown> = {}) =>

@@ -4,7 +4,7 @@ import { formatHeartbeat } from '../../../src/cluster/membership/log-topic/heart
 import type { CompactedTopic } from '../../../src/kafka/client.ts';
 import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
 import { loggerTo } from '../../../src/runtime/logger.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 
 type Topics = Record<string, () => Partial<CompactedTopic>>;
 

@@ -3,9 +3,9 @@ import { parseHealth } from '../../../src/cluster/health.ts';
 import { askHealth } from '../../../src/cluster/peer.ts';
 import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer-http.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { fc } from '../../support/fast-check.ts';
-import { startReadyNode } from '../../support/http-node.ts';
-import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
+import { answerText, ScriptedPeer } from '../../support/fakes/scripted-peer.ts';
+import { fc } from '../../support/generators/fast-check.ts';
+import { startReadyNode } from '../../support/nodes/http-node.ts';
 
 const good = {
   node: 'n:1',

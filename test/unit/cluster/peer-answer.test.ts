@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { answerFields, parseAnswer, type RawAnswer } from '../../../src/cluster/peer-answer.ts';
 import { type Peeked, type PeerAnswer, topicName } from '../../../src/table/peers.ts';
-import { testCount } from '../../support/counts.ts';
-import { fc } from '../../support/fast-check.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 
 type Headers = Record<string, string | string[] | undefined>;
 

@@ -5,9 +5,9 @@ import { connect, type Socket } from 'node:net';
 import { expect } from 'chai';
 import type { RawAnswer } from '../../../src/cluster/peer-answer.ts';
 import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer-http.ts';
-import { FakeClock, settled } from '../../support/fake-clock.ts';
+import { FakeClock, settled } from '../../support/fakes/fake-clock.ts';
+import { answerText, ScriptedPeer } from '../../support/fakes/scripted-peer.ts';
 import { onPosixOnly } from '../../support/posix.ts';
-import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
 import { until } from '../../support/until.ts';
 
 const timeoutMs = 250;

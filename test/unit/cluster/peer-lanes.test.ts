@@ -7,7 +7,7 @@ import { encodeHeld } from '../../../src/cluster/holder-calls.ts';
 import { Peer } from '../../../src/cluster/peer.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import type { SentQuestion } from '../../../src/table/peers.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { until } from '../../support/until.ts';
 
 const connections = 32;

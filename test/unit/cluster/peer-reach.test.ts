@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Peer } from '../../../src/cluster/peer.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { answerText, ScriptedPeer } from '../../support/scripted-peer.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { answerText, ScriptedPeer } from '../../support/fakes/scripted-peer.ts';
 import { until } from '../../support/until.ts';
 
 describe('the health checks of a peer', () => {

@@ -6,9 +6,9 @@ import { percentEncode } from '../../../src/cluster/peer.ts';
 import { isSigned, signatureScheme } from '../../../src/cluster/signature.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import type { PeerAnswer } from '../../../src/table/peers.ts';
-import { FakeClock, settled } from '../../support/fake-clock.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
-import { answerText, notFoundAnswer, ScriptedPeer, valueAnswer } from '../../support/scripted-peer.ts';
+import { FakeClock, settled } from '../../support/fakes/fake-clock.ts';
+import { answerText, notFoundAnswer, ScriptedPeer, valueAnswer } from '../../support/fakes/scripted-peer.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { until } from '../../support/until.ts';
 
 const timeoutMs = 250;

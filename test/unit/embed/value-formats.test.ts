@@ -17,8 +17,8 @@ import {
 } from '../../../src/embed/value-formats.ts';
 import { plain } from '../../../src/formats/format.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
-import { Filter } from '../../../src/formats/query/filter.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { Filter } from '../../../src/query/filter.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { typeScriptFlags } from '../../support/typescript/flags.ts';
 
 describe("the library's formats", () => {

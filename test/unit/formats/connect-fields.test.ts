@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { DocumentReader } from '../../../src/formats/documents/documents.ts';
+import { Path, type Reached } from '../../../src/formats/documents/path.ts';
 import type { Field } from '../../../src/formats/fields/field.ts';
 import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import { scratch } from '../../../src/formats/fields/scratch.ts';
@@ -8,13 +10,11 @@ import { missing, skipValue } from '../../../src/formats/json/bytes.ts';
 import { compact, membersOf } from '../../../src/formats/json/text.ts';
 import { jsonSchemaCodec } from '../../../src/formats/json-schema.ts';
 import { plainNumber } from '../../../src/formats/numbers.ts';
-import { DocumentReader } from '../../../src/formats/query/documents.ts';
-import { Path, type Reached } from '../../../src/formats/query/path.ts';
 import { connectTimes } from '../../../src/formats/times/numbered.ts';
-import { wrapped } from '../../support/connect-records.ts';
-import { testCount } from '../../support/counts.ts';
 import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
-import { recorded } from '../../support/schema-node.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { recorded } from '../../support/nodes/schema-node.ts';
+import { wrapped } from '../../support/samples/connect-records.ts';
 
 /** The short form tries every tenth record, and every tenth byte. */
 const stride = Math.ceil(100 / testCount(100));

@@ -2,9 +2,9 @@ import { deepStrictEqual, notStrictEqual, strictEqual } from 'node:assert';
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
-import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../support/fuzz.ts';
+import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../support/generators/fuzz.ts';
+import { damaged, parsed, randomJson } from '../../support/generators/random-json.ts';
 import type { Random } from '../../support/protocol/mutations.ts';
-import { damaged, parsed, randomJson } from '../../support/random-json.ts';
 
 const simpleSchemas: readonly object[] = [
   ...['int32', 'int64', 'string', 'bytes', 'boolean', 'double', 'other'].map((type) => ({ type })),

@@ -1,8 +1,8 @@
-import { testCount } from '../../support/counts.ts';
 import type { Mode } from '../../support/debezium/connectors/database.ts';
 import { describeAnswers } from '../../support/debezium/connectors/judge.ts';
 import { databases, type Recording, readRecording } from '../../support/debezium/connectors/recording.ts';
-import { nodeOver } from '../../support/schema-node.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { nodeOver } from '../../support/nodes/schema-node.ts';
 
 /** A query decodes each of these wide rows, so a replay asks only some of the questions, unless DEBEZIUM_ALL is true. */
 const strideOf = ({ name }: Mode): number =>

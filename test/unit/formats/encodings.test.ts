@@ -4,9 +4,9 @@ import { formatNamed } from '../../../src/embed/embed.ts';
 import { type EncodingName, encodingNames, tableFormat, textOfJson } from '../../../src/formats/formats.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
-import { damagedSamples, sample, samplesOf } from '../../support/encoded-samples.ts';
-import { fc } from '../../support/fast-check.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
+import { fc } from '../../support/generators/fast-check.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
+import { damagedSamples, sample, samplesOf } from '../../support/samples/encoded-samples.ts';
 
 const formatOf = (name: EncodingName) => tableFormat({ topic: 't', key: name, value: name, registry: undefined });
 const hex = (text: string): Buffer => Buffer.from(text, 'hex');

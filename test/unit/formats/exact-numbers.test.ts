@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { avroCodec } from '../../../src/formats/avro/codec.ts';
 import { type Codec, MismatchError } from '../../../src/formats/codec.ts';
 import { protobufCodec } from '../../../src/formats/protobuf/codec.ts';
-import { fc } from '../../support/fast-check.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 
 const avro = (type: unknown): Codec => avroCodec(JSON.stringify(type), []);
 const again = (codec: Codec, json: string): string => codec.read(codec.write(json));

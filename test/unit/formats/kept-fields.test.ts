@@ -1,18 +1,18 @@
 import { expect } from 'chai';
+import { Projection } from '../../../src/formats/documents/projection.ts';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { KeptFields, keptFieldsProblem, snapshotSettings, unkeptField } from '../../../src/formats/kept/kept-fields.ts';
-import { Filter } from '../../../src/formats/query/filter.ts';
-import { Grouping } from '../../../src/formats/query/groups/grouping.ts';
-import { Groups } from '../../../src/formats/query/groups/groups.ts';
-import { Order } from '../../../src/formats/query/order.ts';
-import { Projection } from '../../../src/formats/query/projection.ts';
+import { Filter } from '../../../src/query/filter.ts';
+import { Grouping } from '../../../src/query/groups/grouping.ts';
+import { Groups } from '../../../src/query/groups/groups.ts';
+import { Order } from '../../../src/query/order.ts';
 import { snapshotCoverage } from '../../../src/table/replica/resume.ts';
-import { testCount } from '../../support/counts.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { randomJson } from '../../support/generators/random-json.ts';
+import { RandomQueries } from '../../support/generators/random-queries.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { randomJson } from '../../support/random-json.ts';
-import { RandomQueries } from '../../support/random-queries.ts';
-import { testSeed } from '../../support/seeds.ts';
 
 /** Returns what filters, sorts and groups on the paths find in a row. */
 function resultsOf(json: string, paths: readonly string[], filters: readonly Filter[]): unknown {

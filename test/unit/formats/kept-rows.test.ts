@@ -1,20 +1,20 @@
 import { expect } from 'chai';
 import { base64DecimalText, decimalText } from '../../../src/formats/decimals.ts';
+import { DocumentReader } from '../../../src/formats/documents/documents.ts';
+import { Projection } from '../../../src/formats/documents/projection.ts';
 import type { KeptRow, TableFormat } from '../../../src/formats/format.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
 import type { Document } from '../../../src/formats/json/bytes.ts';
 import { itemsOf, membersOf, withoutSpace } from '../../../src/formats/json/text.ts';
 import type { RowKeeper } from '../../../src/formats/kept/row-keeper.ts';
 import { NoteWriter, queriedRow } from '../../../src/formats/kept/row-note.ts';
-import { DocumentReader } from '../../../src/formats/query/documents.ts';
-import { Projection } from '../../../src/formats/query/projection.ts';
 import { connectTimes } from '../../../src/formats/times/numbered.ts';
 import type { StoredValue } from '../../../src/store/store.ts';
 import { Decoded } from '../../../src/table/watch/decoded.ts';
-import { wrapped } from '../../support/connect-records.ts';
-import { testCount } from '../../support/counts.ts';
 import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
-import { recorded } from '../../support/schema-node.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { recorded } from '../../support/nodes/schema-node.ts';
+import { wrapped } from '../../support/samples/connect-records.ts';
 
 /** The short form tries every tenth record, and every tenth byte. */
 const stride = Math.ceil(100 / testCount(100));

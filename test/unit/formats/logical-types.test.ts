@@ -5,8 +5,8 @@ import { connectType } from '../../../src/formats/connect/types.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { jsonSchemaCodec } from '../../../src/formats/json-schema.ts';
 import { protobufCodec } from '../../../src/formats/protobuf/codec.ts';
-import { Filter } from '../../../src/formats/query/filter.ts';
-import { Order } from '../../../src/formats/query/order.ts';
+import { Filter } from '../../../src/query/filter.ts';
+import { Order } from '../../../src/query/order.ts';
 
 /** A value as the JSON converter stores it, as a read shows it, and further constants that equal it. */
 type Value = readonly [stored: string, shown: unknown, ...equal: unknown[]];

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { mergePatch } from '../../../src/formats/merge-patch.ts';
-import { metered } from '../../support/metered.ts';
+import { metered } from '../../support/judges/metered.ts';
 
 describe('a JSON merge patch', () => {
   /** RFC 7396, appendix A. */

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { numberText, plainNumberText } from '../../../src/formats/sort-text.ts';
-import { fc } from '../../support/fast-check.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 
 describe('the sort text of a number in bytes', () => {
   const textOf = (number: string) => plainNumberText(Buffer.from(`7${number}7`), 1, number.length + 1);

@@ -7,8 +7,8 @@ import { expect } from 'chai';
 import { pino } from 'pino';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { until } from '../../support/until.ts';
 
 const record = (field: string, type: unknown = 'int') => ({

@@ -9,12 +9,12 @@ import { pino } from 'pino';
 import { registry as registryFormat } from '../../../src/embed/value-formats.ts';
 import { type RegistryConnection, SchemaRegistry } from '../../../src/formats/registry.ts';
 import { readOptions } from '../../../src/runtime/options/read-options.ts';
-import { registryConnection, registryOptions } from '../../../src/server/registry-options.ts';
-import { renewedRegistry } from '../../../src/server/registry-renewal.ts';
+import { registryConnection, registryOptions } from '../../../src/server/config/registry-options.ts';
+import { renewedRegistry } from '../../../src/server/config/registry-renewal.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
 import { until } from '../../support/until.ts';
 
 const long = registered('"long"');

@@ -7,9 +7,9 @@ import { pino } from 'pino';
 import { type Answer, SchemaRegistry } from '../../../src/formats/registry.ts';
 import { UsedSchemas } from '../../../src/formats/used-schemas.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
 import { until } from '../../support/until.ts';
 
 const long = registered('"long"');

@@ -10,9 +10,9 @@ import { chooseFormat } from '../../../src/formats/guess/choose.ts';
 import { findKinds } from '../../../src/formats/guess/kinds.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
 import { patchOperation } from '../../../src/table/write/patch.ts';
-import { damagedSamples, sample, sampleSchemas } from '../../support/encoded-samples.ts';
-import { fc } from '../../support/fast-check.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
+import { fc } from '../../support/generators/fast-check.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
+import { damagedSamples, sample, sampleSchemas } from '../../support/samples/encoded-samples.ts';
 
 const [orderType, userType] = ['protobuf/shop.Order', 'avro/people.User'] as const;
 const [orderBytes, userBytes] = [sample(orderType, 'order'), sample(userType, 'ana')];

@@ -4,8 +4,8 @@ import { apis } from '../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../src/kafka/log.ts';
 import { kafkaErrors } from '../../../src/kafka/protocol/errors.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
-import { SkippingClock } from '../../support/skipping-clock.ts';
+import { SkippingClock } from '../../support/fakes/skipping-clock.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { ScriptedCluster } from '../../support/wire/scripted-cluster.ts';
 
 describe('what the client asks about a topic', () => {

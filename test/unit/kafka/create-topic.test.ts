@@ -5,8 +5,8 @@ import type { TopicSettings } from '../../../src/kafka/log.ts';
 import { type KafkaErrorName, kafkaErrors } from '../../../src/kafka/protocol/errors.ts';
 import { sideSettings } from '../../../src/kafka/side-topic.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { ScriptedBroker } from '../../support/wire/scripted-broker.ts';
 
 interface NewTopic {

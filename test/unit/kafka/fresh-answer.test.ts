@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { FreshAnswer } from '../../../src/kafka/fresh-answer.ts';
-import { settled } from '../../support/fake-clock.ts';
-import { fc } from '../../support/fast-check.ts';
+import { settled } from '../../support/fakes/fake-clock.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 
 /** A log that answers when the test says so; the answer tells when the question was sent. */
 class SlowLog {

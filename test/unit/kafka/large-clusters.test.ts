@@ -6,8 +6,8 @@ import type { KafkaConnection } from '../../../src/kafka/options.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import type { Store } from '../../../src/store/store.ts';
 import { RecordWindow } from '../../../src/table/records/record-window.ts';
-import { failureOf, outputOf } from '../../support/cli-process.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
+import { failureOf, outputOf } from '../../support/nodes/cli-process.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import type { ScriptedBroker } from '../../support/wire/scripted-broker.ts';
 import { ScriptedCluster } from '../../support/wire/scripted-cluster.ts';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { MemoryLog } from '../../support/memory-log.ts';
-import { CollectingReader } from '../../support/read-log.ts';
+import { CollectingReader } from '../../support/clients/read-log.ts';
+import { MemoryLog } from '../../support/fakes/memory-log.ts';
 
 /** What the memory log offers beyond the contract: the things that other producers leave in a log. */
 describe('memory log', () => {

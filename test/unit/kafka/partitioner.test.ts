@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import kafkajs, { type PartitionMetadata } from 'kafkajs';
 import { murmur2, partitioners } from '../../../src/kafka/partitioner.ts';
-import { fc } from '../../support/fast-check.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 
 /** Kafka's own: `UtilsTest.testMurmur2`. */
 const javaHashes: ReadonlyArray<[key: string, hash: number]> = [

@@ -3,8 +3,8 @@ import { KafkaClient } from '../../../src/kafka/client.ts';
 import { apis } from '../../../src/kafka/connection/apis.ts';
 import { Follower } from '../../../src/kafka/follow/follower.ts';
 import type { Log } from '../../../src/kafka/log.ts';
-import { silentLogger as logger } from '../../support/kafka-log.ts';
-import { SkippingClock } from '../../support/skipping-clock.ts';
+import { SkippingClock } from '../../support/fakes/skipping-clock.ts';
+import { silentLogger as logger } from '../../support/rigs/kafka-log.ts';
 import { eventually, until } from '../../support/until.ts';
 import { ScriptedCluster } from '../../support/wire/scripted-cluster.ts';
 

@@ -9,7 +9,7 @@ import { expect } from 'chai';
 import { type ClientCredentials, clientCredentialsTokens } from '../../../src/runtime/client-credentials.ts';
 import type { TokenError } from '../../../src/runtime/token-source.ts';
 import { makeCertificate } from '../../support/broker/certificate.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { orSkip } from '../../support/kafka/kafka.ts';
 import { client, TokenEndpoint } from '../../support/login/token-endpoint.ts';
 

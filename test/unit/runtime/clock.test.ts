@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Backoff, DeadlineTimer, pause, systemClock, unlessAborted } from '../../../src/runtime/clock.ts';
-import { FakeClock, settled } from '../../support/fake-clock.ts';
+import { FakeClock, settled } from '../../support/fakes/fake-clock.ts';
 
 describe('backoff', () => {
   it('doubles up to its cap, with at most a fifth taken off', () => {

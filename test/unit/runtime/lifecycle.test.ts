@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type Service, Services, together } from '../../../src/runtime/lifecycle.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 
 describe('services', () => {
   let events: string[];

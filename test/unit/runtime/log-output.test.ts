@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { LogOutput, waitingBytesMax } from '../../../src/runtime/log-output.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 
 /** An output that takes `room` bytes, and then fails with `code`. */
 function rig(code: string, room: number) {

@@ -8,11 +8,11 @@ import { Logins, type LoginsOptions, tokenOf } from '../../../src/runtime/logins
 import { readIssuers } from '../../../src/runtime/logins/settings.ts';
 import { parseYaml } from '../../../src/runtime/options/yaml-file.ts';
 import { headersOf } from '../../../src/table/protocol/records.ts';
-import { AccessFile } from '../../support/access-file.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { signingKey, TestIssuer, unsignedJwt } from '../../support/issuer.ts';
-import { keyPair } from '../../support/key-pair.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { signingKey, TestIssuer, unsignedJwt } from '../../support/fakes/issuer.ts';
+import { AccessFile } from '../../support/nodes/access-file.ts';
+import { keyPair } from '../../support/nodes/key-pair.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { until } from '../../support/until.ts';
 
 describe('logins by JWT', () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { jsonLogger } from '../../../src/runtime/logger.ts';
 import { RepeatedLines } from '../../../src/runtime/repeated-lines.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 
 function rig() {
   const clock = new FakeClock();

@@ -8,8 +8,8 @@ import { hashOf, parseAccessFile } from '../../../src/runtime/access.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
 import { WatchedFiles } from '../../../src/runtime/file-watch.ts';
 import { readOptions } from '../../../src/runtime/options/read-options.ts';
-import { options } from '../../../src/server/options.ts';
-import { complaintOf, configOf, valuesOf } from '../../support/arguments.ts';
+import { options } from '../../../src/server/config/options.ts';
+import { complaintOf, configOf, valuesOf } from '../../support/nodes/arguments.ts';
 
 const login = { KAFKA_SASL_MECHANISM: 'PLAIN', KAFKA_SASL_USERNAME: 'ana', KAFKA_SASL_PASSWORD: 'b' };
 const secret = 'sixteen-characters';

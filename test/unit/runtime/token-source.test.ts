@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { TokenError, type TokenFunction, TokenSource } from '../../../src/runtime/token-source.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 
 const jwt = (claims: object): string => `e30.${Buffer.from(JSON.stringify(claims)).toString('base64url')}.c2ln`;
 const never = (): Promise<never> => new Promise(() => {});

@@ -3,8 +3,8 @@ import { type Entry, type JwtLine, parseAccessFile } from '../../../src/runtime/
 import { BitacoraError, orError } from '../../../src/runtime/errors.ts';
 import { entryOfLogin } from '../../../src/runtime/logins/entry.ts';
 import { limitOf, UserLimits } from '../../../src/runtime/user-limits.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { keepingLogger } from '../../support/replica-rig.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 
 describe('the limits of a user', () => {
   let clock: FakeClock;

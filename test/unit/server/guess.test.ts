@@ -11,18 +11,18 @@ import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { framingOf } from '../../../src/formats/schema-id.ts';
 import type { TopicDescription } from '../../../src/kafka/log.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { nodeConfig } from '../../../src/server/config.ts';
-import { readWithFile } from '../../../src/server/config-file.ts';
+import { nodeConfig } from '../../../src/server/config/config.ts';
+import { readWithFile } from '../../../src/server/config/config-file.ts';
+import { options } from '../../../src/server/config/options.ts';
 import { type Guess, type GuessOptions, guessTopic } from '../../../src/server/guess/guess-topic.ts';
 import { type SuggestedTable, suggestedYaml } from '../../../src/server/guess/suggest.ts';
-import { options } from '../../../src/server/options.ts';
-import { configOf } from '../../support/arguments.ts';
-import { sample } from '../../support/encoded-samples.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
+import { registered, type ScriptedRegistry } from '../../support/fakes/scripted-registry.ts';
+import { configOf } from '../../support/nodes/arguments.ts';
+import { recorded } from '../../support/nodes/schema-node.ts';
 import type { HexRecord } from '../../support/registry/apicurio/records.ts';
-import { recorded } from '../../support/schema-node.ts';
-import { registered, type ScriptedRegistry } from '../../support/scripted-registry.ts';
-import { messagesOf, twelveRegistry } from '../../support/twelve-topics.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
+import { sample } from '../../support/samples/encoded-samples.ts';
+import { messagesOf, twelveRegistry } from '../../support/samples/twelve-topics.ts';
 
 const needsSchemas =
   'The values cannot be decoded. If the values are Avro or Protobuf, name the folder of their schemas with --schema-path.';

@@ -1,17 +1,24 @@
 import { expect } from 'chai';
-import { parseQuery, type QueryTexts } from '../../../src/formats/query/query.ts';
+import { parseQuery, type QueryTexts } from '../../../src/query/query.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import type { Ask, FeedReply } from '../../../src/sql/copy/messages.ts';
 import { StoredRows } from '../../../src/sql/copy/stored-rows.ts';
 import { BatchWriter } from '../../../src/table/api/row-batch.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable, local } from '../../../src/table/consistency.ts';
-import { type CopiedTopic, CopyRig, readerOf, type Seen, seenIn, type TopicOptions } from '../../support/copy-rig.ts';
-import { testCount } from '../../support/counts.ts';
-import { MemoryLog } from '../../support/memory-log.ts';
+import { MemoryLog } from '../../support/fakes/memory-log.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
+import { TurnCounter } from '../../support/judges/turn-counter.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { testSeed } from '../../support/seeds.ts';
-import { TurnCounter } from '../../support/turn-counter.ts';
+import {
+  type CopiedTopic,
+  CopyRig,
+  readerOf,
+  type Seen,
+  seenIn,
+  type TopicOptions,
+} from '../../support/rigs/copy-rig.ts';
 import { until } from '../../support/until.ts';
 
 /** Four such values fill a batch. */

@@ -3,9 +3,9 @@ import { avroCodec } from '../../../src/formats/avro/codec.ts';
 import { protobufCodec } from '../../../src/formats/protobuf/codec.ts';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
-import { CopyRig, type Seen, type TopicOptions } from '../../support/copy-rig.ts';
-import { silentLogger } from '../../support/kafka-log.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
+import { CopyRig, type Seen, type TopicOptions } from '../../support/rigs/copy-rig.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 
 const own = { _key: 'text', _version: 'text', _timestamp: 'timestamptz' };
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { NamedView } from '../../../src/formats/query/named-view.ts';
-import { wrapped } from '../../support/connect-records.ts';
-import { type CopiedTopic, CopyRig } from '../../support/copy-rig.ts';
+import { NamedView } from '../../../src/query/named-view.ts';
+import { type CopiedTopic, CopyRig } from '../../support/rigs/copy-rig.ts';
+import { wrapped } from '../../support/samples/connect-records.ts';
 
 describe("SQL's copy of a view", () => {
   let rig: CopyRig;

@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { startInstance, workBytesOf } from '../../../src/sql/child/duck.ts';
 import { idleAfterMs, OpenResults } from '../../../src/sql/child/open-results.ts';
 import type { Rows } from '../../../src/sql/dialect/dialect.ts';
-import { type CopiedTopic, CopyRig } from '../../support/copy-rig.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { type CopiedTopic, CopyRig } from '../../support/rigs/copy-rig.ts';
 
 const MiB = 2 ** 20;
 

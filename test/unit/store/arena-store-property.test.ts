@@ -2,11 +2,11 @@ import { expect } from 'chai';
 import { type ArenaSizes, ArenaStore } from '../../../src/store/arena-store.ts';
 import { type KeyHash, keyHash } from '../../../src/store/key-hash.ts';
 import type { KeyRange, KeyState, ScanPage, StoredValue } from '../../../src/store/store.ts';
-import { runCount, testCount } from '../../support/counts.ts';
-import { PlainStore } from '../../support/plain-store.ts';
-import { scanAll } from '../../support/scan-all.ts';
-import { testSeed } from '../../support/seeds.ts';
-import { type SeenValue, StoreModel } from '../../support/store-model.ts';
+import { scanAll } from '../../support/clients/scan-all.ts';
+import { runCount, testCount } from '../../support/generators/counts.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
+import { type SeenValue, StoreModel } from '../../support/judges/store-model.ts';
+import { PlainStore } from '../../support/rigs/plain-store.ts';
 
 const stepsOfAll = runCount(testCount(150_000));
 const retentionMs = 500;

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
-import { PlainStore } from '../../support/plain-store.ts';
-import { scanAll } from '../../support/scan-all.ts';
-import { storeContract } from '../../support/store-contract.ts';
+import { scanAll } from '../../support/clients/scan-all.ts';
+import { storeContract } from '../../support/judges/store-contract.ts';
+import { PlainStore } from '../../support/rigs/plain-store.ts';
 
 const seeded = keyHash([0x01234567, 0x89abcdef]);
 const tiny = { chunkBytes: 512, segmentSlots: 8, leafIds: 4 };

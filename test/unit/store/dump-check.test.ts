@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { DumpCheck } from '../../../src/store/dump-check.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
-import { DumpedStore } from '../../support/dumped-store.ts';
-import { fill, SnapshotRig } from '../../support/snapshot-rig.ts';
+import { DumpedStore } from '../../support/rigs/dumped-store.ts';
+import { fill, SnapshotRig } from '../../support/rigs/snapshot-rig.ts';
 
 const seed = [7, -8] as const;
 

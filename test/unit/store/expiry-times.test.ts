@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { type ArenaSizes, ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
-import { DumpedStore } from '../../support/dumped-store.ts';
-import { PlainStore } from '../../support/plain-store.ts';
+import { DumpedStore } from '../../support/rigs/dumped-store.ts';
+import { PlainStore } from '../../support/rigs/plain-store.ts';
 
 const hash = keyHash([1, 2]);
 const smallChunks: ArenaSizes = { chunkBytes: 16_384, segmentSlots: 64, leafIds: 16, deadBytesMin: 0 };

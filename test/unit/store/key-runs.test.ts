@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
-import { testCount } from '../../support/counts.ts';
-import { PlainStore } from '../../support/plain-store.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { testSeed } from '../../support/seeds.ts';
+import { PlainStore } from '../../support/rigs/plain-store.ts';
 
 describe('the order of keys that rise within each partition', () => {
   it('is that of a plain sort, also with runs that overlap, beaten copies, dropped keys and writes meanwhile', () => {

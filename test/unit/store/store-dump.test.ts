@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { type ArenaSizes, ArenaStore } from '../../../src/store/arena-store.ts';
 import { type KeyHash, keyHash } from '../../../src/store/key-hash.ts';
-import { testCount } from '../../support/counts.ts';
-import { DumpedStore } from '../../support/dumped-store.ts';
-import { PlainStore } from '../../support/plain-store.ts';
-import { scanAll } from '../../support/scan-all.ts';
+import { scanAll } from '../../support/clients/scan-all.ts';
+import { testCount } from '../../support/generators/counts.ts';
+import { DumpedStore } from '../../support/rigs/dumped-store.ts';
+import { PlainStore } from '../../support/rigs/plain-store.ts';
 
 const seeded = keyHash([0x5eed, 0x5eed]);
 const retentionMs = 300;

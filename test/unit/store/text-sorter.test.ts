@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { IdSet, SortedTexts, TextSorter } from '../../../src/store/sorted-texts.ts';
-import { testCount } from '../../support/counts.ts';
+import { testCount } from '../../support/generators/counts.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 
 function sorted(all: readonly string[], runBytes: number, leafBytes: number): SortedTexts {

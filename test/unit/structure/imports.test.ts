@@ -10,19 +10,23 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   console: [],
   web: [],
   kafka: [],
+  query: ['formats'],
   broker: ['kafka'],
-  client: ['formats', 'web'],
-  table: ['store', 'kafka', 'formats'],
+  client: ['query', 'formats', 'web'],
+  table: ['store', 'kafka', 'query', 'formats'],
   cluster: ['table', 'kafka'],
-  sql: ['table', 'formats'],
-  embed: ['table', 'kafka', 'formats', 'store'],
-  server: ['sql', 'cluster', 'table', 'client', 'formats', 'kafka', 'store', 'broker'],
-  cli: ['server', 'broker', 'client', 'cluster', 'embed', 'kafka', 'store', 'formats', 'console'],
+  sql: ['table', 'query', 'formats'],
+  embed: ['table', 'kafka', 'query', 'formats', 'store'],
+  node: ['sql', 'cluster', 'table', 'query', 'formats', 'kafka', 'store'],
+  doors: ['node', 'sql', 'cluster', 'table', 'client', 'query', 'formats', 'kafka', 'store'],
+  server: ['doors', 'node', 'sql', 'cluster', 'table', 'query', 'formats', 'kafka', 'store', 'broker'],
+  cli: ['server', 'node', 'broker', 'client', 'cluster', 'embed', 'kafka', 'store', 'query', 'formats', 'console'],
 };
 
-/** Where other modules enter one: its public face first, then its other doors. A name that ends in a slash is a folder. */
-const doors: Readonly<Record<string, readonly string[]>> = {
+/** The files by which other modules may enter each one. A name that ends in a slash is a folder, and the empty name allows all files. */
+const entrances: Readonly<Record<string, readonly string[]>> = {
   runtime: [''],
+  query: [''],
   formats: [
     'decimals.ts',
     'formats.ts',
@@ -43,12 +47,12 @@ const doors: Readonly<Record<string, readonly string[]>> = {
     'codec.ts',
     'key-values.ts',
     'sort-text.ts',
-    'query/',
+    'documents/',
     'records/',
     'guess/',
     'csv.ts',
-    'times/time.ts',
-    'times/zone.ts',
+    'times/',
+    'connect/mongodb.ts',
   ],
   store: [
     ...['store.ts', 'arena-store.ts', 'copies.ts', 'key-hash.ts', 'entry-layout.ts', 'expiry.ts', 'snapshot/'],
@@ -102,33 +106,33 @@ const doors: Readonly<Record<string, readonly string[]>> = {
   embed: ['embed.ts', 'streams/saved-positions.ts'],
   console: ['where.js'],
   web: ['types.ts', 'own-writes.ts'],
+  node: [''],
+  doors: [''],
   server: [
     'node.ts',
+    'config/',
+    'guess/',
+    'topic-load.ts',
     'explore/explorer.ts',
     'explore/hint.ts',
     'explore/local-sql.ts',
-    'mcp/stdio.ts',
-    'type-settings.ts',
-    'guess/',
-    'config.ts',
-    'config-file.ts',
-    'config-watch.ts',
-    'options.ts',
-    'registry-renewal.ts',
-    'format-options.ts',
-    'registry-options.ts',
-    'topic-load.ts',
-    'table-list.ts',
-    'table-settings.ts',
+    'explore/mcp-stdio.ts',
   ],
-  cli: ['dispatch.ts', 'commands.ts', 'data-commands.ts', 'start-command.ts', 'broker-command.ts', 'output.ts'],
+  cli: [
+    'dispatch.ts',
+    'commands.ts',
+    'data/data-commands.ts',
+    'operate/start-command.ts',
+    'operate/broker-command.ts',
+    'print/output.ts',
+  ],
 };
 
 /** The files and folders of src/table, lowest first. Each may import only those before it. docs/ARCHITECTURE.md has the same order. */
 const tableParts = [
   ...['key-limits.ts', 'slices.ts', 'steps.ts', 'consistency.ts', 'view.ts', 'kind.ts', 'shard.ts', 'split-keys.ts'],
   ...['memory', 'protocol', 'homes.ts', 'peers.ts', 'parts.ts', 'samples.ts', 'shown-value.ts'],
-  ...['index', 'watch', 'records', 'replica', 'read', 'write', 'keys', 'columns', 'query', 'history'],
+  ...['index', 'watch', 'records', 'replica', 'read', 'write', 'keys', 'columns', 'execute', 'history'],
   ...['table.ts', 'shard', 'open-table.ts', 'rights.ts', 'include', 'query-page.ts', 'live', 'api'],
 ];
 
@@ -141,17 +145,17 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     'src/embed/streams/group-member.ts',
   ],
   undici: ['src/cluster/peer-http.ts'],
-  express: ['src/server/http/'],
-  accepts: ['src/server/http/'],
-  avsc: ['src/server/avro/', 'src/client/', 'src/formats/avro/'],
+  express: ['src/doors/http/'],
+  accepts: ['src/doors/http/'],
+  avsc: ['src/doors/avro/', 'src/client/', 'src/formats/avro/'],
   protobufjs: ['src/formats/protobuf/'],
   '@cfworker/json-schema': ['src/formats/json-schema.ts'],
   '@msgpack/msgpack': ['src/formats/encodings/msgpack.ts'],
-  '@modelcontextprotocol/server': ['src/server/mcp/'],
+  '@modelcontextprotocol/server': ['src/doors/mcp/', 'src/server/explore/mcp-stdio.ts'],
   cborg: ['src/formats/encodings/cbor.ts'],
   jose: ['src/runtime/logins/verify.ts'],
   oauth4webapi: ['src/console/'],
-  papaparse: ['src/cli/rows/csv-parsers.ts'],
+  papaparse: ['src/cli/data/row-files/csv-parsers.ts'],
   pino: ['src/runtime/logger.ts'],
   'pino-pretty': ['src/runtime/logger.ts'],
   'prom-client': ['src/runtime/metrics.ts'],
@@ -159,8 +163,8 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   '@opentelemetry/exporter-trace-otlp-proto': ['src/runtime/tracing.ts'],
   '@opentelemetry/resources': ['src/runtime/tracing.ts'],
   '@opentelemetry/sdk-trace-node': ['src/runtime/tracing.ts'],
-  'wasmoon-lua5.1': ['src/server/redis/lua/machine.ts'],
-  ws: ['src/server/http/live-socket.ts'],
+  'wasmoon-lua5.1': ['src/doors/redis/lua/machine.ts'],
+  ws: ['src/doors/http/handlers/live-socket.ts'],
   yaml: ['src/runtime/options/yaml-file.ts'],
   snappy: ['src/kafka/protocol/'],
   'lz4-napi': ['src/kafka/protocol/'],
@@ -202,10 +206,7 @@ const pure = [
  * imports. Its name lists the folders of its files, and the number is the most files that it may have. To untie a circle, move the shared
  * type into the lower file.
  */
-const circlesOfTypes: Readonly<Record<string, number>> = {
-  // A command gets the session and the shared state, and these keep commands for transactions and scripts.
-  'server/redis server/redis/data server/redis/lua': 13,
-};
+const circlesOfTypes: Readonly<Record<string, number>> = {};
 
 /** Files beside the modules: what people run and import. */
 const entries = ['src/cli.ts'];
@@ -293,16 +294,16 @@ describe('imports in src', () => {
     expect(upward).to.deep.equal([]);
   });
 
-  it('enter a module by one of its doors', () => {
+  it('enter a module by one of its entrances', () => {
     const entered = files.flatMap(({ path, imports }) =>
       imports.flatMap(({ target }) => (target !== undefined && roomOf(target) !== roomOf(path) ? [target] : [])),
     );
-    const isDoor = (target: string): boolean => {
+    const isEntrance = (target: string): boolean => {
       const [, module = '', file = ''] = /^src\/([^/]+)\/(.+)$/.exec(target) ?? [];
-      return (doors[module] ?? []).some((door) => file === door || (/^$|\/$/.test(door) && file.startsWith(door)));
+      return (entrances[module] ?? []).some((name) => file === name || (/^$|\/$/.test(name) && file.startsWith(name)));
     };
     expect(entered.length).to.be.greaterThan(100);
-    expect([...new Set(entered.filter((target) => !isDoor(target)))]).to.deep.equal([]);
+    expect([...new Set(entered.filter((target) => !isEntrance(target)))]).to.deep.equal([]);
   });
 
   it('name files that are there, with their extension', () => {

@@ -6,7 +6,7 @@ const linesMax = 600;
 const reminders = new RegExp(`\\b(${['TO', 'FIX'].map((start, i) => start + ['DO', 'ME'][i]).join('|')})\\b`);
 
 const src = sourceFiles('src');
-const everything = [...src, ...sourceFiles('test')];
+const everything = [...src, ...['test', 'bench', 'tools'].flatMap(sourceFiles)];
 
 describe('style', () => {
   it(`has no file in src that has more than ${linesMax} lines: it would be two ideas`, () => {

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
-import { parseQuery } from '../../../src/formats/query/query.ts';
+import { parseQuery } from '../../../src/query/query.ts';
 import { pause } from '../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable, local } from '../../../src/table/consistency.ts';
 import type { Table } from '../../../src/table/table.ts';
-import { FakeClock } from '../../support/fake-clock.ts';
-import { ReplicaRig, testStore } from '../../support/replica-rig.ts';
-import { shardNodes } from '../../support/shard-rig.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { ReplicaRig, testStore } from '../../support/rigs/replica-rig.ts';
+import { shardNodes } from '../../support/rigs/shard-rig.ts';
 
 const limits = { valueBytesMax: 1_000, readTimeoutMs: 5_000, writeTimeoutMs: 5_000 };
 const never = () => new Promise<never>(() => {});

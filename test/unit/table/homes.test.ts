@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { type PartitionerName, partitioners } from '../../../src/kafka/partitioner.ts';
 import { Homes } from '../../../src/table/homes.ts';
 import { homesKey } from '../../../src/table/protocol/old-records.ts';
-import { PlainStore } from '../../support/plain-store.ts';
-import { testStore } from '../../support/replica-rig.ts';
+import { PlainStore } from '../../support/rigs/plain-store.ts';
+import { testStore } from '../../support/rigs/replica-rig.ts';
 
 const jsonOf = (fields: object): Buffer => Buffer.from(JSON.stringify(fields));
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Clock } from '../../../src/runtime/clock.ts';
 import { Job, Scheduler } from '../../../src/table/live/scheduler.ts';
-import { settled } from '../../support/fake-clock.ts';
+import { settled } from '../../support/fakes/fake-clock.ts';
 import { until } from '../../support/until.ts';
 
 /** A main thread on which time passes only by jobs, or while no job can run. */

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { rowKeyIn } from '../../../src/formats/records/record-row.ts';
 import type { RecordHeaders } from '../../../src/kafka/log.ts';
 import type { Reading, Table } from '../../../src/table/table.ts';
-import { settled } from '../../support/fake-clock.ts';
-import { ReplicaRig } from '../../support/replica-rig.ts';
+import { settled } from '../../support/fakes/fake-clock.ts';
+import { ReplicaRig } from '../../support/rigs/replica-rig.ts';
 
 const mebibyte = 1024 * 1024;
 

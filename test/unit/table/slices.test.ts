@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { beginInSlices, errorAsAnswer, inSlices } from '../../../src/table/slices.ts';
-import { TurnCounter } from '../../support/turn-counter.ts';
+import { TurnCounter } from '../../support/judges/turn-counter.ts';
 
 const numbers = Array.from({ length: 1_000 }, (_, i) => i);
 

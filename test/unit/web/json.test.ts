@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { isSameNumber } from '../../../src/formats/numbers.ts';
 import { ExactNumber, parse, stringify } from '../../../src/web/json.ts';
-import { fc } from '../../support/fast-check.ts';
+import { fc } from '../../support/generators/fast-check.ts';
 
 describe('JSON in the web client', () => {
   it('has plain numbers where a double is written again as the same number', () => {

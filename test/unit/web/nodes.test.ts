@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import type { FormatName } from '../../../src/formats/formats.ts';
 import { connect, type DatabaseError, type Decimal, ExactNumber } from '../../../src/web/web.ts';
-import { AccessFile, linesOf, tokenOf } from '../../support/access-file.ts';
-import { startReadyNode, type TestNode } from '../../support/http-node.ts';
+import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { nodeOver } from '../../support/schema-node.ts';
-import { registered, scriptedRegistry } from '../../support/scripted-registry.ts';
+import { AccessFile, linesOf, tokenOf } from '../../support/nodes/access-file.ts';
+import { startReadyNode, type TestNode } from '../../support/nodes/http-node.ts';
+import { nodeOver } from '../../support/nodes/schema-node.ts';
 import { until } from '../../support/until.ts';
 
 interface Product {

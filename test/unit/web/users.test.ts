@@ -1,10 +1,10 @@
 import { mock } from 'node:test';
 import { expect } from 'chai';
-import { NamedView } from '../../../src/formats/query/named-view.ts';
+import { NamedView } from '../../../src/query/named-view.ts';
 import { connect, type DatabaseError } from '../../../src/web/web.ts';
-import { AccessFile, linesOf, tokenOf } from '../../support/access-file.ts';
-import { startReadyNode, type TestNode } from '../../support/http-node.ts';
-import { TestIssuer } from '../../support/issuer.ts';
+import { TestIssuer } from '../../support/fakes/issuer.ts';
+import { AccessFile, linesOf, tokenOf } from '../../support/nodes/access-file.ts';
+import { startReadyNode, type TestNode } from '../../support/nodes/http-node.ts';
 import { until } from '../../support/until.ts';
 
 const codeOf = (call: Promise<unknown>) =>

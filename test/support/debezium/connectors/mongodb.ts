@@ -14,7 +14,7 @@ import {
   Timestamp,
   UUID,
 } from 'mongodb';
-import { Mongod } from '../../mongod.ts';
+import { Mongod } from '../../judges/mongod.ts';
 import type { Random } from '../../protocol/mutations.ts';
 import { until } from '../../until.ts';
 import { doubles, longDecimals, longs, prices, words } from './columns.ts';

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
-import { type LiveEvent, LiveStream } from '../../live-stream.ts';
+import { type LiveEvent, LiveStream } from '../../clients/live-stream.ts';
 import { ignoreTimeout, until } from '../../until.ts';
 import type { Answer, Entry } from './answers.ts';
 import type { Question } from './questions.ts';

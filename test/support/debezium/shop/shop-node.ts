@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { InProcessNode } from '../../in-process-node.ts';
+import { InProcessNode } from '../../nodes/in-process-node.ts';
 import { until } from '../../until.ts';
 import type { Row } from './answers.ts';
 import { indexes, relations } from './relations.ts';

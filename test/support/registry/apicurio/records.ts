@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import { type FormatName, tableFormat } from '../../../../src/formats/formats.ts';
 import { type RegistryConnection, SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { ask } from '../../http-client.ts';
-import { startReadyNode } from '../../http-node.ts';
-import { silentLogger } from '../../kafka-log.ts';
-import { putIn } from '../../table-writes.ts';
+import { ask } from '../../clients/http-client.ts';
+import { startReadyNode } from '../../nodes/http-node.ts';
+import { silentLogger } from '../../rigs/kafka-log.ts';
+import { putIn } from '../../rigs/table-writes.ts';
 
 /** A record as Serdes.java prints and reads it, with bytes in hex. records.json has what it wrote to an empty registry. */
 export interface HexRecord {

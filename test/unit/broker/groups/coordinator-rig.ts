@@ -12,7 +12,7 @@ import type { ProducerIdentity } from '../../../../src/broker/storage/log-types.
 import { KafkaError, type KafkaErrorName } from '../../../../src/kafka/protocol/errors.ts';
 import type { NewRecord } from '../../../../src/kafka/protocol/record-batch.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { FakeClock, settled } from '../../../support/fake-clock.ts';
+import { FakeClock, settled } from '../../../support/fakes/fake-clock.ts';
 
 export const sessionMs = 10_000;
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { JoinReply } from '../../../../src/broker/groups/group-messages.ts';
 import { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
-import { settled } from '../../../support/fake-clock.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
 import { CoordinatorRig, isSettled, sessionMs, subscriptionTo } from './coordinator-rig.ts';
 
 const dayMs = 24 * 3_600_000;

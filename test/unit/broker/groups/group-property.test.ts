@@ -1,8 +1,8 @@
 import { strict as assert } from 'node:assert';
 import { Group } from '../../../../src/broker/groups/group.ts';
 import type { JoinReply, LogState, MemberIdentity } from '../../../../src/broker/groups/group-messages.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 type Written = Parameters<LogState>[1];
 

@@ -9,7 +9,7 @@ import {
 } from '../../../../src/broker/groups/group-records.ts';
 import type { CommittedOffset } from '../../../../src/broker/groups/offset-table.ts';
 import { WireError } from '../../../../src/kafka/protocol/wire.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { runJava } from '../../../support/kafka/java-host.ts';
 import { orSkip } from '../../../support/kafka/kafka.ts';
 

@@ -10,7 +10,7 @@ import { offsetDeleteApi } from '../../../../src/kafka/protocol/messages/offset-
 import { offsetFetchApi } from '../../../../src/kafka/protocol/messages/offset-fetch.ts';
 import { syncGroupApi } from '../../../../src/kafka/protocol/messages/sync-group.ts';
 import type { Api, Message, MessageInput, MessageValue } from '../../../../src/kafka/protocol/schema.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { subscriptionTo } from './coordinator-rig.ts';
 
 /** `line`: the connection that it goes over; one asks one thing at a time. */

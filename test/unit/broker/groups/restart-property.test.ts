@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { JoinReply } from '../../../../src/broker/groups/group-messages.ts';
-import { testCount } from '../../../support/counts.ts';
-import { settled } from '../../../support/fake-clock.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { CoordinatorRig } from './coordinator-rig.ts';
 
 type Step =

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { ClientQuotas } from '../../../../src/broker/quotas/client-quotas.ts';
 import { Topics } from '../../../../src/broker/topics/topics.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 describe('quotas on disk', () => {
   const clock = new FakeClock();

@@ -1,6 +1,6 @@
 import { ClientQuotas, type QuotaStore } from '../../../../src/broker/quotas/client-quotas.ts';
 import type { EntityQuotas, QuotaEntity, QuotaKey } from '../../../../src/broker/quotas/quota-table.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 class MemoryStore implements QuotaStore {
   quotas: readonly EntityQuotas[] = [];

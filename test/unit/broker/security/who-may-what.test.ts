@@ -17,11 +17,11 @@ import { saslHandshakeApi } from '../../../../src/kafka/protocol/messages/sasl-h
 import { noUuid, versionRange } from '../../../../src/kafka/protocol/schema.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
-import { AccessFile, tokenOf } from '../../../support/access-file.ts';
-import { type KafkaVerdict, kafkaVerdict, type Role, roles } from '../../../support/access-table.ts';
+import { type KafkaVerdict, kafkaVerdict, type Role, roles } from '../../../../tools/access-table.ts';
 import { WireClient } from '../../../support/broker/wire-client.ts';
+import { AccessFile, tokenOf } from '../../../support/nodes/access-file.ts';
 import { type Shape, servedApis, shapesOf } from '../../../support/protocol/served.ts';
-import { keepingLogger } from '../../../support/replica-rig.ts';
+import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 
 const errors: Readonly<Record<number, KafkaVerdict>> = { 29: 'topic', 30: 'group', 31: 'cluster', 53: 'transaction' };
 

@@ -8,7 +8,7 @@ import { listGroupsApi } from '../../../../src/kafka/protocol/messages/list-grou
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { brokerAccess } from '../../../support/broker/access.ts';
 import { requestFrame, withLength } from '../../../support/broker/wire-client.ts';
-import { FakeClock, settled } from '../../../support/fake-clock.ts';
+import { FakeClock, settled } from '../../../support/fakes/fake-clock.ts';
 import { until } from '../../../support/until.ts';
 
 describe('a client that goes while its first request is carried out', () => {

@@ -7,10 +7,10 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { saslAuthenticateApi } from '../../../../src/kafka/protocol/messages/sasl-authenticate.ts';
 import { saslHandshakeApi } from '../../../../src/kafka/protocol/messages/sasl-handshake.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { AccessFile, tokenOf } from '../../../support/access-file.ts';
 import { brokerAccess } from '../../../support/broker/access.ts';
 import { readResponse, requestFrame, WireClient } from '../../../support/broker/wire-client.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { AccessFile, tokenOf } from '../../../support/nodes/access-file.ts';
 import { until } from '../../../support/until.ts';
 
 const patienceMs = 20_000;

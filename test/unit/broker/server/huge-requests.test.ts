@@ -19,10 +19,10 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { turnMs } from '../../../../src/runtime/turns.ts';
-import { withstands } from '../../../support/attack.ts';
 import { requestFrame, WireClient, withLength } from '../../../support/broker/wire-client.ts';
-import { checksLimits } from '../../../support/limits.ts';
-import { TurnCounter } from '../../../support/turn-counter.ts';
+import { withstands } from '../../../support/judges/attack.ts';
+import { checksLimits } from '../../../support/judges/limits.ts';
+import { TurnCounter } from '../../../support/judges/turn-counter.ts';
 import { until } from '../../../support/until.ts';
 
 const many = 30_000;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type RequestHolder, RequestMemory } from '../../../../src/broker/server/request-memory.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 const mebibyte = 1024 * 1024;
 

@@ -8,7 +8,7 @@ import { listGroupsApi } from '../../../../src/kafka/protocol/messages/list-grou
 import { WireWriter } from '../../../../src/kafka/protocol/wire.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { brokerAccess } from '../../../support/broker/access.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { until } from '../../../support/until.ts';
 
 describe('a connection that is throttled', () => {

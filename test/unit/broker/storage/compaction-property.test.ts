@@ -2,8 +2,8 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { PartitionLog } from '../../../../src/broker/storage/partition-log.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { gzipped } from './compressed.ts';
 import { batchOf, compacted, type Found, headersOf, LogRig, recordsOf } from './log-rig.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { testCount } from '../../../support/counts.ts';
+import { testCount } from '../../../support/generators/counts.ts';
 import { onPosixOnly } from '../../../support/posix.ts';
 import { typeScriptFlags } from '../../../support/typescript/flags.ts';
 import { append, compacted, LogRig, recordsOf } from './log-rig.ts';

@@ -9,7 +9,7 @@ import { logSuffix, offsetFileName } from '../../../../src/broker/storage/file-n
 import { PartitionLog } from '../../../../src/broker/storage/partition-log.ts';
 import { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
 import { readHeader } from '../../../../src/kafka/protocol/record-batch.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount } from '../../../support/generators/fuzz.ts';
 import { goldenBatches } from '../../../support/protocol/golden.ts';
 import { mutated, type Random } from '../../../support/protocol/mutations.ts';
 import { append, compacted, headersOf, LogRig, quiet } from './log-rig.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { GroupFlush } from '../../../../src/broker/storage/group-flush.ts';
-import { settled } from '../../../support/fake-clock.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
 import { failureOf } from './log-rig.ts';
 
 describe('group flush', () => {

@@ -14,7 +14,7 @@ import {
   writeBatch,
 } from '../../../../src/kafka/protocol/record-batch.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 export const defaults: LogConfig = {
   segmentBytes: 1024 * 1024,

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { OffsetMap } from '../../../../src/broker/storage/offset-map.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 describe('offset map', () => {
   it('agrees with a Map', () => {

@@ -2,8 +2,8 @@ import { cp, readdir, readFile, stat, truncate, writeFile } from 'node:fs/promis
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { PartitionLog } from '../../../../src/broker/storage/partition-log.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { append, LogRig, recordsOf } from './log-rig.ts';
 
 type Step =

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { ProducerStates } from '../../../../src/broker/storage/producer-state.ts';
 import { type BatchHeader, readHeader } from '../../../../src/kafka/protocol/record-batch.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { batchOf, failureOf } from './log-rig.ts';
 
 const nowMs = 1_700_000_000_000;

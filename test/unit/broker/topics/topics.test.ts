@@ -9,7 +9,7 @@ import type { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
 import { writeBatch } from '../../../../src/kafka/protocol/record-batch.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
 import { onLinuxOnly } from '../../../support/broker/process-use.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 describe('topics on disk', () => {
   const clock = new FakeClock();

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
-import { settled } from '../../../support/fake-clock.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
 import { minuteMs, TransactionRig, timeoutMs } from './transaction-rig.ts';
 
 const dayMs = 24 * 60 * minuteMs;

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { ProducerIds } from '../../../../src/broker/txn/producer-ids.ts';
 import { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 describe('producer ids', () => {
   it('are reserved a thousand at a time, before the first of them is given away', async () => {

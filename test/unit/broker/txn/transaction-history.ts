@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Marker } from '../../../../src/broker/storage/log-types.ts';
-import { settled } from '../../../support/fake-clock.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
 import type { Refusal } from './scripted-log.ts';
 import { identityOf, minuteMs, TransactionRig } from './transaction-rig.ts';
 

@@ -15,7 +15,7 @@ import {
   withPartitions,
 } from '../../../../src/broker/txn/transaction-state.ts';
 import { WireError } from '../../../../src/kafka/protocol/wire.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { runJava } from '../../../support/kafka/java-host.ts';
 import { orSkip } from '../../../support/kafka/kafka.ts';
 import { targetOf } from './transaction-rig.ts';

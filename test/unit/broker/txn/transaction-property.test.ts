@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import type { Refusal } from './scripted-log.ts';
 import { History, partitionNames, type Step, transactionalIds } from './transaction-history.ts';
 

@@ -5,7 +5,7 @@ import { ProducerIds } from '../../../../src/broker/txn/producer-ids.ts';
 import type { Reply } from '../../../../src/broker/txn/transaction.ts';
 import { KafkaError, type KafkaErrorName } from '../../../../src/kafka/protocol/errors.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { ScriptedLog } from './scripted-log.ts';
 
 export const minuteMs = 60_000;

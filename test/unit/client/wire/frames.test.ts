@@ -7,8 +7,8 @@ import {
   writeFrameHead,
 } from '../../../../src/client/wire/frames.ts';
 import { framed, int32 } from '../../../support/avro/avro-bytes.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const bodyBytesMax = 10_000;
 const buffersMax = 11;

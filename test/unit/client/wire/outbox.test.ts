@@ -4,8 +4,8 @@ import avsc from 'avsc';
 import { expect } from 'chai';
 import { FrameReader } from '../../../../src/client/wire/frames.ts';
 import { Outbox, Slab } from '../../../../src/client/wire/outbox.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const bytesType = avsc.Type.forSchema('bytes');
 const bodyBytesMax = 1_048_576;

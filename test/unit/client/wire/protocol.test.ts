@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { foreignProtocol, ownProtocol, protocolTextBytesMax } from '../../../../src/client/wire/protocol.ts';
 import { SchemaRefusedError } from '../../../../src/formats/avro/bounds.ts';
 import { md5, ownJson } from '../../../support/avro/avro-bytes.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const record = (name: string, fields: object[] = []) => ({ type: 'record', name, fields });
 const protocol = (parts: object) => JSON.stringify({ protocol: 'P', ...parts });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { StaticMembership } from '../../../../src/cluster/membership/static-membership.ts';
-import { contractIds, membershipContract } from '../../../support/membership-contract.ts';
+import { contractIds, membershipContract } from '../../../support/judges/membership-contract.ts';
 
 describe('static membership', () => {
   membershipContract('a fixed list', {

@@ -4,8 +4,8 @@ import { MalformedError, SchemaRefusedError, Walk, walkerOf } from '../../../../
 import { CheckedType } from '../../../../src/formats/avro/checked-type.ts';
 import { lengthPrefixed, long } from '../../../support/avro/avro-bytes.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const typeOf = (schema: unknown) => avsc.Type.forSchema(schema as Schema);
 

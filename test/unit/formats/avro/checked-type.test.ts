@@ -4,7 +4,7 @@ import { MalformedError, SchemaRefusedError, Walk } from '../../../../src/format
 import { CheckedType } from '../../../../src/formats/avro/checked-type.ts';
 import { lengthPrefixed, long } from '../../../support/avro/avro-bytes.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const typeOf = (schema: unknown) => avsc.Type.forSchema(schema as Schema);
 const record = (...fields: object[]) => typeOf({ type: 'record', name: 'R', fields });

@@ -4,8 +4,8 @@ import { MalformedError, SchemaRefusedError } from '../../../../src/formats/avro
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { MismatchError } from '../../../../src/formats/codec.ts';
 import { schemas } from '../../../support/avro/schemas.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const codecOf = (schema: unknown, ...references: unknown[]) =>
   avroCodec(

@@ -1,5 +1,8 @@
 import { expect } from 'chai';
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
+import { doubleAt } from '../../../../src/formats/documents/constant.ts';
+import { DocumentReader } from '../../../../src/formats/documents/documents.ts';
+import { Path, type Reached } from '../../../../src/formats/documents/path.ts';
 import { isText } from '../../../../src/formats/fields/binary.ts';
 import { Field } from '../../../../src/formats/fields/field.ts';
 import { fieldReading, RowFields } from '../../../../src/formats/fields/row-fields.ts';
@@ -8,21 +11,18 @@ import { type FormatName, SchemaFiles, tableFormat } from '../../../../src/forma
 import { missing, skipValue } from '../../../../src/formats/json/bytes.ts';
 import { shortFloat } from '../../../../src/formats/numbers.ts';
 import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
-import { doubleAt } from '../../../../src/formats/query/constant.ts';
-import { DocumentReader } from '../../../../src/formats/query/documents.ts';
-import { Path, type Reached } from '../../../../src/formats/query/path.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf, schemaHeader, withSchemaId } from '../../../../src/formats/schema-id.ts';
 import type { EntryCursor } from '../../../../src/store/entry-layout.ts';
 import { CellDecoder } from '../../../../src/table/columns/cell-decoder.ts';
 import { Cells, Column } from '../../../../src/table/columns/column.ts';
-import { testCount } from '../../../support/counts.ts';
-import { sample, sampleSchemas } from '../../../support/encoded-samples.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
-import { silentLogger } from '../../../support/kafka-log.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/fakes/scripted-registry.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { testSeed } from '../../../support/generators/seeds.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
-import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/scripted-registry.ts';
-import { testSeed } from '../../../support/seeds.ts';
+import { silentLogger } from '../../../support/rigs/kafka-log.ts';
+import { sample, sampleSchemas } from '../../../support/samples/encoded-samples.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 const record = (name: string, fields: Record<string, unknown>, more: object = {}) => ({

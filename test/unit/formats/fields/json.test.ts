@@ -1,12 +1,12 @@
 import { expect } from 'chai';
+import { doubleAt } from '../../../../src/formats/documents/constant.ts';
+import { DocumentReader, isJson } from '../../../../src/formats/documents/documents.ts';
+import { Path, type Reached } from '../../../../src/formats/documents/path.ts';
+import { textAt, timeMarkAt } from '../../../../src/formats/documents/value-text.ts';
 import { RowFields } from '../../../../src/formats/fields/row-fields.ts';
 import type { Format, KeptRow } from '../../../../src/formats/format.ts';
 import { type FormatName, type TableFormatOptions, tableFormat } from '../../../../src/formats/formats.ts';
 import { missing } from '../../../../src/formats/json/bytes.ts';
-import { doubleAt } from '../../../../src/formats/query/constant.ts';
-import { DocumentReader, isJson } from '../../../../src/formats/query/documents.ts';
-import { Path, type Reached } from '../../../../src/formats/query/path.ts';
-import { textAt, timeMarkAt } from '../../../../src/formats/query/value-text.ts';
 import { recordsFormat } from '../../../../src/formats/records/record-format.ts';
 import { headerMembers } from '../../../../src/formats/records/record-headers.ts';
 import { headBytes, writeHead, writeRowKey } from '../../../../src/formats/records/record-row.ts';

@@ -6,7 +6,7 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { noUuid } from '../../../../src/kafka/protocol/schema.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 

@@ -6,7 +6,7 @@ import { BrokerConnection, type ConnectionOptions } from '../../../../src/kafka/
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { writeResponse } from '../../../../src/kafka/protocol/frames.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 

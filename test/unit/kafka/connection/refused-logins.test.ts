@@ -4,7 +4,7 @@ import { WireClientError } from '../../../../src/kafka/connection/client-error.t
 import { BrokerConnection } from '../../../../src/kafka/connection/connection.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
-import { silentLogger } from '../../../support/kafka-log.ts';
+import { silentLogger } from '../../../support/rigs/kafka-log.ts';
 
 describe('a refused login to Kafka', () => {
   const { open } = BrokerConnection;

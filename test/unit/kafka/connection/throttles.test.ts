@@ -4,8 +4,8 @@ import { apis } from '../../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../../src/kafka/log.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
-import { keepingLogger } from '../../../support/replica-rig.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { idle, until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 

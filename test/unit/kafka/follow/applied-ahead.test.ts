@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { ReadHandler } from '../../../../src/kafka/log.ts';
-import { settled } from '../../../support/fake-clock.ts';
-import { ReplicaRig } from '../../../support/replica-rig.ts';
-import { SliceBuilder } from '../../../support/slice-builder.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
+import { ReplicaRig } from '../../../support/rigs/replica-rig.ts';
+import { SliceBuilder } from '../../../support/rigs/slice-builder.ts';
 
 describe('a batch that Kafka has just acknowledged', () => {
   let rig: ReplicaRig;

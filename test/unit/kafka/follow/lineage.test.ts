@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Lineage, momentNow } from '../../../../src/kafka/follow/lineage.ts';
 import type { RecordSlices } from '../../../../src/kafka/log.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 const topic = {
   topic: 'topic',

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { settled } from '../../../support/fake-clock.ts';
-import { ReplicaRig } from '../../../support/replica-rig.ts';
-import { putIn } from '../../../support/table-writes.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
+import { ReplicaRig } from '../../../support/rigs/replica-rig.ts';
+import { putIn } from '../../../support/rigs/table-writes.ts';
 
 describe('a transaction that stays open', () => {
   let rig: ReplicaRig;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { settled } from '../../../support/fake-clock.ts';
-import { ReplicaRig } from '../../../support/replica-rig.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
+import { ReplicaRig } from '../../../support/rigs/replica-rig.ts';
 
 describe('a batch that cannot be read', () => {
   const reason = 'the file is damaged';

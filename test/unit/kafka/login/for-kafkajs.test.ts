@@ -6,7 +6,7 @@ import { apis } from '../../../../src/kafka/connection/apis.ts';
 import { kafkajsClient } from '../../../../src/kafka/kafkajs-client.ts';
 import type { SaslSettings } from '../../../../src/kafka/options.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
-import { scramServer } from '../../../support/scram-server.ts';
+import { scramServer } from '../../../support/fakes/scram-server.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 describe('a login of kafkajs', () => {

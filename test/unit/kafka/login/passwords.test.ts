@@ -5,7 +5,7 @@ import { mechanismOf } from '../../../../src/kafka/login/mechanisms.ts';
 import type { SaslSettings } from '../../../../src/kafka/options.ts';
 import { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { scramServer } from '../../../support/scram-server.ts';
+import { scramServer } from '../../../support/fakes/scram-server.ts';
 
 const alice = { username: 'alice', password: 'open sesame' };
 const odd = { username: 'a,b=c', password: 'ünïcode' };

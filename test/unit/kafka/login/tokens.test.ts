@@ -8,7 +8,7 @@ import type { SaslSend } from '../../../../src/kafka/login/mechanism.ts';
 import { mechanismOf } from '../../../../src/kafka/login/mechanisms.ts';
 import type { SaslSettings } from '../../../../src/kafka/options.ts';
 import { TokenError } from '../../../../src/runtime/token-source.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 describe('a login with a token', () => {
   const mechanism = 'oauthbearer';

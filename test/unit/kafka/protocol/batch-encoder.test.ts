@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { BatchEncoder, type EncodableRecord } from '../../../../src/kafka/protocol/batch-encoder.ts';
 import { hasSoundCrc, readHeader, writeBatch } from '../../../../src/kafka/protocol/record-batch.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const producer = { producerId: 4_000_000_000, producerEpoch: 3, baseSequence: 2 ** 31 - 2 };
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { BufferPool } from '../../../../src/kafka/protocol/buffer-pool.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 const mebibyte = 1024 * 1024;
 

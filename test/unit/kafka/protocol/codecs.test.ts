@@ -4,7 +4,7 @@ import lz4 from 'lz4-napi';
 import * as snappy from 'snappy';
 import { type Codec, CodecError, decompress } from '../../../../src/kafka/protocol/codecs.ts';
 import { compressors, goldenBatches } from '../../../fixtures/codecs.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;

@@ -3,8 +3,8 @@ import { BufferPool } from '../../../../src/kafka/protocol/buffer-pool.ts';
 import { FrameReader } from '../../../../src/kafka/protocol/frames.ts';
 import { WireError } from '../../../../src/kafka/protocol/wire.ts';
 import { withLength } from '../../../support/broker/wire-client.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const mebibyte = 1024 * 1024;
 const frameBytesMax = 4 * mebibyte;

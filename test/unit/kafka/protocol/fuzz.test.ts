@@ -4,7 +4,7 @@ import { FrameReader, readRequestHeader } from '../../../../src/kafka/protocol/f
 import { hasSoundCrc, readHeader, recordBytes, walkRecords } from '../../../../src/kafka/protocol/record-batch.ts';
 import { includesVersion } from '../../../../src/kafka/protocol/schema.ts';
 import { WireError, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount } from '../../../support/generators/fuzz.ts';
 import { goldenBatches, goldenFrames } from '../../../support/protocol/golden.ts';
 import { mutated, type Random } from '../../../support/protocol/mutations.ts';
 import { isRequest, servedMessages } from '../../../support/protocol/served.ts';

@@ -13,8 +13,8 @@ import {
   writeBatch,
 } from '../../../../src/kafka/protocol/record-batch.ts';
 import { WireError, WireReader, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 import { type BatchCase, batchCases, forKafka, lastDeltaOf } from '../../../support/protocol/batch-cases.ts';
 import { goldenBatches } from '../../../support/protocol/golden.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';

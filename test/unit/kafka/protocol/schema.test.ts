@@ -16,7 +16,7 @@ import {
   versionRange,
 } from '../../../../src/kafka/protocol/schema.ts';
 import { elementsMax, WireError, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 const sample = message(
   'Sample',

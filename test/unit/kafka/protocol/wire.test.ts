@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { WireError, WireReader, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
 
 /** What Kafka's ByteUtils writes; `golden-files.test.ts` compares the file with Kafka itself. */
 const varints: Record<'varint' | 'varlong' | 'uvarint', [value: string, hex: string][]> = JSON.parse(

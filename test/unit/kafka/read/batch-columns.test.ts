@@ -10,11 +10,11 @@ import {
 } from '../../../../src/kafka/protocol/record-batch.ts';
 import { WireError, WireWriter } from '../../../../src/kafka/protocol/wire.ts';
 import { BatchColumns, sliceRecordsMax } from '../../../../src/kafka/read/batch-columns.ts';
-import { withstands } from '../../../support/attack.ts';
-import { testCount } from '../../../support/counts.ts';
-import { fc } from '../../../support/fast-check.ts';
+import { copyRecords, type ReadRecord } from '../../../support/clients/read-log.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
+import { withstands } from '../../../support/judges/attack.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
-import { copyRecords, type ReadRecord } from '../../../support/read-log.ts';
 
 const bytesOf = (batch: Buffer): Buffer => batch.subarray(batchHeaderBytes);
 

@@ -7,10 +7,10 @@ import { PartitionCursor } from '../../../../src/kafka/read/partition-cursor.ts'
 import { TransactionFilter } from '../../../../src/kafka/read/transaction-filter.ts';
 import { UnreadableBatchError } from '../../../../src/kafka/read/unreadable-batch.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { copyRecords } from '../../../support/clients/read-log.ts';
+import { eachSeed, fuzzCount } from '../../../support/generators/fuzz.ts';
 import { goldenBatches } from '../../../support/protocol/golden.ts';
 import { mutated } from '../../../support/protocol/mutations.ts';
-import { copyRecords } from '../../../support/read-log.ts';
 
 const count = fuzzCount(4_000);
 

@@ -6,8 +6,8 @@ import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
 import type { Log, LogReader, RecordSlices } from '../../../../src/kafka/log.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
-import { keepingLogger } from '../../../support/replica-rig.ts';
-import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
+import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { until } from '../../../support/until.ts';
 import { ScriptedCluster, ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
 

@@ -4,9 +4,9 @@ import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { ReaderStats, TopicReader } from '../../../../src/kafka/read/reader.ts';
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
-import { CollectingReader } from '../../../support/read-log.ts';
-import { keepingLogger } from '../../../support/replica-rig.ts';
-import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { CollectingReader } from '../../../support/clients/read-log.ts';
+import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
+import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { until } from '../../../support/until.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
 

@@ -12,9 +12,9 @@ import { registerReaderMetrics } from '../../../../src/kafka/read/reader-metrics
 import type { IsolationLevel } from '../../../../src/kafka/read/single-fetch.ts';
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
-import { CollectingReader } from '../../../support/read-log.ts';
-import { keepingLogger } from '../../../support/replica-rig.ts';
-import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { CollectingReader } from '../../../support/clients/read-log.ts';
+import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
+import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { idle, until } from '../../../support/until.ts';
 import { ScriptedCluster } from '../../../support/wire/scripted-cluster.ts';
 

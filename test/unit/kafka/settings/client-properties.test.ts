@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import { kafkaOptions } from '../../../../src/kafka/settings/kafka-options.ts';
 import { parseProperties } from '../../../../src/kafka/settings/properties.ts';
 import { readOptions } from '../../../../src/runtime/options/read-options.ts';
-import { options } from '../../../../src/server/options.ts';
-import { complaintOf, configOf, valuesOf } from '../../../support/arguments.ts';
-import { Certificates } from '../../../support/certificates.ts';
+import { options } from '../../../../src/server/config/options.ts';
+import { complaintOf, configOf, valuesOf } from '../../../support/nodes/arguments.ts';
+import { Certificates } from '../../../support/nodes/certificates.ts';
 
 const secret = 'Hunter2';
 const module = (name: string, rest: string): string =>

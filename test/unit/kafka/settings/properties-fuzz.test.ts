@@ -1,9 +1,9 @@
 import { deepStrictEqual, ok } from 'node:assert';
 import { parseJaas } from '../../../../src/kafka/settings/jaas.ts';
 import { parseProperties } from '../../../../src/kafka/settings/properties.ts';
-import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../../support/generators/fuzz.ts';
+import { damaged } from '../../../support/generators/random-json.ts';
 import type { Random } from '../../../support/protocol/mutations.ts';
-import { damaged } from '../../../support/random-json.ts';
 
 const characters: readonly string[] = [...'au0=:#! \t\n\r\\"\';é'];
 const lineEnds: readonly string[] = ['\n', '\r', '\r\n'];

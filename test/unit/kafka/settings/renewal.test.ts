@@ -3,8 +3,8 @@ import { rmSync } from 'node:fs';
 import { expect } from 'chai';
 import { kafkaSettings } from '../../../../src/embed/embed.ts';
 import type { TlsSettings } from '../../../../src/kafka/options.ts';
-import { Certificates } from '../../../support/certificates.ts';
 import { orSkip } from '../../../support/kafka/kafka.ts';
+import { Certificates } from '../../../support/nodes/certificates.ts';
 import { onPosixOnly } from '../../../support/posix.ts';
 
 describe('credentials for Kafka whose files change', function () {

@@ -6,8 +6,8 @@ import { expect } from 'chai';
 import { kafkaSettings } from '../../../../src/embed/embed.ts';
 import type { TlsSettings } from '../../../../src/kafka/options.ts';
 import { FatalError } from '../../../../src/runtime/errors.ts';
-import { Certificates } from '../../../support/certificates.ts';
 import { orSkip } from '../../../support/kafka/kafka.ts';
+import { Certificates } from '../../../support/nodes/certificates.ts';
 
 describe('the certificates and keys for Kafka', function () {
   this.timeout(120_000);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Append, type OnAppended } from '../../../../src/kafka/write/appends.ts';
-import { GroupCommitRig } from '../../../support/group-commit-rig.ts';
-import { appended, rejected } from '../../../support/scripted-sender.ts';
+import { appended, rejected } from '../../../support/fakes/scripted-sender.ts';
+import { GroupCommitRig } from '../../../support/rigs/group-commit-rig.ts';
 
 describe('records that are appended together', () => {
   /** Each record is a partition, and the size of its value. */

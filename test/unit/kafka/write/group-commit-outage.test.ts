@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { settled } from '../../../support/fake-clock.ts';
-import { GroupCommitRig } from '../../../support/group-commit-rig.ts';
-import { appended, notSent, rejected, unknown } from '../../../support/scripted-sender.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
+import { appended, notSent, rejected, unknown } from '../../../support/fakes/scripted-sender.ts';
+import { GroupCommitRig } from '../../../support/rigs/group-commit-rig.ts';
 
 describe('group commit while the log is away', () => {
   let rig: GroupCommitRig;

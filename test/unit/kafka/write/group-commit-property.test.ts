@@ -1,10 +1,10 @@
 import { strict as assert } from 'node:assert';
 import type { SendOutcome } from '../../../../src/kafka/log.ts';
-import { testCount } from '../../../support/counts.ts';
-import { settled } from '../../../support/fake-clock.ts';
-import { fc } from '../../../support/fast-check.ts';
-import { GroupCommitRig } from '../../../support/group-commit-rig.ts';
-import { appended, notSent, rejected, unknown } from '../../../support/scripted-sender.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
+import { appended, notSent, rejected, unknown } from '../../../support/fakes/scripted-sender.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { fc } from '../../../support/generators/fast-check.ts';
+import { GroupCommitRig } from '../../../support/rigs/group-commit-rig.ts';
 
 const writeTimeoutMs = 3_000;
 

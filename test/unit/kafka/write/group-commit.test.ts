@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { settled } from '../../../support/fake-clock.ts';
-import { GroupCommitRig, type RigOptions } from '../../../support/group-commit-rig.ts';
-import { appended, notSent, rejected, unknown } from '../../../support/scripted-sender.ts';
+import { settled } from '../../../support/fakes/fake-clock.ts';
+import { appended, notSent, rejected, unknown } from '../../../support/fakes/scripted-sender.ts';
+import { GroupCommitRig, type RigOptions } from '../../../support/rigs/group-commit-rig.ts';
 
 /** Longer than the first pauses between tries, and short of the time after which the log counts as down. */
 const aTryMs = 200;

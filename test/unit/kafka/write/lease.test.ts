@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { SendOutcome } from '../../../../src/kafka/write/batch.ts';
 import { Lease, successorWaitMs } from '../../../../src/kafka/write/lease.ts';
 import { BitacoraError, ownerChanged } from '../../../../src/runtime/errors.ts';
-import { FakeClock } from '../../../support/fake-clock.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 describe('the lease of an owner that Kafka does not fence', () => {
   let clock: FakeClock;

@@ -6,8 +6,8 @@ import { type KafkaErrorName, kafkaErrors } from '../../../../src/kafka/protocol
 import { hasSoundCrc, readHeader, recordBytes, walkRecords } from '../../../../src/kafka/protocol/record-batch.ts';
 import { PartitionWriter, sequenceAfter } from '../../../../src/kafka/write/writer.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { seededBytes } from '../../../support/seeds.ts';
-import { SkippingClock } from '../../../support/skipping-clock.ts';
+import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
+import { seededBytes } from '../../../support/generators/seeds.ts';
 import { until } from '../../../support/until.ts';
 import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { FailingDisk } from '../../../support/failing-disk.ts';
+import { FailingDisk } from '../../../support/fakes/failing-disk.ts';
 import { onPosixOnly } from '../../../support/posix.ts';
-import { SnapshotRig } from '../../../support/snapshot-rig.ts';
+import { SnapshotRig } from '../../../support/rigs/snapshot-rig.ts';
 import { typeScriptFlags } from '../../../support/typescript/flags.ts';
 
 const program = fileURLToPath(new URL('write-process.ts', import.meta.url));

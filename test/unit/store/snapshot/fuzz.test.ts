@@ -10,9 +10,9 @@ import {
 } from '../../../../src/store/snapshot/snapshot-format.ts';
 import { type SnapshotHandle, SnapshotReader } from '../../../../src/store/snapshot/snapshot-reader.ts';
 import { slotBytes } from '../../../../src/store/store-dump.ts';
-import { eachSeed, fuzzCount } from '../../../support/fuzz.ts';
+import { eachSeed, fuzzCount } from '../../../support/generators/fuzz.ts';
 import { mutated, type Random } from '../../../support/protocol/mutations.ts';
-import { reach, SnapshotRig, subject } from '../../../support/snapshot-rig.ts';
+import { reach, SnapshotRig, subject } from '../../../support/rigs/snapshot-rig.ts';
 
 const count = fuzzCount(4_000);
 const never = new AbortController().signal;

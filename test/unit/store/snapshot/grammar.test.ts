@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { crc32c } from '@node-rs/crc32';
 import { expect } from 'chai';
 import { keyHash } from '../../../../src/store/key-hash.ts';
-import { keyCount, reach, SnapshotRig, subject } from '../../../support/snapshot-rig.ts';
+import { keyCount, reach, SnapshotRig, subject } from '../../../support/rigs/snapshot-rig.ts';
 
 /** Takes bytes from the front, as docs/contributors/SNAPSHOT.md has them. */
 class Bytes {

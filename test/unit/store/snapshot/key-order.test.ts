@@ -3,9 +3,9 @@ import { expect } from 'chai';
 import type { ArenaStore } from '../../../../src/store/arena-store.ts';
 import { keyHash } from '../../../../src/store/key-hash.ts';
 import { footerBytes, SnapshotFault, tailBytes } from '../../../../src/store/snapshot/snapshot-format.ts';
-import { DumpedStore } from '../../../support/dumped-store.ts';
-import { PlainStore } from '../../../support/plain-store.ts';
-import { nodeSizes, reach, SnapshotRig, subject } from '../../../support/snapshot-rig.ts';
+import { DumpedStore } from '../../../support/rigs/dumped-store.ts';
+import { PlainStore } from '../../../support/rigs/plain-store.ts';
+import { nodeSizes, reach, SnapshotRig, subject } from '../../../support/rigs/snapshot-rig.ts';
 
 const never = new AbortController().signal;
 /** More than one piece of the order has. */

@@ -3,11 +3,11 @@ import { expect } from 'chai';
 import { SnapshotFile, snapshotPath } from '../../../../src/store/snapshot/snapshot-file.ts';
 import { encodeHeader, encodeTail, SnapshotFault } from '../../../../src/store/snapshot/snapshot-format.ts';
 import { SnapshotReader } from '../../../../src/store/snapshot/snapshot-reader.ts';
-import { testCount } from '../../../support/counts.ts';
-import { storeDigest } from '../../../support/digest.ts';
-import { PlainStore } from '../../../support/plain-store.ts';
+import { testCount } from '../../../support/generators/counts.ts';
+import { storeDigest } from '../../../support/judges/digest.ts';
 import { isPosix } from '../../../support/posix.ts';
-import { keyCount, nodeSizes, reach, SnapshotRig, subject } from '../../../support/snapshot-rig.ts';
+import { PlainStore } from '../../../support/rigs/plain-store.ts';
+import { keyCount, nodeSizes, reach, SnapshotRig, subject } from '../../../support/rigs/snapshot-rig.ts';
 
 const never = new AbortController().signal;
 

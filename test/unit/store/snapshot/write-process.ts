@@ -2,7 +2,7 @@ import { writeSync } from 'node:fs';
 import { ArenaStore } from '../../../../src/store/arena-store.ts';
 import { keyHash } from '../../../../src/store/key-hash.ts';
 import { SnapshotFile } from '../../../../src/store/snapshot/snapshot-file.ts';
-import { fill, reach, subject, tinySizes } from '../../../support/snapshot-rig.ts';
+import { fill, reach, subject, tinySizes } from '../../../support/rigs/snapshot-rig.ts';
 
 /**
  * Run by tests as a process of its own: writes snapshot after snapshot of values with another mark, and prints each mark once the

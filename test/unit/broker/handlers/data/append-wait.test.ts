@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { AppendWait } from '../../../../../src/broker/handlers/data/append-wait.ts';
 import type { PartitionLog } from '../../../../../src/broker/storage/partition-log.ts';
-import { settled } from '../../../../support/fake-clock.ts';
+import { settled } from '../../../../support/fakes/fake-clock.ts';
 import { append, LogRig } from '../../storage/log-rig.ts';
 
 describe('a wait for appends', () => {

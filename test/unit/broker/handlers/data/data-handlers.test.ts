@@ -10,7 +10,7 @@ import type { Handler, RequestContext } from '../../../../../src/broker/server/h
 import { type Topic, Topics } from '../../../../../src/broker/topics/topics.ts';
 import { kafkaErrors } from '../../../../../src/kafka/protocol/errors.ts';
 import { fullAccess as access } from '../../../../support/broker/access.ts';
-import { FakeClock, settled } from '../../../../support/fake-clock.ts';
+import { FakeClock, settled } from '../../../../support/fakes/fake-clock.ts';
 import { batchOf, quiet } from '../../storage/log-rig.ts';
 
 const name = 'orders';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { Connection, ZookeeperError } from '../../../../../src/cluster/membership/zookeeper/connection.ts';
-import { testCount } from '../../../../support/counts.ts';
-import { FakeClock } from '../../../../support/fake-clock.ts';
-import { fc } from '../../../../support/fast-check.ts';
+import { FakeClock } from '../../../../support/fakes/fake-clock.ts';
+import { testCount } from '../../../../support/generators/counts.ts';
+import { fc } from '../../../../support/generators/fast-check.ts';
 import { until } from '../../../../support/until.ts';
 import {
   type Asked,

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { ZookeeperMembership } from '../../../../../src/cluster/membership/zookeeper/zookeeper-membership.ts';
 import { entrySignature } from '../../../../../src/cluster/signature.ts';
-import { FakeClock, settled } from '../../../../support/fake-clock.ts';
+import { FakeClock, settled } from '../../../../support/fakes/fake-clock.ts';
 import { freePort } from '../../../../support/kafka/ports.ts';
-import { keepingLogger } from '../../../../support/replica-rig.ts';
+import { keepingLogger } from '../../../../support/rigs/replica-rig.ts';
 import { idle, until } from '../../../../support/until.ts';
 import {
   type Asked,

@@ -1,0 +1,140 @@
+import { buffer } from 'node:stream/consumers';
+import type { ReadStream } from 'node:tty';
+import { itemsOf } from '../../formats/json/text.ts';
+import { oneOf, text } from '../../runtime/options/option-types.ts';
+import { UsageError } from '../../runtime/options/read-options.ts';
+import { type Command, command } from '../command.ts';
+import { askNode, NodeError, nodeFlags } from '../node-request.ts';
+import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from '../print/entry-text.ts';
+import { escaped, printableJson } from '../print/escapes.ts';
+import { duration } from '../value-types.ts';
+import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
+import { watchCommand } from './watch-command.ts';
+
+interface ScanPageJson {
+  readonly after?: string;
+  readonly afterEncoding?: 'base64';
+}
+
+const pageEntries = '1000';
+const anyKey = text(/^.+$/s, 'a key', 'KEY');
+const ifVersion = {
+  type: text(/^\d+-\d+(@[\w.-]{1,249})?$/, 'PARTITION-OFFSET, such as 0-41', 'VERSION'),
+  help: 'Write only if the key still has this version: PARTITION-OFFSET, as "bitacora get --json" prints them. Add @TOPIC if it prints a topic.',
+};
+const exitNote = 'Exit code 1 means that the condition is false, so nothing was written; 3 means any other failure.';
+
+const getCommand = command({
+  path: ['get'],
+  summary: 'print the value of a key',
+  takes: 'KEY',
+  flags: { include: includeFlag, ...nodeFlags },
+  notes: [
+    'Exit code 1 means that the key has no value; 3 means that the node could not tell.',
+    'A terminal gets escapes such as \\u001b for control characters, except line feeds and tabs. A pipe or a file gets the bytes as they are.',
+    '--include prints JSON as --json does, with the related rows in "included".',
+  ],
+  examples: [
+    'bitacora get city',
+    'bitacora get photo > photo.jpg',
+    'bitacora get 42 --table orders --include customer,lines',
+  ],
+  async run({ flags, positionals: [key] }, { output, note }) {
+    const include = includeOf(flags.include)?.parameter;
+    const json = await askNode(flags, { query: { key, include } }).catch((error) => {
+      throw explainInclude(flags, error);
+    });
+    if (flags.json || include !== undefined) {
+      await output.line(printableJson(json));
+      for (const line of cutNotes(cutLists([json]))) note(line);
+      return;
+    }
+    await output.write(escaped(valueBytes(json), output.isTerminal ? 'terminal' : 'raw', '\n\t'));
+    if (output.isTerminal) await output.write('\n');
+  },
+});
+
+const setCommand = command({
+  path: ['set'],
+  summary: 'set a key to a value, or to standard input',
+  takes: 'KEY [VALUE]',
+  flags: {
+    ttl: { type: duration, help: 'Time after which the value expires, such as 30s, 5m, 12h or 7d.' },
+    ifAbsent: { help: 'Write only if the key has no value.' },
+    ifVersion,
+    ...nodeFlags,
+  },
+  notes: ['Reads the value from standard input if VALUE is missing or -.', exitNote],
+  examples: [
+    'bitacora set city Sevilla',
+    'bitacora set temperature -- -5',
+    'bitacora set photo < photo.jpg',
+    'bitacora set lock "$HOSTNAME" --if-absent --ttl 30s',
+  ],
+  async run({ flags, positionals: [key, value = '-'] }, { output, stdin, note }) {
+    const { ttl, ifAbsent, ifVersion: version } = flags;
+    if (ifAbsent && version !== undefined) throw new UsageError('--if-absent and --if-version exclude each other');
+    if (value === '-' && (stdin as Partial<ReadStream>).isTTY) note('Type the value, then press Ctrl-D.');
+    const body = value === '-' ? await buffer(stdin) : Buffer.from(value);
+    const headers = ifAbsent ? { 'if-none-match': '*' } : conditionOf(version);
+    const query = { key, ttlMs: ttl?.toString() };
+    const json = await askNode(flags, { method: 'PUT', query, headers, body });
+    if (flags.json) await output.line(json);
+  },
+});
+
+const deleteCommand = command({
+  path: ['delete'],
+  summary: 'delete a key',
+  takes: 'KEY',
+  flags: { ifVersion, ...nodeFlags },
+  notes: ['The key need not exist.', exitNote],
+  async run({ flags, positionals: [key] }, { output }) {
+    const headers = conditionOf(flags.ifVersion);
+    const json = await askNode(flags, { method: 'DELETE', query: { key }, headers });
+    if (flags.json) await output.line(json);
+  },
+});
+
+const scanCommand = command({
+  path: ['scan'],
+  summary: 'print all keys, or those that begin with a prefix',
+  takes: '[PREFIX]',
+  flags: {
+    from: { type: anyKey, help: 'Only keys from this one on.' },
+    to: { type: anyKey, help: 'Only keys before this one.' },
+    order: {
+      type: oneOf('bytes', 'key'),
+      help: 'key: numbers as numbers, records field by field. Default: key with --from or --to, else bytes.',
+    },
+    values: { help: 'Print a tab and the value after each key.' },
+    raw: rawFlag,
+    ...nodeFlags,
+  },
+  examples: ['bitacora scan user: --values', 'bitacora scan --from 60 --to 70', 'bitacora scan | head'],
+  async run({ flags, positionals: [prefix] }, { output }) {
+    const { from, to, order } = flags;
+    const query = { prefix, from, to, order, limit: pageEntries, keysOnly: String(!flags.values) };
+    const destination = destinationOf(flags.raw, output.isTerminal);
+    let after: Buffer | undefined;
+    do {
+      const json = await askNode(flags, { path: '/scan', query: { ...query, after } });
+      const page = JSON.parse(json) as ScanPageJson;
+      const entries = itemsOf(memberOf(json, 'entries'));
+      await output.write(
+        flags.json
+          ? entries.map((entry) => `${printableJson(entry)}\n`).join('')
+          : Buffer.concat(entries.map((entry) => entryLine(entry, destination))),
+      );
+      const next = page.after === undefined ? undefined : Buffer.from(page.after, page.afterEncoding);
+      if (next && after && next.equals(after)) throw new NodeError(`${flags.node} returned the same keys twice`);
+      after = next;
+    } while (after !== undefined && !output.closed.aborted);
+  },
+});
+
+function conditionOf(version: string | undefined): Record<string, string> {
+  return version === undefined ? {} : { 'if-match': `"${version}"` };
+}
+
+export const dataCommands: readonly Command[] = [getCommand, setCommand, deleteCommand, scanCommand, watchCommand];

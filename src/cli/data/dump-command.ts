@@ -1,0 +1,132 @@
+import { compact, itemsOf, membersOf } from '../../formats/json/text.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import { oneOf } from '../../runtime/options/option-types.ts';
+import type { ValuesOf } from '../../runtime/options/read-options.ts';
+import { command } from '../command.ts';
+import { askNode, NodeError, nodeFlags, olderNode } from '../node-request.ts';
+import { escaped } from '../print/escapes.ts';
+import { csvDump, type DumpEntry } from './row-files/csv-dump.ts';
+import { shown } from './row-files/row.ts';
+import { filterFlags, filterOf, notJsonNote, nowNotes, sinceNotes } from './where.ts';
+
+type DumpFlags = ValuesOf<typeof nodeFlags> & { readonly where: string | undefined };
+
+interface TablesJson {
+  readonly tables: ReadonlyArray<{ readonly table: string; readonly format: { readonly value: string } }>;
+}
+
+const pageEntries = '10000';
+const { node, table, token } = nodeFlags;
+
+export const dumpCommand = command({
+  path: ['dump'],
+  summary: 'print a table as JSON lines or CSV, which "load" reads back',
+  flags: {
+    format: { type: oneOf('jsonl', 'csv'), default: 'jsonl', help: 'Format of the output.' },
+    ...filterFlags,
+    node,
+    table,
+    token,
+  },
+  notes: [
+    'A dump has keys and values. For headers, expiry and bytes that are not text, use "bitacora export".',
+    'It is not a snapshot: it may include or miss writes that happen meanwhile. It fails if the table changes to another topic.',
+  ],
+  examples: [
+    'bitacora dump --table products --format csv > products.csv',
+    'bitacora dump | gzip > table.jsonl.gz',
+    "bitacora dump --where category=bikes --where 'price<500'",
+  ],
+  async run({ flags }, { output, note }) {
+    const where = flags.where.length + flags.filter.length > 0 ? filterOf(flags.where, flags.filter) : undefined;
+    for (const line of nowNotes(flags.where)) note(line);
+    const pages = entryPages({ ...flags, where, json: false }, note);
+    for await (const text of flags.format === 'csv' ? csvDump(pages) : jsonLinesDump(pages)) {
+      await output.write(output.isTerminal ? escaped(Buffer.from(text), 'terminal', '\n\t') : text);
+      if (output.closed.aborted) return;
+    }
+  },
+});
+
+async function* jsonLinesDump(pages: AsyncIterable<readonly DumpEntry[]>): AsyncIterable<string> {
+  for await (const entries of pages) {
+    yield entries.map(({ key, json }) => `{"key":${JSON.stringify(key)},"value":${json}}\n`).join('');
+  }
+}
+
+async function* entryPages(flags: DumpFlags, note: (line: string) => void): AsyncIterable<DumpEntry[]> {
+  const { tables } = JSON.parse(
+    await askNode({ ...flags, table: undefined }, { page: '/tables', query: {} }),
+  ) as TablesJson;
+  const format = tables.find((each) => each.table === (flags.table ?? each.table))?.format.value;
+  let after: Buffer | undefined;
+  let firstPosition = '';
+  let expiring = 0;
+  let isEmpty = true;
+  let hasNotJson = false;
+  let completeSince: string | undefined;
+  do {
+    const page = new Map(membersOf(await scanPage(flags, after, firstPosition)));
+    const textOf = (name: string): string | undefined => JSON.parse(page.get(name) ?? 'null') ?? undefined;
+    firstPosition ||= textOf('position') ?? '';
+    const entries = itemsOf(page.get('entries') ?? '[]').map((entry) => new Map(membersOf(entry)));
+    expiring += entries.filter((entry) => entry.has('expiresAt')).length;
+    isEmpty &&= entries.length === 0;
+    hasNotJson ||= page.has('notJson');
+    completeSince = textOf('completeSince');
+    yield entries.map((entry) => dumpEntry(entry, format === 'string' || (format === 'auto' && !entry.has('schema'))));
+    const last = textOf('after');
+    const next = last === undefined ? undefined : Buffer.from(last, page.has('afterEncoding') ? 'base64' : 'utf8');
+    if (next && after && next.equals(after)) throw new NodeError(`${flags.node} returned the same keys twice`);
+    after = next;
+  } while (after !== undefined);
+  if (isEmpty && flags.where !== undefined)
+    note('No entry matches. "bitacora query" with the same --where may say why.');
+  if (hasNotJson) note(notJsonNote);
+  for (const line of sinceNotes(completeSince)) note(line);
+  if (expiring > 0) note(`The dump leaves out when values expire. That concerns ${expiring} of them.`);
+}
+
+/**
+ * Fetches the next page of the table's scan, which begins after the key `after`. `position` has the offsets that the node reported with the first page, or
+ * '' for the first request. The node refuses these offsets if the table's topic has changed since, so a dump never mixes two topics.
+ */
+async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: string): Promise<string> {
+  const query = { after, where: flags.where, limit: pageEntries, consistency: position === '' ? undefined : 'session' };
+  const headers = position === '' ? {} : { 'bitacora-position': position };
+  try {
+    return await askNode(flags, { path: '/scan', query, headers });
+  } catch (error) {
+    if (error instanceof NodeError && error.code === 'parameter_unknown')
+      throw olderNode(flags, 'dump with --where', error);
+    if (!(error instanceof NodeError) || error.code !== 'position_unknown') throw error;
+    const message =
+      'the table changed to another topic, or its topic lost records, so the dump is incomplete: run it again';
+    throw new NodeError(message, { code: error.code, cause: error });
+  }
+}
+
+function dumpEntry(entry: ReadonlyMap<string, string>, isStoredAsText: boolean): DumpEntry {
+  const key = JSON.parse(entry.get('key')!) as string;
+  if (entry.has('keyEncoding') || entry.has('encoding') || entry.has('decodeError')) {
+    const part = entry.has('keyEncoding') ? `the key ${shown(key)} (in base64)` : `the value of ${shown(key)}`;
+    const fault = `${part} is bytes, or does not fit the table's format, and a dump cannot carry that`;
+    throw new FatalError(`${fault}: copy the topic with "bitacora export"`);
+  }
+  const json = entry.get('value')!;
+  const object = isStoredAsText && json.startsWith('"{') ? compactObject(JSON.parse(json) as string) : undefined;
+  return { key, json: object ?? compact(json), isText: object !== undefined };
+}
+
+/**
+ * Returns `text` if it is valid JSON without extra whitespace, or else undefined. Only such text is unchanged after a dump and a `load`. The caller passes only
+ * text that begins with `{`, so the result is a JSON object.
+ */
+function compactObject(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  return compact(text) === text ? text : undefined;
+}

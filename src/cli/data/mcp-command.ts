@@ -1,0 +1,32 @@
+import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
+import { registryOptions } from '../../server/config/registry-options.ts';
+import { command } from '../command.ts';
+import { noteLogger, readerOptions, readerSetUp, readWith } from './explore-command.ts';
+import { checkNamedTopics, wishesFor, wishFlags } from './sql/flags.ts';
+
+export const mcpCommand = command({
+  path: ['mcp'],
+  summary: 'let an agent read the topics of any Kafka, by MCP over standard input and output',
+  takes: '[KAFKA]',
+  flags: { ...wishFlags, ...readerOptions },
+  unlistedFlags: { ...kafkaOptions, ...registryOptions },
+  notes: [
+    'The host of the agent starts this command. KAFKA is a broker (HOST:PORT) or a client.properties, as for "bitacora explore". The options of "bitacora start" for Kafka and for a schema registry work too, such as --schema-registry-url.',
+    'It reads a topic when a tool first names it, writes nothing to Kafka, and opens no port. The agent can read all that the login may read. See docs/AGENTS.md.',
+  ],
+  examples: ['bitacora mcp kafka-1:9092', 'bitacora mcp client.properties --schema-registry-url http://registry:8081'],
+  async run({ flags, positionals: [kafka], sources }, context) {
+    const { stdin: input, output, note } = context;
+    const { values, variables: environment } = readWith(readerOptions, kafka, sources, context);
+    const setUp = readerSetUp(values, { ...context, environment }, noteLogger(values.logLevel, note));
+    const { serveTopics } = await import('../../server/explore/mcp-stdio.ts');
+    await serveTopics({
+      ...setUp,
+      wishesFor: (topic) => wishesFor(flags, topic),
+      onTopics: (names) => checkNamedTopics(flags, names),
+      input,
+      write: (text) => output.write(text),
+      signal: AbortSignal.any([context.interrupted(), output.closed]),
+    }).catch(setUp.explain);
+  },
+});

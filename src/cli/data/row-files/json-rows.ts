@@ -1,0 +1,124 @@
+import { compact } from '../../../formats/json/text.ts';
+import { plainNumber } from '../../../formats/numbers.ts';
+import { memberOf } from '../../print/entry-text.ts';
+import type { CheckedRows } from './checked-rows.ts';
+import type { JsonRecord } from './json-records.ts';
+import { KeySet } from './key-set.ts';
+import { type ColumnType, columnsMax, indexOfColumn, type Row, RowError, shown, shownList } from './row.ts';
+import type { RowOptions } from './row-flags.ts';
+
+type Members = Readonly<Record<string, unknown>>;
+
+/** The members that an entry may have: `key` and `value`, as in a dump, and the metadata that `scan --json` adds. */
+const entryMembers = new Set(['key', 'value', 'partition', 'offset', 'timestamp', 'schema']);
+const types: Readonly<Record<string, ColumnType>> = { string: 'text', number: 'number', boolean: 'boolean' };
+
+/** Validates a file whose rows are JSON objects. Without --key or --row-numbers, each row must have the form `{"key":...,"value":...}`. */
+export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options: RowOptions): Promise<CheckedRows> {
+  const { rowNumbers } = options;
+  const isEntries = options.keys.length === 0 && !rowNumbers;
+  const keys = new KeySet(options.keys.length > 1);
+  const columns = new Map<string, ColumnType | undefined>();
+  let keyColumns: readonly string[] | undefined;
+  for await (const records of read()) {
+    for (const record of records) {
+      const members = parsed(record);
+      keyColumns ??= keyColumnsOf(members, record.line, options);
+      if (isEntries) checkEntry(members, record.line);
+      keys.add(rowNumbers ? String(keys.size + 1) : keyOf(record, members, keyColumns), record.line);
+      addColumns(columns, isEntries ? { value: members.value } : members);
+    }
+    options.onProgress?.(keys.size);
+  }
+  const names = keyColumns ?? options.keys;
+  return {
+    columns: [...columns].map(([name, type = 'json']) => ({ name, type })),
+    keyColumns: names,
+    notes: [],
+    keys,
+    async *rows(): AsyncIterable<readonly Row[]> {
+      let count = 0;
+      for await (const records of read()) {
+        if (records.length === 0) continue;
+        yield records.map((record) => ({
+          line: record.line,
+          key: rowNumbers ? String(++count) : keyOf(record, parsed(record), names),
+          json: compacted(isEntries ? memberOf(record.text, 'value') : record.text),
+        }));
+      }
+    },
+  };
+}
+
+/**
+ * Removes the white space between JSON tokens. `compact` is slow, so it runs only if the text has a backslash, or white space next to a bracket, a colon
+ * or a comma. White space anywhere else is inside a string.
+ */
+function compacted(json: string): string {
+  return /[{[:,]\s|\s[}\]:,]|\\/.test(json) ? compact(json) : json;
+}
+
+function parsed({ line, text }: JsonRecord): Members {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    throw new RowError(`the row on line ${line} is not valid JSON (${(error as Error).message}): correct it`);
+  }
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Members;
+  throw new RowError(`line ${line} has ${shown(text)}: each row must be a JSON object`);
+}
+
+function keyColumnsOf(first: Members, line: number, { keys: wanted, rowNumbers }: RowOptions): string[] {
+  if (first.format === 'bitacora-export') throw new RowError('the file is an export: read it with "bitacora import"');
+  if (wanted.length === 0) return rowNumbers ? [] : ['key'];
+  const names = Object.keys(first);
+  const found = wanted.map((key) => {
+    const name = names[indexOfColumn(names, key)];
+    if (name !== undefined) return name;
+    const advice = 'key' in first && 'value' in first ? '. To load keys and values as they are, leave out --key' : '';
+    throw new RowError(`line ${line} has no key: --key names ${shown(key)}, but it has ${shownList(names)}${advice}`);
+  });
+  if (new Set(found).size < found.length) throw new RowError('--key names a column twice: remove one');
+  return found;
+}
+
+function checkEntry(members: Members, line: number): void {
+  const names = Object.keys(members);
+  if ('key' in members && 'value' in members && names.every((name) => entryMembers.has(name))) return;
+  const fault = `line ${line} has ${shownList(names)}, and not just "key" and "value"`;
+  throw new RowError(`${fault}: add --key with the member that has the keys, or --row-numbers`);
+}
+
+function keyOf(record: JsonRecord, members: Members, names: readonly string[]): string {
+  if (names.length > 1) {
+    return `{${names.map((name) => `${JSON.stringify(name)}:${keyJson(record, members, name)}`).join()}}`;
+  }
+  const value = members[names[0]!];
+  if (typeof value !== 'string' || value === '') return keyJson(record, members, names[0]!);
+  if (!/\p{Surrogate}/u.test(value)) return value;
+  throw new RowError(`the key on line ${record.line} has half of a surrogate pair, which is not text: correct it`);
+}
+
+function keyJson({ line, text }: JsonRecord, members: Members, name: string): string {
+  const value = Object.hasOwn(members, name) ? members[name] : null;
+  if (value === null || value === '') {
+    throw new RowError(`line ${line} has no key: fill in its ${shown(name)}, or remove the row`);
+  }
+  if (typeof value === 'object') return compact(memberOf(text, name));
+  if (typeof value !== 'number') return JSON.stringify(value);
+  // Take a number with many digits from the JSON text, because parsing may have rounded it.
+  return Number.isSafeInteger(value) && !/[\d.]{16}/.test(text) ? String(value) : plainNumber(memberOf(text, name));
+}
+
+/** Adds a row's members to the columns. A column whose values have several types gets the type `json`, and one that has only nulls has no type yet. */
+function addColumns(columns: Map<string, ColumnType | undefined>, members: Members): void {
+  for (const name in members) {
+    const known = columns.get(name);
+    if (known === undefined && !columns.has(name) && columns.size === columnsMax) continue;
+    const value = members[name];
+    const type = value === null ? known : (types[typeof value] ?? 'json');
+    if (known === undefined) columns.set(name, type);
+    else if (known !== type) columns.set(name, 'json');
+  }
+}

@@ -1,0 +1,109 @@
+import { membersOf } from '../../../formats/json/text.ts';
+import { plainNumber } from '../../../formats/numbers.ts';
+import { RowError, shown } from './row.ts';
+
+const keyBytesMax = 65_536;
+const keysMax = 100_000_000;
+/** The 32-bit words in a slot of the hash table: three for the key's hash, and one for its line number, which is 0 in a free slot. */
+const slotWords = 4;
+
+/**
+ * The set of a file's keys, for finding duplicates. It stores 96-bit hashes outside the JavaScript heap, so a key takes 21 to 43 bytes, however long
+ * it is.
+ */
+export class KeySet {
+  readonly #isComposite: boolean;
+  #slots = new Int32Array(1024 * slotWords);
+  #size = 0;
+  readonly #hash = new Int32Array(3);
+
+  constructor(isComposite: boolean) {
+    this.#isComposite = isComposite;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Adds the key of the row on `line`. Throws a `RowError` if the key is repeated or too long, or if there are too many keys. */
+  add(key: string, line: number): void {
+    if (key.length * 3 > keyBytesMax && Buffer.byteLength(key) > keyBytesMax) {
+      throw new RowError(`the key on line ${line} has more than ${keyBytesMax} bytes: choose another --key`);
+    }
+    const at = this.#slotOfKey(key);
+    const slots = this.#slots;
+    if (slots[at + 3] !== 0) {
+      const advice = 'remove one of the rows, add another --key column that tells them apart, or use --row-numbers';
+      throw new RowError(`line ${line} repeats the key ${shown(key)} of line ${slots[at + 3]}: ${advice}`);
+    }
+    if (this.#size === keysMax) throw new RowError(`the file has more than ${keysMax} rows: split it`);
+    for (let word = 0; word < 3; word += 1) slots[at + word] = this.#hash[word]!;
+    slots[at + 3] = line;
+    this.#size += 1;
+    if (this.#size * slotWords > slots.length * 0.75) this.#grow();
+  }
+
+  has(key: string): boolean {
+    if (this.#isComposite && !isObject(key)) return false;
+    return this.#slots[this.#slotOfKey(key) + 3] !== 0;
+  }
+
+  #slotOfKey(key: string): number {
+    const text = this.#isComposite ? comparable(key) : key;
+    let a = 0x811c9dc5 | 0;
+    let b = 0x1b873593;
+    let c = text.length;
+    for (let at = 0; at < text.length; at += 1) {
+      const unit = text.charCodeAt(at);
+      a = Math.imul(a ^ unit, 0x9e3779b1);
+      a ^= a >>> 15;
+      b = Math.imul(b ^ unit, 0x85ebca6b);
+      b ^= b >>> 13;
+      c = Math.imul(c ^ unit, 0xc2b2ae35);
+      c ^= c >>> 16;
+    }
+    this.#hash[0] = a;
+    this.#hash[1] = b;
+    this.#hash[2] = c;
+    return slotOf(this.#slots, a, b, c);
+  }
+
+  #grow(): void {
+    const old = this.#slots;
+    const slots = new Int32Array(old.length * 2);
+    for (let from = 0; from < old.length; from += slotWords) {
+      if (old[from + 3] === 0) continue;
+      const to = slotOf(slots, old[from]!, old[from + 1]!, old[from + 2]!);
+      for (let word = 0; word < slotWords; word += 1) slots[to + word] = old[from + word]!;
+    }
+    this.#slots = slots;
+  }
+}
+
+/** Returns the slot that has this hash, or the free slot where the hash belongs. */
+function slotOf(slots: Int32Array, a: number, b: number, c: number): number {
+  const mask = slots.length - 1;
+  let at = ((a ^ b) << 2) & mask;
+  while (slots[at + 3] !== 0 && (slots[at] !== a || slots[at + 1] !== b || slots[at + 2] !== c)) {
+    at = (at + slotWords) & mask;
+  }
+  return at;
+}
+
+function isObject(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return text.trimStart().startsWith('{');
+  } catch {
+    return false;
+  }
+}
+
+/** Returns a text that is the same for all spellings of a composite key. */
+function comparable(key: string): string {
+  const members = membersOf(key).map(([name, json]) => {
+    if (json.startsWith('"')) return `${name}:${json.includes('\\') ? JSON.stringify(JSON.parse(json)) : json}`;
+    return `${name}:${/^-?\d+[.eE]/.test(json) ? plainNumber(json) : json}`;
+  });
+  return members.sort().join('\n');
+}

@@ -1,0 +1,79 @@
+import { withCommas } from '../../../runtime/with-commas.ts';
+import { type Opening, startLocalSql } from '../../../server/explore/local-sql.ts';
+import type { CliContext } from '../../command.ts';
+import { progressTo } from '../../print/output.ts';
+import { noteLogger, readerSetUp } from '../explore-command.ts';
+import { checkNamedTopics, type SqlFlags, wishesFor } from './flags.ts';
+import { type Source, StatementError } from './source.ts';
+
+const lookEveryMs = 250;
+/** The progress line "Running for N s" is printed only after a statement has run for this long. */
+const quietMs = 2_000;
+
+/**
+ * Returns a source that runs SQL in this process. It reads the topics that the statements name directly from Kafka, and reports on stderr which
+ * settings it uses for each.
+ */
+export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
+  const { note } = context;
+  // `values` gets only the remaining flags. The five that are left out have the names of a node's options, but other types, so they must not be passed on.
+  const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
+  const setUp = readerSetUp(values, context, noteLogger(flags.logLevel, note));
+  const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);
+  try {
+    checkNamedTopics(flags, local.topicNames);
+  } catch (error) {
+    await local.stop();
+    throw error;
+  }
+
+  const told = new Set<Opening>();
+  const progress = progressTo(note);
+  const tell = (waitedMs = 0): void => {
+    const untold = local.opened().filter(({ about }) => !told.has(about));
+    for (const { table, about } of untold.filter(({ table }) => table.isReadyHere)) {
+      told.add(about);
+      const { rows, keyFormat, valueFormat, types = {} } = about.settings;
+      const typed = Object.entries(types).map(([field, type]) => `${field}=${type}`);
+      const words = `--rows ${rows} --key-format ${keyFormat} --value-format ${valueFormat}`;
+      note(`Read "${table.name}" as with ${words}${typed.length > 0 ? ` --types ${typed}` : ''}.`);
+      for (const line of about.notes) note(`"${table.name}": ${line}`);
+    }
+    const reading = untold.flatMap(({ table }) => {
+      const { offsetsDone = 0, offsetsTotal } = table.status().progress ?? {};
+      if (table.isReadyHere || offsetsTotal === undefined) return [];
+      return `"${table.name}": ${withCommas(offsetsDone)} of ${withCommas(offsetsTotal)} records`;
+    });
+    if (reading.length > 0) progress(`Reading ${reading.join(', ')}`);
+    else if (waitedMs >= quietMs) progress(`Running for ${Math.floor(waitedMs / 1000)} s`);
+  };
+  /** Waits for `answer`. Meanwhile, it prints the progress and the settings of each opened topic to stderr. */
+  const telling = async <T>(answer: Promise<T>): Promise<T> => {
+    const startMs = performance.now();
+    const timer = setInterval(() => tell(performance.now() - startMs), lookEveryMs);
+    try {
+      return await answer;
+    } catch (error) {
+      const problem = local.problemOf(error);
+      throw problem === undefined ? error : new StatementError(JSON.parse(problem));
+    } finally {
+      clearInterval(timer);
+      tell();
+    }
+  };
+  return {
+    async *run(text, signal) {
+      const settings = flags.zone === undefined ? undefined : { timezone: flags.zone };
+      const pieces = local.run({ text, parameters: flags.param, settings }, signal);
+      try {
+        yield (await telling(pieces.next())).value;
+        yield* pieces;
+      } finally {
+        await pieces.return(undefined);
+      }
+    },
+    tables: (name, signal) => telling(local.tables(name, signal)),
+    hasTold: (notice) => [...told].some(({ notes }) => notes.some((line) => notice.includes(line))),
+    stop: local.stop,
+  };
+}

@@ -1,0 +1,60 @@
+import { createWriteStream } from 'node:fs';
+import { FatalError } from '../../runtime/errors.ts';
+import { UsageError } from '../../runtime/options/read-options.ts';
+import { kafkaCommand } from '../command.ts';
+import { Output, progressTo } from '../print/output.ts';
+import { anyText } from '../value-types.ts';
+import { ExportEncoder } from './export-format.ts';
+import type { LoggedRecord } from './record-json.ts';
+import { readTopic } from './record-reader.ts';
+import { exportedTopic } from './topics.ts';
+
+export const exportCommand = kafkaCommand({
+  path: ['export'],
+  summary: 'write the records and settings of a topic to a file',
+  takes: '[FILE]',
+  flags: {
+    topic: { type: anyText, help: 'Topic to export. Required.' },
+    follow: { help: 'Continue with new records until you press Ctrl-C. Then export up to the end, and exit.' },
+  },
+  notes: [
+    'Writes to standard output if you name no FILE. "bitacora import" reads the export. It has every committed record up to the end of the topic, with key, value, headers, timestamp and partition, and the settings of the topic. min.insync.replicas and message.timestamp.type are left to the other cluster, like the number of replicas.',
+    'The first line describes the topic. Then each line is a record, as "bitacora consume --format json" prints it. The last line has the number of records, and the SHA-256 of all lines before it.',
+  ],
+  examples: [
+    'bitacora export --topic prices prices.export',
+    'bitacora export --topic prices --follow | bitacora import --broker-list kafka-1:9092 --verify',
+  ],
+  async run({ flags: { topic, follow }, positionals: [path], connection }, { output: stdout, interrupted, note }) {
+    if (topic === undefined) throw new UsageError('"export" needs --topic');
+    const header = await exportedTopic(connection, topic);
+    const output = path === undefined ? stdout : new Output(createWriteStream(path), path);
+    const encoder = new ExportEncoder();
+    const progress = progressTo(note);
+    await output.write(encoder.header(header));
+
+    const positions = new Map<number, number>();
+    const sink = (records: readonly LoggedRecord[]): Promise<void> => {
+      for (const { partition, offset } of records) {
+        if (partition >= header.partitions) {
+          throw new FatalError(`topic "${topic}" got more partitions during the export. Export it again`);
+        }
+        positions.set(partition, offset + 1);
+      }
+      const text = encoder.add(records);
+      progress(`${encoder.records} records exported`);
+      return output.write(text);
+    };
+    const start = { kind: 'positions', positions } as const;
+    const stop = AbortSignal.any([interrupted(), output.closed]);
+    if (follow) await readTopic(connection, topic, { start, stopsAtEnd: false }, sink, stop);
+    // Export up to the topic's current end. With --follow, this runs after Ctrl-C, and exports the records that had been written but not read by then.
+    await readTopic(connection, topic, { start, stopsAtEnd: true }, sink, follow ? output.closed : stop);
+    await output.flush();
+    if (output.closed.aborted) throw new FatalError('the export is incomplete: its reader has stopped');
+    if (stop.aborted && !follow) throw new FatalError('the export is incomplete: it was interrupted');
+    await output.write(encoder.trailer());
+    await output.flush();
+    note(`${encoder.records} records exported from ${topic}`);
+  },
+});

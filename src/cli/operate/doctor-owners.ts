@@ -1,0 +1,75 @@
+import type { NodeFacts } from '../../cluster/node-facts.ts';
+import type { TopicDescription } from '../../kafka/log.ts';
+import type { Findings, Problem } from './findings.ts';
+
+// This file has the checks of `bitacora doctor` for faults that `bitacora rehome` fixes.
+
+/** One item for each node that serves a table. It has the node's report on the agreement (the partitioner and the number of partitions). */
+export type Owners = readonly (NonNullable<NodeFacts['ownership']>[string] & {
+  readonly id: string;
+  /** The address at which this command reaches the node. */
+  readonly address: string;
+  /** The name of the table at this node. */
+  readonly table: string;
+  readonly isReadOnly: boolean;
+  readonly hasShard: boolean;
+})[];
+
+const harm = 'Their keys begin with \\0bitacora/, and other consumers that deserialize every record may fail on them.';
+
+export function ownersOf(topic: string, facts: readonly (readonly [string, NodeFacts])[], { nodes }: Findings): Owners {
+  return facts.flatMap(([id, { ownership = {} }]) => {
+    if (!Object.hasOwn(ownership, topic)) return [];
+    const { health, served, address = id } = nodes.find((node) => node.id === id) ?? {};
+    const table = served?.find((each) => each.topic === topic)?.table ?? topic;
+    const { readOnly = false, shard } = typeof health === 'object' ? health : {};
+    return [{ ...ownership[topic], id, address, table, isReadOnly: readOnly, hasShard: shard !== undefined }];
+  });
+}
+
+export function unusedPartitions({ topic, partitions }: TopicDescription, owners: Owners): Problem[] {
+  const behind = owners.filter((owner) => (owner.partitions ?? partitions) < partitions);
+  if (behind.length === 0) return [];
+  const problem =
+    `Topic "${topic}" has ${partitions} partitions, but nodes write keys only to the first ${behind[0]!.partitions}: ` +
+    'the others were added later. Other producers use all, so the same key gets records in several partitions.';
+  return [{ problem, advice: rehomeAdvice(topic, [...behind, ...owners]) }];
+}
+
+export function oldRecordFaults(topic: string, owners: Owners): Problem[] {
+  const problems: Problem[] = [];
+  const forced = owners.find(({ whyOldRecords }) => whyOldRecords !== undefined);
+  if (forced !== undefined) {
+    problems.push({
+      problem:
+        `Node ${forced.id} writes records of its own into topic "${topic}" when it becomes the owner of a partition: ` +
+        `for a conditional write, an atomic batch, a counter or an expiry, and with SHARD for any write. ${harm}`,
+      advice: `It has to, because ${forced.whyOldRecords}.`,
+    });
+  }
+  const having = owners.filter(({ oldRecords }) => oldRecords);
+  if (having.length > 0) {
+    const keepers = having.filter(({ hasShard, isReadOnly }) => hasShard && !isReadOnly).map(({ id }) => id);
+    const atEach =
+      keepers.length > 1
+        ? ` With SHARD, a node knows only the records of its own partitions, so run it for each of ${keepers.join(', ')}.`
+        : '';
+    problems.push({
+      problem: `Topic "${topic}" has records that nodes wrote for each other. ${harm}`,
+      advice: `${rehomeAdvice(topic, [...having, ...owners])}${atEach} Consumers see the tombstones until Kafka drops them.`,
+    });
+  }
+  return problems;
+}
+
+/** Returns the advice to run `bitacora rehome` on the first node in `owners` that takes writes. */
+export function rehomeAdvice(topic: string, owners: Owners, flags = ''): string {
+  const node = owners.find(({ isReadOnly }) => !isReadOnly);
+  const removal = owners.some(({ oldRecords }) => oldRecords) ? ' --remove-old-records' : '';
+  const command = `"bitacora rehome --table ${(node ?? owners[0])?.table ?? topic}${flags}${removal} --node http://${node?.address ?? 'HOST:PORT'}"`;
+  if (node === undefined) return `Run ${command} for a node that takes writes, and runs this version.`;
+  const isRefused = owners.some(({ whyOldRecords }) => whyOldRecords !== undefined);
+  return isRefused
+    ? `When nodes no longer have to write their records into the topic, run ${command}.`
+    : `Run ${command}.`;
+}

@@ -1,0 +1,73 @@
+import type { Health } from '../../cluster/health.ts';
+import type { ClusterState, ControllerState } from '../../kafka/cluster-state.ts';
+import type { Trouble } from '../../runtime/troubles.ts';
+
+export interface NodeState {
+  /** The node's id, as `host:port`. */
+  readonly id: string;
+  /** The address at which this command reaches the node. It is absent if it equals `id`. */
+  readonly address?: string;
+  /** The health that the node reports, or the reason why there is no report, such as "does not respond". */
+  readonly health: Health | string;
+  /** The age of the node's latest heartbeat in Kafka, or undefined if none was found. */
+  readonly heardMs: number | undefined;
+  /**
+   * The name of the node's cluster. The field is called `firstTopic` because, by default, a cluster is named after the first topic in KAFKA_TOPIC. The name is
+   * taken from the topic `NAME-members` that has the node's heartbeat, so the field is absent if no heartbeat was found.
+   */
+  readonly firstTopic?: string | undefined;
+  /** The node's tables. They are absent if the node does not list them. */
+  readonly served?: readonly NodeTable[];
+  /** The node's troubles, or the reason why it has not listed them. They are absent for a node of 0.3.0 or older. */
+  readonly troubles?: readonly NodeTrouble[] | string;
+}
+
+/** A trouble as a node has reported it. A newer node may have codes that this version does not know. */
+export interface NodeTrouble extends Omit<Trouble, 'code'> {
+  readonly code: string;
+}
+
+export interface Findings {
+  /** The state of the Kafka cluster, or the reason why Kafka does not respond. */
+  readonly kafka: ClusterState | string;
+  /** Whether TLS or the login failed. `kafka` then has the reason. */
+  readonly isLoginRefused?: boolean;
+  /** Advice on how to fix a refused login, as a phrase without a capital letter or a period. It is absent if the brokers give no reason. */
+  readonly loginAdvice?: string;
+  /** The state of Kafka's controllers. The list is empty if they do not respond, and undefined if this user may not ask for them. */
+  readonly controllers: readonly ControllerState[] | undefined;
+  /** The cluster that the user has asked about, if no node announces itself under that name. `nodes` then has the nodes of all clusters. */
+  readonly unknownCluster?: string;
+  readonly nodes: readonly NodeState[];
+}
+
+export interface Problem {
+  readonly problem: string;
+  readonly advice: string;
+  /** The code of the trouble, if a node has reported the problem. `node` and `table` then say where it is. */
+  readonly code?: string;
+  readonly node?: string;
+  readonly table?: string;
+}
+
+/** One table at one node. */
+export interface NodeTable {
+  readonly table: string;
+  /** The topic from which the node currently serves the table. */
+  readonly topic: string;
+  /** The swap that is under way or has failed, if any. Its `topic` is the one that the table switches to. */
+  readonly swap?: { readonly topic: string; readonly state: string; readonly reason?: string };
+  readonly skipped?: NodeSkipped;
+  /** Whether the node has read its partitions and found no key. It is absent if the node does not report this. */
+  readonly isEmpty?: boolean;
+  /** Whether an open transaction blocks one of the table's partitions. */
+  readonly isBlocked?: boolean;
+}
+
+/** A node's report on the records that it has left out of a table. */
+export interface NodeSkipped {
+  readonly summary: string;
+  readonly advice: string;
+  /** The number of skipped records that may have held data, and so may be missing from the table as rows. */
+  readonly lost: number;
+}

@@ -1,0 +1,90 @@
+import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
+import { schemaHeadersIn, withoutSchemaId } from '../../formats/schema-id.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import { ArenaStore } from '../../store/arena-store.ts';
+import { timeHeaders } from '../../store/expiry.ts';
+import { keyHash } from '../../store/key-hash.ts';
+import { SnapshotFile } from '../../store/snapshot/snapshot-file.ts';
+import type { StoredValue } from '../../store/store.ts';
+import { kafkaCommand } from '../command.ts';
+import type { NewRecord } from '../kafka/record-json.ts';
+import { readTopic } from '../kafka/record-reader.ts';
+import { RecordWriter } from '../kafka/record-writer.ts';
+import { ensureTopic } from '../kafka/topics.ts';
+import { anyText } from '../value-types.ts';
+import { withSnapshot } from './snapshot-commands.ts';
+
+/** The lowest max.message.bytes for a new topic. It is the default VALUE_BYTES_MAX plus the room that a node adds when it creates a topic. */
+const messageBytesMin = 1024 * 1024 + 69_632;
+const recordsAtOnce = 500;
+
+export const snapshotLoadCommand = kafkaCommand({
+  path: ['snapshot', 'load'],
+  summary: 'write the values of a snapshot back to their topic',
+  takes: 'FILE',
+  flags: { topic: { type: anyText, help: 'Write to this topic. Default: the one that the snapshot was made of.' } },
+  notes: [
+    'For a topic that was deleted or has lost records. Creates the topic if it does not exist.',
+    'A key stays as it is if the topic has a record of it, or a deletion, that is as new as the value in the snapshot.',
+  ],
+  examples: ['bitacora snapshot load data/snapshots/bitacora-127.0.0.1-8082.snapshot'],
+  async run({ flags, positionals: [path = ''], connection }, { note, interrupted }) {
+    await withSnapshot(path, async (snapshot) => {
+      if (hasOnlyRows(snapshot.header.coverage)) {
+        throw new FatalError(
+          `${path} is of a table with "keep: rows", so it does not have the records of the topic. Have their producer write them again`,
+        );
+      }
+      const signal = interrupted();
+      const { seed, ordered, positions } = snapshot.header;
+      const topic = flags.topic ?? snapshot.header.topic;
+      const store = new ArenaStore({ tombstoneRetentionMs: 0, hash: keyHash(seed), ordered });
+      await new SnapshotFile({ path, store, seed }).restore(snapshot, signal);
+      const nowMs = Date.now();
+      let messageBytesMax = messageBytesMin;
+      for (const [key, { value }] of store.entries(nowMs)) {
+        messageBytesMax = Math.max(messageBytesMax, key.length + value.length + 4_096);
+      }
+      const configs = [
+        ['cleanup.policy', 'compact'],
+        ['max.message.bytes', String(messageBytesMax)],
+      ] as const;
+      const wanted = { topic, partitions: positions.length, replicationFactor: undefined, configs };
+      await ensureTopic(connection, wanted, note);
+
+      const newer = new Set<string>();
+      const compare = async (records: readonly { key: Buffer | null; timestampMs: number }[]): Promise<void> => {
+        for (const { key, timestampMs } of records) {
+          const kept = key === null ? undefined : store.get(key, nowMs);
+          if (kept !== undefined && timestampMs >= kept.timestampMs) newer.add(key!.toString('latin1'));
+        }
+      };
+      await readTopic(connection, topic, { start: { kind: 'beginning' }, stopsAtEnd: true }, compare, signal);
+
+      const writer = await RecordWriter.open({ connection, topic, partitioner: 'murmur2' });
+      try {
+        let records: NewRecord[] = [];
+        for (const [key, stored] of store.entries(nowMs)) {
+          signal.throwIfAborted();
+          if (!newer.has(key.toString('latin1'))) records.push(recordOf(key, stored));
+          if (records.length < recordsAtOnce) continue;
+          await writer.add(records);
+          records = [];
+        }
+        await writer.add(records);
+        await writer.finish();
+      } finally {
+        await writer.close();
+      }
+      note(`${writer.written} values written to ${topic}; ${newer.size} keys were left as they are`);
+    });
+  },
+});
+
+function recordOf(key: Buffer, { value, partition, timestampMs, expiresAtMs, contentType }: StoredValue): NewRecord {
+  const headers = new Map<string, readonly Buffer[]>();
+  if (contentType !== undefined) headers.set('content-type', [Buffer.from(withoutSchemaId(contentType), 'latin1')]);
+  for (const [name, bytes] of schemaHeadersIn(contentType)) headers.set(name, [bytes]);
+  if (expiresAtMs !== undefined) headers.set(timeHeaders.expiresAt, [Buffer.from(String(expiresAtMs))]);
+  return { key, value, headers, partition, timestampMs: timestampMs < 0 ? undefined : timestampMs };
+}

@@ -1,0 +1,104 @@
+import type { Health } from '../../cluster/health.ts';
+import { type PeerHttp, PeerRequestError } from '../../cluster/peer-http.ts';
+import { troubleTable } from '../../runtime/troubles.ts';
+import type { NodeState, NodeTrouble, Problem } from './findings.ts';
+import { duration } from './status-words.ts';
+
+const bodyBytesMax = 4 * 1024 * 1024;
+const textLengthMax = 2_000;
+
+/** Asks a node for its troubles. `troubles` is absent for a node of 0.3.0 or older, which has no such list. Rejects with a `PeerRequestError`. */
+export async function askTroubles(http: PeerHttp, timeoutMs: number): Promise<{ troubles?: NodeTrouble[] }> {
+  const request = { path: '/health/troubles', accept: 'application/json', timeoutMs, bodyBytesMax };
+  const { status, body } = await http.send(request);
+  if (status === 404 || status === 401) return {};
+  const troubles = status === 200 ? parseTroubles(body.toString()) : undefined;
+  if (troubles === undefined) throw new PeerRequestError('failed', `its response has status ${status} and no list`);
+  return { troubles };
+}
+
+/** Returns undefined unless the text is a list of troubles. It accepts unknown codes, because the node may be newer than this command. */
+export function parseTroubles(text: string): NodeTrouble[] | undefined {
+  try {
+    return (JSON.parse(text).troubles as Record<string, unknown>[]).map(
+      ({ code, severity, table, problem, advice }) => ({
+        code: textOf(code),
+        severity: severity === 'warning' ? severity : 'error',
+        ...(table !== undefined && { table: textOf(table) }),
+        problem: textOf(problem),
+        advice: textOf(advice),
+      }),
+    );
+  } catch {
+    return undefined;
+  }
+}
+
+function textOf(value: unknown): string {
+  if (typeof value !== 'string') throw new Error('expected a text');
+  return value.slice(0, textLengthMax);
+}
+
+/** Returns the problems of the nodes: their own troubles, and what only an observer can see, such as silence. */
+export function nodeProblems(nodes: readonly NodeState[]): Problem[] {
+  return nodes.flatMap((node) => {
+    const { id, health, troubles } = node;
+    if (typeof health === 'string') return [silence(node, nodes)];
+    if (health.node !== id) {
+      const advice = `Set NODENAME and API_PORT of node ${id} so that they lead to it.`;
+      return [{ problem: `At the address of node ${id}, node ${health.node} responds.`, advice }];
+    }
+    if (typeof troubles === 'object') return problemsWith('error', node);
+    const known = problemsByHealth(node, health);
+    if (troubles === undefined || known.length > 0) return known;
+    return [{ problem: `Node ${id} does not list its troubles: it ${troubles}.`, advice: 'Run this command again.' }];
+  });
+}
+
+/** Returns the troubles that are only risks. */
+export function nodeWarnings(nodes: readonly NodeState[]): Problem[] {
+  return nodes.flatMap((node) => problemsWith('warning', node));
+}
+
+function problemsWith(wanted: NodeTrouble['severity'], { id, troubles }: NodeState): Problem[] {
+  const own = typeof troubles === 'object' ? troubles.filter(({ severity }) => severity === wanted) : [];
+  return own.map(({ code, table, problem, advice }) => ({
+    problem: `Node ${id}${table === undefined ? '' : `, table "${table}"`} (${code}): ${problem}`,
+    ...{ advice, code, node: id },
+    ...(table !== undefined && { table }),
+  }));
+}
+
+function silence({ id, health, heardMs, firstTopic }: NodeState, nodes: readonly NodeState[]): Problem {
+  const hasOthers = nodes.some(
+    (other) =>
+      typeof other.health === 'object' &&
+      other.health.ready &&
+      (firstTopic === undefined || other.firstTopic === firstTopic || other.health.tables.has(firstTopic)),
+  );
+  const others = hasOthers ? ' Clients can use the other nodes.' : '';
+  const heard = heardMs === undefined ? '' : ` Its last heartbeat was ${duration(heardMs)} ago.`;
+  const cure = heardMs === undefined ? 'Restart it, or correct the address: it needs the API_PORT.' : 'Restart it.';
+  return { problem: `Node ${id} ${health}.${heard}`, advice: cure + others };
+}
+
+const adviceByState: Readonly<Record<string, string>> = {
+  connecting: troubleTable.kafka_unreachable.advice,
+  degraded: troubleTable.kafka_unreachable.advice,
+  'catching-up': troubleTable.catching_up.advice,
+  draining: troubleTable.shutting_down.advice,
+};
+
+/** Returns the problems of a node without a list of troubles. It passes the node's reason on, but only the other fields decide the advice. */
+function problemsByHealth({ id, served = [] }: NodeState, { ready, state, reason, logAnswers }: Health): Problem[] {
+  const seeLog = 'Fix the reason. The node’s log says more.';
+  if (!ready)
+    return [{ problem: `Node ${id} is not ready: ${reason ?? state}.`, advice: adviceByState[state] ?? seeLog }];
+  if (!logAnswers) {
+    const problem = `Kafka does not respond to node ${id}, so its writes fail and its reads may be out of date.`;
+    return [{ problem, advice: troubleTable.kafka_unreachable.advice }];
+  }
+  if (reason === undefined) return [];
+  const advice = served.some(({ isBlocked }) => isBlocked) ? troubleTable.transaction_open.advice : seeLog;
+  return [{ problem: `Node ${id} reports: ${reason}.`, advice }];
+}

@@ -1,0 +1,275 @@
+import type { Health } from '../../cluster/health.ts';
+import type { BrokerState, ClusterState, ControllerState, PartitionState } from '../../kafka/cluster-state.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import { printable } from '../../runtime/terminal-text.ts';
+import { wrap } from '../help.ts';
+import { isInternal } from '../kafka/topics.ts';
+import { textTable } from '../print/output.ts';
+import type { Findings, NodeState, Problem } from './findings.ts';
+import { nodeProblems, nodeWarnings } from './status-nodes.ts';
+import { skippedIn } from './status-skipped.ts';
+import { swapProblems, swapsOf, swapText } from './status-swaps.ts';
+import { count } from './status-words.ts';
+
+const columns = 80;
+const namedMax = 6;
+
+/** Returns the problems in the findings. Those that hurt clients most come first. */
+export function problemsOf({ kafka, isLoginRefused, loginAdvice, controllers, nodes }: Findings): Problem[] {
+  if (isLoginRefused) {
+    const cure = loginAdvice ?? 'correct KAFKA_CONFIG_FILE, or the KAFKA_SSL and KAFKA_SASL options';
+    const advice = `${cure[0]!.toUpperCase()}${cure.slice(1)}: see docs/YOUR-KAFKA.md.`;
+    return [{ problem: `The login to Kafka fails: ${kafka}`, advice }, ...nodeProblems(nodes)];
+  }
+  if (typeof kafka === 'string') {
+    const advice = 'Start the brokers, or correct --broker-list (BROKER_LIST).';
+    return [{ problem: `Kafka does not respond: ${kafka}`, advice }, ...nodeProblems(nodes)];
+  }
+  return [
+    ...partitionProblems(kafka),
+    ...kafka.brokers.flatMap((broker) => brokerProblem(broker, kafka.partitions)),
+    ...nodeProblems(nodes),
+    ...skippedIn(nodes).problems,
+    ...swapProblems(swapsOf(nodes.filter(({ troubles }) => typeof troubles !== 'object'))),
+    ...controllerProblems(controllers),
+  ];
+}
+
+function partitionProblems({ brokers, partitions }: ClusterState): Problem[] {
+  const problems: Problem[] = [];
+  const leaderless = partitions.filter(({ leader }) => leader === undefined);
+  if (leaderless.length > 0) {
+    const able = unique(leaderless.flatMap(({ replicas, inSync }) => (inSync.length > 0 ? inSync : replicas)));
+    problems.push({
+      problem: `Nobody can read or write ${count(leaderless.length, 'partition')} without a leader: ${nameAll(leaderless)}.`,
+      advice: `Start ${able.length === 1 ? 'broker' : 'brokers'} ${able.join(', ')}: no other has all records.`,
+    });
+  }
+  const refusing = partitions.filter(
+    ({ leader, inSync, minInSync = 0 }) => leader !== undefined && inSync.length < minInSync,
+  );
+  if (refusing.length > 0) {
+    const missing = unique(refusing.flatMap(missingReplicas));
+    problems.push({
+      problem:
+        `Writes to ${count(refusing.length, 'partition')} fail, because fewer copies are in sync than ` +
+        `min.insync.replicas demands: ${nameAll(refusing)}.`,
+      advice: `Bring back ${missing.length === 1 ? 'broker' : 'one of the brokers'} ${missing.join(', ')}.`,
+    });
+  }
+  for (const { id, state } of brokers) {
+    const behind = partitions.filter((each) => missingReplicas(each).includes(id));
+    if (state !== 'responding' || behind.length === 0) continue;
+    problems.push({
+      problem: `Broker ${id} is behind in ${count(behind.length, 'partition')}: ${nameAll(behind)}.`,
+      advice: 'Wait while it copies what it lacks. If that takes more than minutes, check its disk and network.',
+    });
+  }
+  return problems;
+}
+
+function brokerProblem({ id, address, state, fault }: BrokerState, partitions: readonly PartitionState[]): Problem[] {
+  if (state === 'responding') return [];
+  const name = `Broker ${id}${address === undefined ? '' : ` (${address})`}`;
+  if (fault !== undefined) {
+    return [
+      {
+        problem: `${name} cannot be reached from here: ${fault}.`,
+        advice:
+          'Restart it if it has stopped. Otherwise, set its advertised.listeners to an address that every client can reach.',
+      },
+    ];
+  }
+  const copies = partitions.filter(({ replicas }) => replicas.includes(id)).length;
+  const problem = state === 'silent' ? `${name} does not respond.` : `${name} is down.`;
+  if (copies === 0) {
+    return [
+      {
+        problem: `${problem} It has no partitions.`,
+        advice: `Start it, or have Kafka forget it: kafka-cluster.sh unregister --id ${id}`,
+      },
+    ];
+  }
+  const lacking = partitions.filter((each) => missingReplicas(each).includes(id)).length;
+  return [
+    {
+      problem:
+        lacking === 0
+          ? problem
+          : `${problem} ${count(lacking, 'partition')} ${lacking === 1 ? 'has' : 'have'} one copy less.`,
+      advice: `${state === 'silent' ? 'Restart it.' : 'Start it.'} It then copies what it has missed.`,
+    },
+  ];
+}
+
+function controllerProblems(controllers: readonly ControllerState[] | undefined): Problem[] {
+  if (controllers === undefined) return [];
+  if (controllers.length === 0) {
+    return [
+      {
+        problem: 'The controllers do not respond, so Kafka cannot elect partition leaders or change topics.',
+        advice: 'Check again in a minute: one of them may have failed just now. More than half of them must run.',
+      },
+    ];
+  }
+  const silent = controllers.filter(({ isSilent }) => isSilent);
+  const spare = Math.ceil(controllers.length / 2) - 1 - silent.length;
+  const rest = spare > 0 ? `${spare} more may fail.` : 'If one more fails, Kafka cannot elect partition leaders.';
+  return silent.map(({ id }) => ({ problem: `Controller ${id} does not respond.`, advice: `Restart it. ${rest}` }));
+}
+
+/** Throws a `FatalError` if there are problems, which ends the command with exit code 1. */
+export function failWith(problems: readonly Problem[]): void {
+  if (problems.length > 0) throw new FatalError(`found ${count(problems.length, 'problem')}`);
+}
+
+/** Returns the report for people: first the problems, then notes and the state of Kafka and the nodes. */
+export function reportText(findings: Findings, problems: readonly Problem[]): string {
+  const { kafka, controllers = [], nodes } = findings;
+  return [
+    problemsText(findings, problems),
+    ...statusNotes(findings).map(noteText),
+    ...(typeof kafka === 'string' ? [] : kafkaTables(kafka, controllers, nodes)),
+    ...(nodes.length === 0 ? [] : [nodeTable(nodes)]),
+    ...swapsOf(nodes).map(swapText),
+  ].join('\n\n');
+}
+
+/** Returns the notes of `status`. They include the nodes' warnings, which `doctor` counts as problems instead. */
+export function statusNotes(findings: Findings): readonly string[] {
+  const warnings = nodeWarnings(findings.nodes).map(({ problem, advice }) => `${problem} ${advice}`);
+  return [...warnings, ...nodeNotes(findings)];
+}
+
+/** Returns the remarks on the nodes that are not problems. `status` and `doctor` both print them. */
+export function nodeNotes(findings: Findings): readonly string[] {
+  const { unknownCluster, nodes } = findings;
+  const { notes } = skippedIn(nodes);
+  const isSure = hasAllHeartbeats(findings);
+  if (unknownCluster === undefined || (!isSure && nodes.every(({ heardMs }) => heardMs === undefined))) return notes;
+  const absence = `No node of the cluster "${unknownCluster}" ${isSure ? 'announces itself' : 'was found'}`;
+  return [`${absence}, so this report covers all clusters.`, ...notes];
+}
+
+/** Returns whether all brokers respond. Otherwise nodes may only seem to be missing, because a silent broker stores their heartbeats. */
+export function hasAllHeartbeats({ kafka }: Findings): boolean {
+  return typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
+}
+
+/** Returns the text of the problems, or a sentence that says that all is well. */
+export function problemsText(findings: Findings, problems: readonly Problem[]): string {
+  return problems.length === 0 ? wellText(findings) : problems.map(problemText).join('\n\n');
+}
+
+function problemText({ problem, advice }: Problem): string {
+  // Hide the spaces in a quoted command from `wrap`, so that the command stays on one line and can be copied.
+  const lines = (text: string, first: string): string[] =>
+    wrap(
+      printable(text).replace(/"bitacora [^"]*"/g, (command) => command.replaceAll(' ', '\0')),
+      '   ',
+      columns,
+    ).map((line, i) => (i === 0 ? first + line.slice(first.length) : line).replaceAll('\0', ' '));
+  return [...lines(problem, ' ✗ '), ...lines(advice, ' → ')].join('\n');
+}
+
+export function noteText(note: string): string {
+  return wrap(`Note: ${printable(note)}`, '', columns).join('\n');
+}
+
+function wellText({ kafka, nodes }: Findings): string {
+  const { brokers, partitions } = kafka as ClusterState;
+  const who = [count(brokers.length, 'broker'), ...(nodes.length === 0 ? [] : [count(nodes.length, 'node')])];
+  const copies = `All copies of ${count(partitions.length, 'partition')} are in sync`;
+  return wrap(`All is well: ${who.join(' and ')}. ${copies}.`, '', columns).join('\n');
+}
+
+function kafkaTables(
+  { brokers, partitions }: ClusterState,
+  controllers: readonly ControllerState[],
+  nodes: readonly NodeState[],
+): string[] {
+  const states = { responding: 'up', silent: 'SILENT', away: 'DOWN' };
+  const brokerRows = brokers.map(({ id, address, state }) => [
+    id,
+    address,
+    states[state],
+    partitions.filter(({ leader }) => leader === id).length,
+    partitions.filter(({ inSync }) => inSync.includes(id)).length,
+    partitions.filter((each) => missingReplicas(each).includes(id)).length,
+  ]);
+  const controllerRows = controllers.map(({ id, isLeader, behind, isSilent }) => [
+    id,
+    isLeader ? 'leader' : isSilent ? 'SILENT' : 'follower',
+    behind,
+  ]);
+  const tableRows = [...topicsByLabel(nodes)].sort().map(([table, name]) => {
+    const own = partitions.filter(({ topic }) => topic === name);
+    if (own.length === 0) return [table, undefined, undefined, undefined];
+    const copies = (pick: (partition: PartitionState) => readonly number[]) =>
+      Math.min(...own.map((partition) => pick(partition).length));
+    const inSync = `${copies((each) => each.inSync)} of ${copies(({ replicas }) => replicas)}`;
+    return [table, own.length, inSync, shorten(own.map(({ leader }) => leader ?? 'none').join())];
+  });
+  return [
+    textTable(['BROKER', 'ADDRESS', 'STATE', 'LEADS', 'IN SYNC', 'BEHIND'], brokerRows),
+    ...(controllerRows.length === 0 ? [] : [textTable(['CONTROLLER', 'STATE', 'BEHIND'], controllerRows)]),
+    ...(tableRows.length === 0 ? [] : [textTable(['TABLE', 'PARTITIONS', 'COPIES IN SYNC', 'LEADERS'], tableRows)]),
+  ];
+}
+
+/** Returns the topics that nodes serve or switch to, by their labels in the report. A label is `TABLE`, or `TABLE (TOPIC)` if the two names differ. */
+function topicsByLabel(nodes: readonly NodeState[]): Map<string, string> {
+  const labels = new Map<string, string>();
+  for (const { health, served } of nodes) {
+    if (served === undefined && typeof health === 'object') for (const name of health.tables) labels.set(name, name);
+    for (const { table, topic, swap } of served ?? []) {
+      for (const name of [topic, swap?.topic ?? topic]) labels.set(name === table ? table : `${table} (${name})`, name);
+    }
+  }
+  return labels;
+}
+
+function nodeTable(nodes: readonly NodeState[]): string {
+  const rows = nodes.map(({ id, health }) =>
+    typeof health === 'string'
+      ? [id, 'SILENT', undefined]
+      : [id, stateText(health), health.partitions.reduce((sum, { lag }) => sum + lag, 0)],
+  );
+  return textTable(['NODE', 'STATE', 'BEHIND'], rows);
+}
+
+function stateText({ ready, state, logAnswers }: Health): string {
+  if (!ready) return state;
+  return logAnswers ? 'ready' : 'NO KAFKA';
+}
+
+function missingReplicas({ replicas, inSync }: PartitionState): number[] {
+  return replicas.filter((id) => !inSync.includes(id));
+}
+
+/** Lists partitions by topic, as in `orders 0-2, 5; prices 1`. Kafka's own topics come last. */
+function nameAll(partitions: readonly PartitionState[]): string {
+  const topics = [...new Set(partitions.map(({ topic }) => topic))];
+  const inOrder = [...topics.filter((topic) => !isInternal(topic)), ...topics.filter(isInternal)];
+  const names = inOrder.slice(0, namedMax).map((topic) => {
+    const own = partitions.filter((each) => each.topic === topic);
+    return `${topic} ${ranges(own.map(({ partition }) => partition))}`;
+  });
+  const more = inOrder.length - namedMax;
+  return more > 0 ? `${names.join('; ')}; and ${count(more, 'more topic')}` : names.join('; ');
+}
+
+/** Writes sorted numbers as ranges, such as `0-2, 5`. */
+function ranges(numbers: readonly number[]): string {
+  const starts = numbers.filter((number) => !numbers.includes(number - 1));
+  const ends = numbers.filter((number) => !numbers.includes(number + 1));
+  return starts.map((start, i) => (ends[i] === start ? start : `${start}-${ends[i]}`)).join(', ');
+}
+
+function unique(ids: readonly number[]): number[] {
+  return [...new Set(ids)].sort((a, b) => a - b);
+}
+
+function shorten(text: string): string {
+  return text.length <= 30 ? text : `${text.slice(0, 29)}…`;
+}

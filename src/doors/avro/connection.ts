@@ -1,0 +1,599 @@
+import { setMaxListeners } from 'node:events';
+import type { Socket } from 'node:net';
+import { type Frame, FrameError, FrameReader } from '../../client/wire/frames.ts';
+import { Outbox, type Slab } from '../../client/wire/outbox.ts';
+import { callMetadata, handshakeRequests, handshakeResponses, typeOf } from '../../client/wire/protocol.ts';
+import { MalformedError, SchemaRefusedError, Walk } from '../../formats/avro/bounds.ts';
+import type { Access, Credentials } from '../../node/access.ts';
+import type { ClientTables, Need } from '../../node/tables.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { tokenOf } from '../../runtime/logins/logins.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
+import { tracedCall } from '../../runtime/tracing.ts';
+import { namedTopic } from '../other-topic.ts';
+import { certificateOf } from '../tls.ts';
+import { httpRefusal } from '../wrong-port.ts';
+import type { CallMetrics, CloseReason } from './metrics.ts';
+import { type Handshakes, LongPoll, type Method, type Methods, StartedCall } from './protocols.ts';
+
+export interface ConnectionLimits {
+  readonly messageBytesMax: number;
+  /** The most calls that one connection may have in progress. */
+  readonly callsMax: number;
+  /**
+   * Limits the bytes of one connection's requests in progress. Each decoded value counts `overheadBytesPerValue` extra bytes, because even a one-byte
+   * key takes that much memory.
+   */
+  readonly callBytesMax: number;
+  /** The most long polls (calls that wait for a change) that one connection may have. They do not count toward `callsMax`. */
+  readonly waitsMax: number;
+  /** The node stops reading from the connection while more than this many bytes of responses wait for the client. */
+  readonly responseBytesMax: number;
+  /** Limits the time from the opening of the connection to the end of its handshake. */
+  readonly handshakeTimeoutMs: number;
+  /** Limits how long a message may take to arrive, and how long a client may leave waiting responses unread. */
+  readonly messageTimeoutMs: number;
+  readonly idleTimeoutMs: number;
+}
+
+/** Accounts for the memory of requests across all connections of the Avro port. */
+export interface HeldMemory {
+  /** The bytes of incomplete messages. Above `bytesMax`, the connection that holds the most is closed. */
+  bytes: number;
+  readonly bytesMax: number;
+  /** The bytes of requests in progress. Once they reach `callBytesMax`, no connection starts another call. */
+  callBytes: number;
+  readonly callBytesMax: number;
+  readonly connections: ReadonlySet<Connection>;
+}
+
+export interface ConnectionOptions {
+  readonly socket: Socket;
+  readonly tables: ClientTables;
+  /** Access control. If it is undefined, everybody who can reach the node may read and write. */
+  readonly access: Access | undefined;
+  readonly handshakes: Handshakes;
+  readonly limits: ConnectionLimits;
+  readonly held: HeldMemory;
+  readonly slab: Slab;
+  /** The node's HTTP server. A client that sends HTTP to the Avro port gets an error that names the HTTP port. */
+  readonly http: { readonly port: number };
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: CallMetrics;
+}
+
+/** After the last response, the node reads and ignores requests for this long, so that a TCP reset does not make the client lose the response. */
+const lingerMs = 1_000;
+/** While the node drains, it assumes that a client which has been quiet for this long has no call in transit. */
+const quietMs = 500;
+/** While the node drains, it refuses the calls of an active client for this long, and then closes the connection. */
+const refusingMs = 3_000;
+const overheadBytesPerValue = 512;
+/** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
+const pageBytes = 256 * 1024;
+/**
+ * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs ten times as much as an ordinary
+ * successful call, which is not counted. Scans, queries, watches and large responses count as the constants below say.
+ */
+const turnWorkMax = 200;
+const costlyCallWork = 12;
+/**
+ * The request of a scan, query or watch counts as extra work, because its filter has to be parsed. This many bytes add one unit toward `turnWorkMax`, at which
+ * the connection yields to the event loop.
+ */
+const requestBytesPerWorkUnit = 256;
+const responseBytesPerWorkUnit = 16 * 1024;
+/**
+ * The connection closes after this many handshakes in which the node does not know the client's protocol. A correct client needs at most one, and
+ * then sends the protocol's text.
+ */
+const unknownProtocolsMax = 8;
+const systemErrors = onDemand(() => typeOf(['string']));
+const nothing = onDemand(() => typeOf('null'));
+/** The first bytes of a response: empty metadata, and a flag that says whether a result or an error follows. */
+const succeeded = Buffer.from([0, 0]);
+const failed = Buffer.from([0, 1]);
+
+/**
+ * The connection of one Avro client. It passes the client's frames to the handlers as calls, and sends the responses in the order in which the
+ * calls finish. It stops reading while there is too much to do or to send.
+ */
+export class Connection {
+  readonly #options: ConnectionOptions;
+  readonly #reader: FrameReader;
+  readonly #outbox: Outbox;
+  /** The queue of responses that are ready to be sent. Each function sends the response of one finished call. */
+  readonly #pendingResponses: (() => void)[] = [];
+  /** The messages of the client's protocol. They are undefined until the handshake has succeeded. */
+  #methods: Methods | undefined;
+  /** The last token that the client has sent, or else its certificate. */
+  #credentials: Credentials | undefined;
+  #openCalls = 0;
+  #callBytes = 0;
+  #waits = 0;
+  /** Aborts the long polls when the connection closes. It is created at the first long poll, because most connections never have one. */
+  #waitsEnd: AbortController | undefined;
+  #heldBytes = 0;
+  #isPumpDue = false;
+  #isTurnDue = false;
+  /** Whether a call is still starting its work, such as the writes of a large batch. Later calls wait meanwhile, so that they cannot overtake it. */
+  #isStarting = false;
+  /** The call whose token is being verified. Its bytes count toward the limit on incomplete messages, because the sender has not logged in yet. */
+  #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
+  /**
+   * An estimate of the CPU work since this connection last yielded to the event loop. It grows with failed calls, with scans, queries and watches, and with
+   * large responses. The connection yields when it reaches `turnWorkMax`.
+   */
+  #work = 0;
+  #unknownProtocols = 0;
+  /** The reason for closing. Once it is set, the connection takes no more calls, and closes after the last response. */
+  #ending: CloseReason | undefined;
+  #drainingSinceMs: number | undefined;
+  /** Whether the client has closed its side of the connection. */
+  #hasClientEnded = false;
+  #isLingering = false;
+  readonly #openedMs: number;
+  #activeMs: number;
+  #frameBeganMs: number | undefined;
+  /** The number of response bytes that the socket had accepted at the last `check`. */
+  #takenBytes = 0;
+  /** The time since which the client has read none of its waiting responses. */
+  #stuckMs: number | undefined;
+  /** The time at which the last response was flushed to the socket. `lingerMs` counts from then. */
+  #lingeringSinceMs: number | undefined;
+
+  constructor(options: ConnectionOptions) {
+    const { socket, limits, slab, clock } = options;
+    this.#options = options;
+    this.#reader = new FrameReader(limits.messageBytesMax);
+    this.#outbox = new Outbox(socket, slab);
+    this.#credentials = certificateOf(socket);
+    this.#openedMs = clock.monotonicMs();
+    this.#activeMs = this.#openedMs;
+    socket.on('data', (chunk: Buffer) => this.#take(chunk));
+    socket.on('drain', () => this.#pump());
+    socket.on('end', () => {
+      this.#hasClientEnded = true;
+      this.#pump();
+    });
+    socket.on('error', () => this.#destroy('broken'));
+    socket.on('close', () => this.#release());
+  }
+
+  /**
+   * Enforces the connection's timeouts. It closes the connection if the client is idle, leaves a handshake or message unfinished, or does not read its
+   * responses for too long. Call it about once a second.
+   */
+  check(nowMs: number): void {
+    const { handshakeTimeoutMs, messageTimeoutMs, idleTimeoutMs } = this.#options.limits;
+    const isOver = (sinceMs: number | undefined, timeoutMs: number) =>
+      sinceMs !== undefined && nowMs - sinceMs > timeoutMs;
+    const { socket } = this.#options;
+    if (socket.isPaused()) {
+      // Reading may be paused because the calls of other connections have used up a shared memory budget. No event tells this connection when that memory is
+      // free again, so this periodic check tries to resume reading.
+      this.#pump();
+      // Count a paused connection as active, because the node cannot see the client's activity while it does not read.
+      this.#activeMs = nowMs;
+    }
+    const { takenBytes } = this.#outbox;
+    if (takenBytes > this.#takenBytes) {
+      this.#takenBytes = takenBytes;
+      if (this.#stuckMs !== undefined) this.#activeMs = nowMs;
+      this.#stuckMs = undefined;
+    }
+    if (socket.writableLength === 0) this.#stuckMs = undefined;
+    else this.#stuckMs ??= nowMs;
+    if (this.#isLingering) {
+      if (isOver(this.#lingeringSinceMs, lingerMs) || isOver(this.#stuckMs, messageTimeoutMs)) socket.destroy();
+      return;
+    }
+    const isQuiet = this.#drainingSinceMs !== undefined && isOver(this.#activeMs, quietMs);
+    if (this.#methods === undefined && isOver(this.#openedMs, handshakeTimeoutMs)) this.#destroy('handshake_timeout');
+    else if (isOver(this.#stuckMs, messageTimeoutMs)) this.#destroy('not_reading');
+    else if (!socket.isPaused() && isOver(this.#frameBeganMs, messageTimeoutMs)) this.#end('message_timeout');
+    else if (this.#openCalls + this.#waits > 0) return;
+    else if (isOver(this.#activeMs, idleTimeoutMs)) this.#end('idle');
+    else if (isQuiet || isOver(this.#drainingSinceMs, refusingMs)) this.#end('draining');
+  }
+
+  /**
+   * Answers the calls in progress, and then closes the connection. New calls get the error `shutting_down` for a while first. If the connection
+   * closed at once, a client could not know the outcome of a call that was in transit.
+   */
+  drain(): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    this.#drainingSinceMs ??= nowMs;
+    this.#waitsEnd?.abort();
+    if (this.#methods === undefined) this.#destroy('draining');
+    else this.check(nowMs);
+  }
+
+  destroy(): void {
+    this.#destroy('draining');
+  }
+
+  #take(chunk: Buffer): void {
+    if (this.#isLingering || this.#ending !== undefined) return;
+    this.#activeMs = this.#options.clock.monotonicMs();
+    this.#reader.feed(chunk);
+    this.#pump();
+  }
+
+  /** Sends the responses of finished calls and starts new calls, until a limit is reached or no complete request is left. */
+  #pump(): void {
+    const { socket } = this.#options;
+    if (socket.destroyed || this.#isLingering) return;
+    this.#outbox.open();
+    let isBlocked = false;
+    try {
+      for (;;) {
+        if (this.#isFull()) {
+          this.#outbox.send();
+          // Do not wait for `drain` without checking again: that event never comes if the kernel has just taken all bytes.
+          isBlocked = this.#isFull();
+          if (isBlocked) break;
+        }
+        const respond = this.#pendingResponses.shift();
+        if (respond !== undefined) {
+          respond();
+          continue;
+        }
+        if (this.#ending !== undefined || this.#isBusy()) break;
+        // Compiling a protocol is slow, so all connections together compile only one in each turn of the event loop.
+        const isOthersTurn = this.#methods === undefined && this.#options.handshakes.isBusy;
+        if (isOthersTurn || this.#work >= turnWorkMax) {
+          isBlocked = true;
+          this.#pumpInNextTurn();
+          break;
+        }
+        const frame = this.#reader.next();
+        if (frame === undefined) {
+          if (this.#hasClientEnded) this.#ending ??= 'by_client';
+          break;
+        }
+        this.#frameBeganMs = undefined;
+        this.#handleFrame(frame);
+      }
+    } catch (error) {
+      this.#refuse(error);
+    }
+    this.#outbox.send();
+    if (isBlocked || this.#isBusy()) socket.pause();
+    else if (socket.isPaused()) {
+      socket.resume();
+      // Restart the message timeout, because the rest of a message could not arrive while the socket was paused.
+      this.#frameBeganMs = undefined;
+    }
+    this.#accountForMemory();
+    if (this.#ending === undefined) return;
+    this.#waitsEnd?.abort();
+    if (this.#openCalls + this.#waits === 0) this.#finish(this.#ending);
+  }
+
+  #pumpInNextTurn(): void {
+    if (this.#isTurnDue) return;
+    this.#isTurnDue = true;
+    setImmediate(() => {
+      this.#isTurnDue = false;
+      this.#work = 0;
+      this.#pump();
+    });
+  }
+
+  #isFull(): boolean {
+    return this.#outbox.waitingBytes > this.#options.limits.responseBytesMax;
+  }
+
+  #isBusy(): boolean {
+    const { limits, held } = this.#options;
+    return (
+      this.#isStarting ||
+      this.#unverified !== undefined ||
+      this.#openCalls >= limits.callsMax ||
+      this.#waits >= limits.waitsMax ||
+      this.#callBytes >= limits.callBytesMax ||
+      held.callBytes >= held.callBytesMax
+    );
+  }
+
+  #handleFrame({ serial, body }: Frame): void {
+    const walk = new Walk(body, 0);
+    const handshake = this.#methods === undefined ? this.#shakeHands(serial, walk) : undefined;
+    if (this.#methods === undefined) return;
+    try {
+      this.#readMetadata(walk);
+    } catch (error) {
+      this.#respondFailure(serial, handshake, undefined, asKnown(error));
+      return;
+    }
+    const verifying = this.#options.access?.verify(this.#credentials);
+    if (verifying === undefined) {
+      this.#call(serial, handshake, walk);
+      return;
+    }
+    this.#unverified = [serial, handshake, walk];
+    this.#openCalls += 1;
+    void verifying.then(() => this.#finishCall(0, () => this.#callVerified()));
+  }
+
+  #callVerified(): void {
+    const call = this.#unverified!;
+    this.#unverified = undefined;
+    this.#call(...call);
+  }
+
+  /** Runs one call. `walk` must be positioned at the message name in the request. */
+  #call(serial: number, handshake: Buffer | undefined, walk: Walk): void {
+    const body = walk.bytes;
+    let method: Method | undefined;
+    let tables: ClientTables;
+    let value: unknown;
+    let topic: string | undefined;
+    try {
+      const name = nameAt(walk);
+      if (name === '') {
+        // A call with an empty message name is a ping. Check its token, so that the client learns early if it is wrong. A ping without a token succeeds,
+        // because some clients send their token later.
+        if (this.#credentials !== undefined) this.#enter('login');
+        this.#outbox.put(serial, headOf(handshake, succeeded), nothing(), null);
+        return;
+      }
+      method = this.#methods!.named(name);
+      const { handler } = method;
+      if (handler.isCostly) this.#work += costlyCallWork + body.length / requestBytesPerWorkUnit;
+      tables = this.#enter(handler.needs);
+      const parameters = method.parametersAt(walk) as { readonly table?: string | null };
+      if (this.#drainingSinceMs !== undefined) {
+        throw new BitacoraError('shutting_down', 'The node is shutting down; send the call to another one.');
+      }
+      const table = tables.named(parameters.table, handler.needs);
+      table.checkHasBytes(handler.takesViews);
+      topic = namedTopic(table);
+      const pendingOf = (result: unknown) => (result instanceof StartedCall ? result.response : result);
+      value = tracedCall(`avro ${name}`, () => handler.run(parameters, table), pendingOf);
+    } catch (error) {
+      this.#respondFailure(serial, handshake, method, asKnown(error), topic);
+      return;
+    }
+    if (value instanceof StartedCall) {
+      this.#isStarting = true;
+      void value.started.then(() => {
+        this.#isStarting = false;
+        this.#pump();
+      });
+      value = value.response;
+    }
+    if (!(value instanceof Promise)) {
+      this.#respondSuccess(serial, handshake, method, value);
+      return;
+    }
+    const { mayWait, keepsPage } = method.handler;
+    const requestBytes = body.length + overheadBytesPerValue * walk.values + (mayWait || keepsPage ? pageBytes : 0);
+    this.#openCalls += 1;
+    this.#callBytes += requestBytes;
+    this.#options.held.callBytes += requestBytes;
+    if (mayWait) value = this.#awaitLongPoll(value, requestBytes, tables);
+    const [sent, known] = [handshake, method];
+    (value as Promise<unknown>).then(
+      (result) => this.#finishCall(requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
+      (error: unknown) => this.#finishCall(requestBytes, () => this.#respondFailure(serial, sent, known, error, topic)),
+    );
+  }
+
+  /** Reads a call's metadata. A token in it also applies to all later calls of the connection, so clients may send it once or each time. */
+  #readMetadata(walk: Walk): void {
+    if (this.#options.access === undefined) {
+      callMetadata().pass(walk);
+      return;
+    }
+    const { token } = callMetadata().read(walk);
+    if (token !== undefined) this.#credentials = tokenOf(token);
+  }
+
+  #enter(need: Need): ClientTables {
+    const { access, tables, socket } = this.#options;
+    if (access === undefined) return tables;
+    // `need` is the permission that the call requires, and only a ping requires just `login`. Pings do not count toward the request limit of a user. Clients
+    // send their handshake with a ping, so refusing a ping could fail the whole connection.
+    const isFree = need === 'login';
+    return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
+  }
+
+  /**
+   * Handles a handshake. If it succeeds, returns the encoded response, which must be sent in front of the first call's response. If the client's
+   * protocol is unknown, sends the response itself and returns undefined.
+   */
+  #shakeHands(serial: number, walk: Walk): Buffer | undefined {
+    const { response, methods } = this.#options.handshakes.agree(handshakeRequests().read(walk));
+    const bytes = handshakeResponses().bytesOf(response);
+    this.#methods = methods;
+    if (methods !== undefined) return bytes;
+    this.#outbox.put(serial, bytes, nothing(), null);
+    this.#unknownProtocols += 1;
+    if (this.#unknownProtocols === unknownProtocolsMax) this.#ending = 'malformed';
+    return undefined;
+  }
+
+  /**
+   * Awaits the response of a call that may become a long poll. While it waits for a change, the call counts toward `waitsMax` instead of the limits
+   * on calls in progress.
+   */
+  async #awaitLongPoll(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
+    const result = await response;
+    if (!(result instanceof LongPoll)) return result;
+    if (this.#waitsEnd === undefined) {
+      this.#waitsEnd = new AbortController();
+      setMaxListeners(0, this.#waitsEnd.signal);
+    }
+    if (this.#ending !== undefined || this.#drainingSinceMs !== undefined || this.#isLingering) this.#waitsEnd.abort();
+    const count = (calls: 1 | -1): void => {
+      this.#waits -= calls;
+      this.#openCalls += calls;
+      this.#callBytes += calls * requestBytes;
+      this.#options.held.callBytes += calls * requestBytes;
+    };
+    count(-1);
+    this.#pumpSoon();
+    // When this call's JWT stops being valid, make the call return with an empty page, so that the client polls again and its token is checked. All long polls
+    // of a connection share one abort signal, so the others end too, even if they have a newer token.
+    const stopWaiting = client?.whenLoginEnds?.(() => {
+      this.#waitsEnd?.abort();
+      this.#waitsEnd = undefined;
+    });
+    try {
+      return await result.response(this.#waitsEnd.signal);
+    } finally {
+      stopWaiting?.();
+      count(1);
+    }
+  }
+
+  #finishCall(requestBytes: number, respond: () => void): void {
+    // Return the request's bytes to the memory budget that all connections share. Do it now and not when the response is sent, so that a client that reads
+    // slowly does not block other clients.
+    this.#options.held.callBytes -= requestBytes;
+    this.#pendingResponses.push(() => {
+      this.#openCalls -= 1;
+      this.#callBytes -= requestBytes;
+      respond();
+    });
+    this.#pumpSoon();
+  }
+
+  #pumpSoon(): void {
+    if (this.#isPumpDue) return;
+    // Call `#pump` in a microtask. All writes of one Kafka batch finish at the same instant, and their responses then share one write to the socket.
+    this.#isPumpDue = true;
+    queueMicrotask(() => {
+      this.#isPumpDue = false;
+      this.#pump();
+    });
+  }
+
+  #respondSuccess(serial: number, handshake: Buffer | undefined, method: Method, value: unknown): void {
+    try {
+      const bytes = this.#outbox.put(serial, headOf(handshake, succeeded), method.responseType, value);
+      this.#work += Math.floor(bytes / responseBytesPerWorkUnit);
+    } catch (error) {
+      this.#respondFailure(serial, handshake, method, error);
+      return;
+    }
+    this.#options.metrics.count(method.name, 'ok');
+  }
+
+  /** Sends an error. Without a `method`, the client's error type is unknown, so it gets the error as a string, which every client can read. */
+  #respondFailure(
+    serial: number,
+    handshake: Buffer | undefined,
+    method: Method | undefined,
+    error: unknown,
+    topic?: string,
+  ): void {
+    const { logger, metrics } = this.#options;
+    let known: BitacoraError;
+    if (error instanceof BitacoraError) {
+      known = error;
+    } else {
+      logger.error({ err: error, message: method?.name }, 'internal error in a call on the Avro port');
+      known = new BitacoraError('internal', 'See the log of the node.');
+    }
+    metrics.count(method?.name ?? '', known.code);
+    this.#work += 1;
+    const [type, value] = method ? [method.errorType, method.failureOf(known, topic)] : [systemErrors(), known.message];
+    this.#outbox.put(serial, headOf(handshake, failed), type, value);
+  }
+
+  /** Ends the connection after invalid bytes or an internal error, because the bytes that follow cannot be understood. */
+  #refuse(error: unknown): void {
+    const { logger, socket } = this.#options;
+    const isClients =
+      error instanceof FrameError || error instanceof MalformedError || error instanceof SchemaRefusedError;
+    if (!isClients) logger.error({ err: error }, 'internal error in a connection on the Avro port');
+    else logger.debug({ client: socket.remoteAddress, reason: error.message }, 'a client sent invalid data');
+    if (error instanceof FrameError && error.serial !== undefined && this.#methods !== undefined) {
+      const tooLarge = new BitacoraError('value_too_large', `${error.message}.`);
+      this.#outbox.put(error.serial, failed, systemErrors(), tooLarge.message);
+    }
+    this.#ending = isClients ? 'malformed' : 'fault';
+    if (!(error instanceof FrameError) || error.reason !== 'http') return;
+    socket.write(httpRefusal('Avro', this.#options.http.port));
+    this.#ending = 'http';
+  }
+
+  #end(reason: CloseReason): void {
+    this.#ending ??= reason;
+    this.#pump();
+  }
+
+  /** Closes the connection gracefully, after every call has got its response. */
+  #finish(reason: CloseReason): void {
+    const { socket, metrics, clock } = this.#options;
+    if (this.#isLingering) return;
+    metrics.closed(reason);
+    this.#isLingering = true;
+    // Without a handshake there has been no call, so the socket can be destroyed without losing a response.
+    if (this.#methods === undefined && reason !== 'by_client' && reason !== 'http') return void socket.destroy();
+    socket.resume();
+    socket.end(() => {
+      this.#lingeringSinceMs = clock.monotonicMs();
+    });
+  }
+
+  #destroy(reason: CloseReason): void {
+    const { socket, metrics } = this.#options;
+    if (!this.#isLingering) metrics.closed(reason);
+    this.#release();
+    socket.destroy();
+  }
+
+  #release(): void {
+    this.#isLingering = true;
+    this.#unverified = undefined;
+    this.#waitsEnd?.abort();
+    this.#options.held.bytes -= this.#heldBytes;
+    this.#heldBytes = 0;
+  }
+
+  /** Updates the memory held for messages that have arrived in part. */
+  #accountForMemory(): void {
+    const { held, clock } = this.#options;
+    const { isWithinFrame } = this.#reader;
+    const heldBytes = this.#reader.heldBytes + (this.#unverified?.[2].bytes.length ?? 0);
+    held.bytes += heldBytes - this.#heldBytes;
+    this.#heldBytes = heldBytes;
+    if (!isWithinFrame) this.#frameBeganMs = undefined;
+    else this.#frameBeganMs ??= clock.monotonicMs();
+    if (held.bytes > held.bytesMax) this.#closeLargest();
+  }
+
+  /** Closes the connection that holds the most memory. It need not be this connection, which only happened to cross the limit. */
+  #closeLargest(): void {
+    const { held, logger } = this.#options;
+    let largest: Connection = this;
+    for (const connection of held.connections) {
+      if (connection.#heldBytes > largest.#heldBytes) largest = connection;
+    }
+    logger.warn(
+      { heldBytes: held.bytes, client: largest.#options.socket.remoteAddress },
+      'incomplete messages on the Avro port take too much memory; closing the connection that holds most',
+    );
+    largest.#destroy('overloaded');
+  }
+}
+
+function asKnown(error: unknown): unknown {
+  return error instanceof MalformedError ? new BitacoraError('request_malformed', `${error.message}.`) : error;
+}
+
+function headOf(handshake: Buffer | undefined, flag: Buffer): Buffer {
+  return handshake === undefined ? flag : Buffer.concat([handshake, flag]);
+}
+
+/** Reads a message's name as latin1, which can represent any bytes. Valid names are ASCII. */
+function nameAt(walk: Walk): string {
+  return walk.bytes.toString('latin1', walk.lengthPrefixed(), walk.at);
+}

@@ -1,0 +1,45 @@
+import { encodeHeld, parseQuestion } from '../../../cluster/holder-calls.ts';
+import { encodeOutcomes, parseCalls, sha256 } from '../../../cluster/owner-calls.ts';
+import { BitacoraError } from '../../../runtime/errors.ts';
+import type { BodyLimit } from '../body.ts';
+import { parseObject } from '../json.ts';
+import type { Call } from '../operation.ts';
+
+/**
+ * The base size limit for the body of another node's request, such as writes that it forwards to this node as their owner. `groupsLimit` adds room for one
+ * value of the largest size in base64.
+ */
+const groupsBytes = 2 * 1024 * 1024;
+const bodyValuesMax = 100_000;
+
+export function groupsLimit(valueBytesMax: number): BodyLimit {
+  const bytesMax = groupsBytes + 2 * valueBytesMax;
+  return { bytesMax, code: 'body_too_large', detail: `The body may have up to ${bytesMax} bytes.` };
+}
+
+/** `POST /rpc/cluster`: runs operations that another node has forwarded to the owner of a partition. */
+export async function writeAsOwner(call: Call<{ sha256: string }>): Promise<void> {
+  const { api, table, request, response } = call;
+  const calls = parsedBody(call, parseCalls);
+  const outcomes = await table.peers.writeAsOwner(calls);
+  const fields = 'Content-Type: application/json; charset=utf-8\r\n';
+  api.responses.send(request, response, 200, fields, encodeOutcomes(calls, outcomes));
+}
+
+/** `POST /rpc/cluster/keys`: returns this node's records of some keys to a node that keeps other partitions. */
+export async function holdKeys(call: Call<{ sha256: string }>): Promise<void> {
+  const { api, table, request, response } = call;
+  const answer = await table.peers.hold(parsedBody(call, parseQuestion));
+  api.responses.send(request, response, 200, 'Content-Type: application/octet-stream\r\n', encodeHeld(answer));
+}
+
+function parsedBody<T>(
+  { values, body = Buffer.alloc(0) }: Call<{ sha256: string }>,
+  parse: (body: Readonly<Record<string, unknown>>) => T | undefined,
+): T {
+  // Check the body against the hash in the URL, because the sending node's signature covers only the URL.
+  const fields = sha256(body) === values.sha256 ? parseObject(body, bodyValuesMax) : undefined;
+  const parsed = fields && parse(fields);
+  if (parsed !== undefined) return parsed;
+  throw new BitacoraError('request_malformed', 'The body is not valid. Only nodes send this request.');
+}

@@ -1,0 +1,171 @@
+import { documentOf, isValid } from '../../../formats/json/bytes.ts';
+import { parseQuery, type QueryTexts } from '../../../query/query.ts';
+import { BitacoraError } from '../../../runtime/errors.ts';
+import { getOrAdd } from '../../../runtime/maps.ts';
+import type { QueryPage, TableApi } from '../../../table/api/table-api.ts';
+import type { Consistency } from '../../../table/table.ts';
+import { namedTopic } from '../../other-topic.ts';
+import type { BodyLimit } from '../body.ts';
+import { includedMembers, positionsMember } from '../included.ts';
+import { hintsMember, jsonEntry } from '../json.ts';
+import { invalid, memberTexts, text } from '../json-members.ts';
+import type { Call } from '../operation.ts';
+import { ageFields, formatAllPositions, positionField, sinceMember, viewField } from '../session-position.ts';
+import type { FieldText } from '../transport/response-writer.ts';
+import { bodyInUtf8 } from './batch-body.ts';
+import { consistencyOf } from './read.ts';
+
+const bodyBytesMax = 256 * 1024;
+export const pageOptions = { lengthMax: 16 * 1024 * 1024, showsKeys: true, explains: true };
+export const queryPath = '/rpc/query';
+const members = ['where', 'group', 'sort', 'fields', 'limit', 'after', 'prefix', 'count', 'include'];
+
+export const queryBodyLimit: BodyLimit = {
+  bytesMax: bodyBytesMax,
+  code: 'body_too_large',
+  detail: `The body of a query may have up to ${bodyBytesMax} bytes.`,
+};
+
+export interface QueryValues extends QueryTexts {
+  readonly consistency: Consistency['level'];
+  readonly types?: boolean;
+}
+
+/** Serves `GET /rpc/query`. */
+export function queryByParameters(call: Call<QueryValues>): Promise<void> {
+  return respond(call, call.values);
+}
+
+/** Serves `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
+export function queryByBody(call: Call<QueryValues>): Promise<void> {
+  return respond(call, textsInBody(call.body ?? Buffer.alloc(0), call.values.prefix));
+}
+
+/** Returns the body's text. Throws unless it is a JSON object. */
+export function objectInBody(body: Buffer, example: string): string {
+  const json = bodyInUtf8(body).toString('utf8').trim();
+  if (json.startsWith('{') && isValid(documentOf(json))) return json;
+  throw new BitacoraError('request_malformed', `The body must be a JSON object, such as ${example}.`);
+}
+
+function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts {
+  const texts = memberTexts(objectInBody(body, '{"where":{"price":5}}'), members, 'the body');
+  return textsOf(withoutUnset(texts), givenPrefix);
+}
+
+/**
+ * Removes the nulls and empty values that generated clients send for unset members, such as `"sort":[]`. `"fields":[]` is special, because it is also
+ * a valid request for values without fields. It is removed only if the query has `"count":true` or a `group`. Even an empty `group` is enough,
+ * because it shows that the client sends empty defaults.
+ */
+function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  const takesFields = !texts.has('group') && texts.get('count') !== 'true';
+  const isUnset = (name: string, json: string): boolean => {
+    if (json === 'null') return name === 'include' || name === 'fields';
+    if (name === 'group') return /^\{\s*\}$/.test(json);
+    return (name === 'sort' || (name === 'fields' && !takesFields)) && /^\[\s*\]$/.test(json);
+  };
+  return new Map([...texts].filter(([name, json]) => !isUnset(name, json)));
+}
+
+export { members as queryMembers };
+
+/** Converts the JSON members of a query's body into the input of `parseQuery`. `givenPrefix` is the URL's parameter `prefix`. */
+export function textsOf(texts: ReadonlyMap<string, string>, givenPrefix: Buffer | undefined): QueryTexts {
+  const member = (name: string): unknown => (texts.has(name) ? JSON.parse(texts.get(name)!) : undefined);
+  const [limit, after, prefix, count] = ['limit', 'after', 'prefix', 'count'].map(member);
+  if (count !== undefined && typeof count !== 'boolean') throw invalid('"count" must be true or false.');
+  if (prefix !== undefined && givenPrefix !== undefined) {
+    throw new BitacoraError('parameter_repeated', '"prefix" is in the query and in the body; send it once.');
+  }
+  const include = texts.get('include');
+  if (include !== undefined && !/^[[{]/.test(include))
+    throw invalid('"include" must be an array of names, such as ["customer"], or an object.');
+  return {
+    where: texts.get('where'),
+    group: texts.get('group'),
+    sort: namesIn(member('sort'), 'sort'),
+    fields: namesIn(member('fields'), 'fields'),
+    limit: limit === undefined || typeof limit === 'number' ? limit : Number.NaN,
+    after: after === undefined ? undefined : text(after, '"after"').toString(),
+    prefix: prefix === undefined ? givenPrefix : text(prefix, '"prefix"'),
+    count,
+    include,
+  };
+}
+
+function namesIn(value: unknown, place: string): readonly string[] | undefined {
+  if (value === undefined || (Array.isArray(value) && value.every((name) => typeof name === 'string'))) return value;
+  throw invalid(`"${place}" must be an array of names, such as ["${place === 'sort' ? '-' : ''}price"].`);
+}
+
+async function respond({ api, table, values, request, response }: Call<QueryValues>, texts: QueryTexts): Promise<void> {
+  const query = parseQuery(texts);
+  const page = await table.queries.page(query, consistencyOf(values.consistency, request, table), pageOptions);
+  const { fields, body } = responseOf(table, page, values.types ? await typesMember(table, page) : '');
+  api.responses.send(request, response, 200, fields, Buffer.from(body));
+}
+
+/** Returns the member `types` with a comma before it, or nothing if no schema is known. */
+async function typesMember(table: TableApi, page: QueryPage): Promise<string> {
+  const schemas = await table.queries.declaredFields(page);
+  const types = new Map<string, Set<string>>();
+  for (const [name, type = 'any'] of schemas.flatMap((fields) => [...fields])) {
+    getOrAdd(types, name, () => new Set()).add(typeof type === 'string' ? type : 'decimal');
+  }
+  const lists = [...types].map(([name, each]) => [name, [...each]]);
+  return lists.length === 0 ? '' : `,"types":${JSON.stringify(Object.fromEntries(lists))}`;
+}
+
+export interface QueryResponse {
+  readonly fields: FieldText;
+  readonly body: string;
+}
+
+/**
+ * Answers a query synchronously, for the fast path. Returns undefined if the query asks for more than local consistency or for `types`, takes much
+ * work, or has to wait.
+ */
+export function responseAtOnce(
+  table: TableApi,
+  values: QueryValues,
+  body: Buffer | undefined,
+): QueryResponse | undefined {
+  if (values.consistency !== 'local' || values.types) return undefined;
+  const page = table.queries.pageAtOnce(
+    parseQuery(body === undefined ? values : textsInBody(body, values.prefix)),
+    pageOptions,
+  );
+  return page && responseOf(table, page);
+}
+
+export function responseOf(
+  table: TableApi,
+  { entries, groups, after, positions, count, index, examined, notJson, hints, included }: QueryPage,
+  moreMembers = '',
+): QueryResponse {
+  const topic = namedTopic(table);
+  // Concatenate the entries, because `join` would copy all values once more.
+  let shown = '';
+  for (const { key, stored, json: valueJson, included } of entries) {
+    if (shown !== '') shown += ',';
+    shown += jsonEntry(table.format, key, stored, { topic, valueJson, more: includedMembers(included) });
+  }
+  // `position` and `after` go into the JSON below without escaping, because neither can contain a character that needs it.
+  const position = formatAllPositions(positions, topic);
+  const body =
+    `{"entries":[${shown}]` +
+    (groups === undefined ? '' : `,"groups":[${groups.join()}]`) +
+    (after === undefined ? '' : `,"after":"${after}"`) +
+    (count === undefined ? '' : `,"count":${count}`) +
+    `,"position":"${position}","index":${JSON.stringify(index ?? null)},"examined":${examined}` +
+    positionsMember(included) +
+    sinceMember(table.facts) +
+    hintsMember(hints) +
+    moreMembers +
+    (notJson === 0 ? '}\n' : `,"notJson":${notJson}}\n`);
+  return {
+    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${viewField(table)}${ageFields(table.facts, included?.staleMs)}`,
+    body,
+  };
+}

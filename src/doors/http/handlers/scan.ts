@@ -1,0 +1,66 @@
+import { bytesMember } from '../../../formats/format.ts';
+import { nextTurn } from '../../../runtime/turns.ts';
+import type { Consistency, ScanPage } from '../../../table/table.ts';
+import { namedTopic } from '../../other-topic.ts';
+import { hintsMember, inflates, jsonEntry, prepareEntries } from '../json.ts';
+import { LongResponse } from '../long-response.ts';
+import type { Call } from '../operation.ts';
+import { ageFields, formatAllPositions, positionField, sinceMember } from '../session-position.ts';
+import { consistencyOf } from './read.ts';
+
+/**
+ * The size limit of a scan's response, in characters of JSON. Once it is reached, no further page is read from the store. The limit counts JSON because
+ * decoded values may be much larger than the stored ones.
+ */
+const responseLengthMax = 16 * 1024 * 1024;
+
+interface ScanValues {
+  readonly prefix: Buffer | undefined;
+  readonly from: Buffer | undefined;
+  readonly to: Buffer | undefined;
+  readonly after: Buffer | undefined;
+  readonly order: 'bytes' | 'key' | undefined;
+  readonly where: string | undefined;
+  readonly limit: number;
+  readonly keysOnly: boolean;
+  readonly consistency: Consistency['level'];
+}
+
+/**
+ * Serves `GET /rpc/scan`. Each page of the store is converted to JSON in its own turn of the event loop, so that a long scan does not delay other
+ * requests.
+ */
+export async function scanKeys(call: Call<ScanValues>): Promise<void> {
+  const { table, values, request } = call;
+  const { format } = table;
+  const topic = namedTopic(table);
+  const consistency = consistencyOf(values.consistency, request, table);
+  const scan = await (values.where === undefined
+    ? table.scans.rows(values, consistency)
+    : table.scans.matches(values, values.where, consistency));
+  // Collect all pages first, because a response header has the position, which is known only after the last page.
+  const pages: ScanPage[] = [];
+  for await (const page of scan.pages()) pages.push(page);
+  const position = formatAllPositions(scan.positions, topic);
+  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), '{"entries":[');
+  const { keysOnly } = values;
+  const lengthMax = inflates(format) ? responseLengthMax : undefined;
+  let after: Buffer | undefined;
+  for (const page of pages) {
+    if (page !== pages[0]) await nextTurn();
+    await prepareEntries(format, page.entries);
+    const { entries } = page;
+    const added = await json.add(
+      entries,
+      ([key, stored]) => jsonEntry(format, key, stored, { keysOnly, topic }),
+      lengthMax,
+    );
+    after = added < entries.length ? entries[added - 1]![0] : page.after;
+    if (json.length >= responseLengthMax) break;
+  }
+  // `after` has the key's raw bytes in every format, because the client only sends it back unchanged.
+  const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
+  const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';
+  const hints = 'hints' in scan ? hintsMember(scan.hints) : '';
+  json.send(`]${next},"position":"${position}"${notJson}${hints}${sinceMember(table.facts)}}\n`);
+}

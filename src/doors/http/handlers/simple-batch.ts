@@ -1,0 +1,93 @@
+import { skipSpace, skipString } from '../../../formats/json/bytes.ts';
+import type { Write } from '../../../table/api/table-api.ts';
+
+const tokensOf = (text: string): readonly Buffer[] => text.split(' ').map((token) => Buffer.from(token));
+const opening = tokensOf('{ "writes" : [');
+const beforeKey = tokensOf('{ "key" : "');
+const beforeValue = tokensOf(', "value" : "');
+const between = tokensOf('} ,');
+const closing = tokensOf('} ] }');
+
+/**
+ * Parses a UTF-8 body that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It copies the bytes in one pass, and
+ * `npm run bench -- load` measures what that saves. Returns undefined for any other body, including an invalid one, which `parseBatch` then
+ * handles.
+ */
+export function simpleWrites(body: Buffer, writesMax: number): Write[] | undefined {
+  const reader = new BodyReader(body);
+  if (!reader.passes(opening)) return undefined;
+  const writes: Write[] = [];
+  do {
+    const key = reader.passes(beforeKey) ? reader.text() : undefined;
+    const text = key && reader.passes(beforeValue) ? reader.text() : undefined;
+    if (text === undefined || writes.length === writesMax) return undefined;
+    writes.push({ key: { text: key! }, value: { text, form: 'text' } });
+  } while (reader.passes(between));
+  return reader.passes(closing) && reader.isAtEnd ? writes : undefined;
+}
+
+class BodyReader {
+  readonly #body: Buffer;
+  #at = 0;
+  /** Holds the bytes of all decoded strings. A buffer of the body's size is enough, because no string is longer than its JSON. */
+  #texts: Buffer | undefined;
+  #textsEnd = 0;
+
+  constructor(body: Buffer) {
+    this.#body = body;
+  }
+
+  get isAtEnd(): boolean {
+    return skipSpace(this.#body, this.#at, this.#body.length) === this.#body.length;
+  }
+
+  /** Consumes the tokens and returns true if they come next, ignoring whitespace. Otherwise returns false and consumes nothing. */
+  passes(tokens: readonly Buffer[]): boolean {
+    const body = this.#body;
+    let at = this.#at;
+    for (const token of tokens) {
+      at = skipSpace(body, at, body.length);
+      for (let i = 0; i < token.length; i += 1) if (body[at++] !== token[i]) return false;
+    }
+    this.#at = at;
+    return true;
+  }
+
+  /**
+   * Reads a JSON string whose opening quote has been consumed. Returns its bytes, or undefined if it is invalid. 0x22 is a quote and 0x5c a
+   * backslash; named constants would slow the loop down.
+   */
+  text(): Buffer | undefined {
+    const body = this.#body;
+    this.#texts ??= Buffer.allocUnsafe(body.length);
+    const texts = this.#texts;
+    const start = this.#textsEnd;
+    for (let at = this.#at, end = start; at < body.length; at += 1) {
+      let byte = body[at]!;
+      if (byte === 0x22) {
+        this.#at = at + 1;
+        this.#textsEnd = end;
+        return texts.subarray(start, end);
+      }
+      if (byte === 0x5c) {
+        at += 1;
+        byte = body[at]!;
+        if (byte !== 0x22 && byte !== 0x5c) return this.#parseEscapedString();
+      } else if (byte < 0x20) break;
+      texts[end++] = byte;
+    }
+    return undefined;
+  }
+
+  /** Reads the current string with `JSON.parse`, because it has an escape other than a quote or a backslash. Returns undefined if it is invalid. */
+  #parseEscapedString(): Buffer | undefined {
+    const start = this.#at - 1;
+    this.#at = skipString(this.#body, start, this.#body.length);
+    try {
+      const text = JSON.parse(this.#body.toString('utf8', start, this.#at)) as string;
+      return /\p{Surrogate}/u.test(text) ? undefined : Buffer.from(text);
+    } catch {
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,298 @@
+import { hintCodes } from '../../query/hints/field-check.ts';
+import { errorTable } from '../../runtime/errors.ts';
+import { batchKeysMax } from './handlers/batch-body.ts';
+import { liveQueriesMax } from './handlers/live.ts';
+
+// The JSON Schemas of the bodies in the OpenAPI document. Generators name their classes after these names and members.
+
+/** Returns the schema of an object. A property whose name ends in `?` is optional. */
+function object(properties: Readonly<Record<string, object>>) {
+  const named = Object.entries(properties).map(([name, schema]) => [name.replace('?', ''), schema]);
+  const required = Object.keys(properties).filter((name) => !name.endsWith('?'));
+  return { type: 'object', required, properties: Object.fromEntries(named) };
+}
+
+/** Makes all properties optional, by appending the `?` to their names that `object` looks for. */
+function optional(properties: Readonly<Record<string, object>>): Record<string, object> {
+  return Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name.replace(/\??$/, '?'), schema]));
+}
+
+/** Returns the schema of an object that may have further, undocumented members. Programs should not rely on those. */
+function open(properties: Readonly<Record<string, object>>): object {
+  return { ...object(properties), additionalProperties: true };
+}
+
+const listOf = (items: object): object => ({ type: 'array', items });
+const mapOf = (values: object): object => ({ type: 'object', additionalProperties: values });
+const anyObject = { type: 'object', additionalProperties: true };
+const boolean = { type: 'boolean' };
+// Without `format`, Java's client generators use 32-bit integers, which are too small for timestamps and large offsets.
+const long = { type: 'integer', format: 'int64' };
+const string = { type: 'string' };
+const integer = { type: 'integer' };
+// Write a choice as an `enum` with a type, because client generators fail on `const`, and on `enum` without a type.
+const choice = (...values: readonly string[]): object => ({ type: 'string', enum: values });
+const completeSince = {
+  type: 'string',
+  description: 'A table of records has all records since this time, or since the `beginning` of its topic.',
+};
+const base64 = choice('base64');
+const key = { key: string, 'keyEncoding?': base64 };
+const topic = {
+  ...string,
+  description: 'Present if it is not the name of the table. The version then ends in @TOPIC.',
+};
+const version = { partition: integer, offset: long, timestamp: long, 'topic?': topic };
+const origin = { 'expiresAt?': long, 'contentType?': string };
+const stored = { description: 'Text, or any JSON if the table has a format.' };
+const decoded = {
+  'schema?': object({
+    'id?': integer,
+    'guid?': string,
+    type: choice('AVRO', 'JSON', 'PROTOBUF'),
+    'recordName?': string,
+  }),
+  'decodeError?': { ...string, description: 'Why the value is not in the format of the table.' },
+  'unavailable?': object({ fields: { type: 'array', items: string }, advice: string }),
+};
+const problem = { status: integer, code: choice(...Object.keys(errorTable)), detail: string };
+const troubles = listOf(
+  object({
+    code: { ...string, description: 'One of the codes in docs/OPERATIONS.md. Later versions may add codes.' },
+    severity: choice('error', 'warning'),
+    'table?': string,
+    problem: string,
+    advice: string,
+  }),
+);
+const position = { type: 'string', description: 'As in the header Bitacora-Position.' };
+const recordHeaders = {
+  type: 'array',
+  items: object({
+    name: string,
+    value: { description: 'Text, or null.' },
+    'encoding?': base64,
+  }),
+};
+const included = {
+  'included?': {
+    type: 'object',
+    additionalProperties: true,
+    description: 'For each include: a row, null, or a list of rows.',
+  },
+  'cut?': { type: 'array', items: string, description: 'The included lists that have more rows than their limit.' },
+};
+const positions = {
+  type: 'object',
+  additionalProperties: string,
+  description: 'With `include`: the position of each table. Topics are not in step with each other.',
+};
+const hints = {
+  type: 'array',
+  description: 'Why the result may be empty, incomplete, or not what was meant.',
+  items: object({
+    code: { ...string, description: `One of ${hintCodes.join(', ')}. Later versions may have more.` },
+    ...{ field: string, message: string, 'suggestions?': { type: 'array', items: string } },
+  }),
+};
+const valueMembers = {
+  ...{ ...key, value: stored, 'encoding?': base64, ...decoded, ...version, ...origin },
+  'headers?': recordHeaders,
+  source: choice('log', 'peer'),
+  ...{ ...included, 'positions?': positions, 'hints?': hints },
+};
+const entry = object({
+  ...key,
+  'value?': { description: `${stored.description} Absent with keysOnly.` },
+  ...{ 'encoding?': base64, ...decoded, ...version, ...origin, ...included },
+});
+
+const writtenMembers = {
+  ...{ ...key, ...version },
+  'applied?': { type: 'boolean', description: 'Present, and false, if reads from this node do not see the write yet.' },
+  'reason?': { type: 'string', description: 'Why reads do not see the write for some time.' },
+};
+/**
+ * Returns the schema of one result of a batch: a success or a failure. It avoids `anyOf`, because Java's clients would read a failure as an empty
+ * success.
+ */
+const resultOrProblem = (members: Readonly<Record<string, object>>): object => ({
+  ...object(optional({ ...members, ...problem })),
+  required: ['key'],
+  description: 'A failure has `status`, `code` and `detail` in place of the other members.',
+});
+const change = object({
+  event: choice('put', 'delete', 'synced', 'bookmark', 'reset'),
+  id: { ...string, description: 'The position after the event, for Last-Event-ID.' },
+  'key?': string,
+  ...{ 'keyEncoding?': base64, 'value?': stored, 'encoding?': base64, ...decoded },
+  ...{ 'partition?': integer, 'offset?': long, 'timestamp?': long, 'topic?': topic, ...origin },
+  'reason?': choice('deleted', 'expired', 'unmatched'),
+});
+
+const homes = object({ partitioner: string, partitions: integer });
+
+const sqlColumns = { type: 'array', items: object({ name: string, type: string }) };
+const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string };
+
+const nodeState = { 'lagMs?': long, 'logAnswers?': boolean, 'splitKeys?': long, 'shard?': string };
+const tableStatus = open({
+  ...{ table: string, 'topic?': topic, 'view?': boolean, 'readOnly?': boolean, state: string, ready: boolean },
+  ...{ 'reason?': string, 'keys?': long, 'memoryBytes?': long, 'lagMs?': long, 'completeSince?': completeSince },
+  format: open({ key: string, value: string }),
+  'fields?': { ...listOf(string), description: 'The fields that a view shows.' },
+  'timeFields?': listOf(string),
+  'types?': mapOf(string),
+});
+const slowQuery = object({
+  ...{ table: string, query: string, live: boolean, runs: long, failures: long, lastTime: string },
+  ...{ durationMs: { type: 'number' }, 'error?': string, 'index?': {}, 'examined?': long },
+  ...{ addIndexes: listOf(listOf(string)), advice: string },
+});
+
+export const schemas = {
+  Row: { ...anyObject, description: 'The fields of a row.' },
+  WatchEvent: change,
+  Value: object(valueMembers),
+  Batch: object({
+    'keys?': { type: 'array', items: string, maxItems: batchKeysMax },
+    'writes?': {
+      type: 'array',
+      maxItems: batchKeysMax,
+      items: object({
+        key: string,
+        'value?': { description: `${stored.description} Absent when the key is deleted.` },
+        ...{
+          'encoding?': base64,
+          'delete?': { type: 'boolean' },
+          'ttlMs?': long,
+          'ifMatch?': string,
+          'ifNoneMatch?': { ...string, description: '*: write only if the key has no value.' },
+          'headers?': recordHeaders,
+          'keepHeaders?': { type: 'boolean' },
+        },
+      }),
+    },
+    'keyEncoding?': base64,
+    'dryRun?': { type: 'boolean', description: 'Check the values of the writes, and write nothing.' },
+  }),
+  BatchAnswers: object({
+    'written?': listOf(resultOrProblem(writtenMembers)),
+    values: listOf(resultOrProblem(valueMembers)),
+    position,
+  }),
+  ScanPage: object({
+    entries: { type: 'array', items: entry },
+    'after?': { ...string, description: 'Where to continue; absent on the last page.' },
+    'afterEncoding?': base64,
+    position,
+    'notJson?': long,
+    'hints?': hints,
+    'completeSince?': completeSince,
+  }),
+  Query: object({
+    'where?': { type: 'object', additionalProperties: true, description: 'A filter, as in MongoDB.' },
+    'group?': {
+      ...object({ 'by?': listOf({}), 'values?': anyObject }),
+      description:
+        'Return groups in place of entries: `by` has fields, or ranges such as `{"field":"ts","every":"1h","zone":"Europe/Madrid"}` and `{"field":"price","every":10}`. `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
+    },
+    'sort?': { type: 'array', items: string },
+    // Allow null, because generated Java clients otherwise send an empty list when `fields` is unset, and an empty list asks for no fields at all.
+    'fields?': { type: ['array', 'null'], items: string, minItems: 1, description: 'Return only these fields.' },
+    ...{ 'limit?': integer, 'after?': string, 'prefix?': string, 'count?': { type: 'boolean' } },
+    'include?': { description: 'Rows of other tables: an array with names of relations, or an object of includes.' },
+  }),
+  QueryPage: object({
+    'groups?': {
+      type: 'array',
+      items: { type: 'object', additionalProperties: true },
+      description: 'Only with `group`.',
+    },
+    entries: { type: 'array', items: entry },
+    'after?': { ...string, description: 'Where to continue; absent on the last page.' },
+    'count?': long,
+    position,
+    'positions?': positions,
+    index: { description: 'The fields of the index that was used, or null.' },
+    examined: long,
+    'notJson?': long,
+    'completeSince?': completeSince,
+    'hints?': hints,
+    'types?': { ...mapOf(listOf(string)), description: 'Only with `types`: what schemas declare for each field.' },
+  }),
+  LiveQueries: object({
+    queries: {
+      type: 'object',
+      additionalProperties: true,
+      description: `Up to ${liveQueriesMax} members. Each is a Query, and may also have "table".`,
+    },
+  }),
+  LiveEvent: object({
+    name: string,
+    'result?': { type: 'object', additionalProperties: true, description: 'A QueryPage.' },
+    'error?': object(problem),
+  }),
+  SqlStatement: object({
+    sql: string,
+    'parameters?': { type: 'array', items: {}, description: 'The values of $1, $2 and so on.' },
+    'zone?': { ...string, description: 'The time zone, such as Europe/Madrid. By default, UTC.' },
+  }),
+  SqlResult: object({
+    columns: sqlColumns,
+    positions: { ...positions, description: 'The position of each table. Topics are not in step with each other.' },
+    notices: { type: 'array', items: string },
+    rows: { type: 'array', items: { type: 'array', items: {} } },
+    'error?': { ...object({ ...problem, ...sqlFault }), description: 'The statement has failed after these rows.' },
+  }),
+  SqlTables: object({ tables: { type: 'array', items: object({ name: string, 'columns?': sqlColumns }) } }),
+  HistoryPage: object({
+    versions: {
+      type: 'array',
+      items: object({
+        ...{ ...key, 'value?': stored, 'encoding?': base64, ...decoded, 'deleted?': { type: 'boolean' } },
+        ...{ partition: integer, offset: long, timestamp: long, ...origin, 'author?': string },
+        time: { description: 'The timestamp in ISO 8601, or null if it is no date.' },
+        'current?': { type: 'boolean' },
+        'lost?': { ...string, description: 'Why a record in another partition or spelling counts in its place.' },
+        'spelling?': { ...string, description: 'The bytes of its key in base64, if the row has others now.' },
+        'bytes?': string,
+        'headers?': recordHeaders,
+      }),
+    },
+    'after?': { ...string, description: 'Where to continue; absent on the last page.' },
+    searched: object({ offsets: long, offsetsLeft: long }),
+    ...{ mayBeCompacted: { type: 'boolean' }, 'note?': string, mayWrite: { type: 'boolean' }, 'topic?': topic },
+  }),
+  Written: object(writtenMembers),
+  Rehomed: object({ table: string, 'before?': homes, 'after?': homes, removedRecords: long }),
+  Problem: object({ type: string, title: string, ...problem, ...sqlFault }),
+  Liveness: object({ status: string }),
+  Readiness: open({ status: string, node: string, state: string, 'reason?': string, ...nodeState }),
+  NodeFacts: open({
+    ...{ version: string, settings: mapOf(string), maxMessageBytes: long },
+    memory: object({ usedBytes: long, maxBytes: long }),
+    peers: object({ known: integer, reachable: integer }),
+  }),
+  Troubles: object({ troubles }),
+  Tables: open({ tables: listOf(tableStatus), 'troubles?': troubles }),
+  Cluster: object({
+    members: listOf(
+      open({
+        id: string,
+        self: boolean,
+        ...optional({ url: string, state: string, ready: boolean, lastSeen: long }),
+        ...nodeState,
+      }),
+    ),
+  }),
+  SlowQueries: object({ slowMs: integer, queries: listOf(slowQuery) }),
+  IdentityProviders: open({ resource: string, 'authorization_servers?': listOf(string) }),
+  // This is not named McpResponse, because Go's client generator reserves names that end in Response.
+  McpAnswer: open({
+    jsonrpc: string,
+    'id?': {},
+    'result?': anyObject,
+    'error?': open({ code: integer, message: string }),
+  }),
+};

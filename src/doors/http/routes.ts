@@ -1,0 +1,387 @@
+import { consolePath } from './console-files.ts';
+import { runBatch } from './handlers/batch.ts';
+import { showHistory } from './handlers/history.ts';
+import { streamResults } from './handlers/live.ts';
+import { serveMcp } from './handlers/mcp.ts';
+import { holdKeys, writeAsOwner } from './handlers/own.ts';
+import { pages } from './handlers/pages.ts';
+import { queryByBody, queryByParameters } from './handlers/query.ts';
+import { peekKey, readKey } from './handlers/read.ts';
+import { rehomeKeys } from './handlers/rehome.ts';
+import { scanKeys } from './handlers/scan.ts';
+import { listSlowQueries } from './handlers/slow-queries.ts';
+import { listSqlTables, runSql } from './handlers/sql.ts';
+import { watchKeys } from './handlers/watch.ts';
+import { deleteKey, patchKey, putKey } from './handlers/write.ts';
+import type { Call, Operation } from './operation.ts';
+import {
+  after,
+  atomic,
+  consistency,
+  count,
+  fields,
+  format,
+  from,
+  group,
+  headers,
+  include,
+  initial,
+  keepHeaders,
+  key,
+  keysOnly,
+  limit,
+  order,
+  type Parameters,
+  partitioner,
+  prefix,
+  Query,
+  queryAfter,
+  queryLimit,
+  readQuery,
+  recordName,
+  removeOldRecords,
+  sha256,
+  sort,
+  sqlTable,
+  table,
+  to,
+  ttlMs,
+  type ValuesOf,
+  value,
+  versionLimit,
+  wait,
+  watchedKey,
+  where,
+  withBytes,
+  withTypes,
+} from './parameters.ts';
+
+export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
+
+/** Returns the description unchanged. It exists so that TypeScript checks the handler's parameters against those in `query`. */
+export function operation<P extends Parameters>(
+  description: Omit<Operation, 'handle'> & {
+    readonly query: Query<P>;
+    readonly handle: (call: Call<ValuesOf<P>>) => void | Promise<void>;
+  },
+): Operation {
+  return description;
+}
+
+const put = {
+  summary: 'Sets a key.',
+  needs: 'write',
+  query: new Query({ table, key, value, wait, ttlMs, headers, keepHeaders, recordName }),
+  body: 'value',
+  returns: 'written',
+  errors: ['value_missing', 'value_ambiguous'],
+  handle: putKey,
+} as const;
+
+const query = {
+  summary: 'Finds, sorts or counts values by their fields.',
+  needs: 'read',
+  returns: 'matches',
+  errors: [
+    'query_too_slow',
+    'too_many_groups',
+    'index_missing',
+    'include_too_large',
+    'scan_disabled',
+    'not_caught_up',
+    'scan_not_ready',
+    'schema_unavailable',
+    'request_malformed',
+  ],
+} as const;
+
+const sqlErrors = [
+  'sql_limit_exceeded',
+  'sql_unsupported',
+  'sql_unavailable',
+  'sql_disabled',
+  'not_caught_up',
+] as const;
+
+/**
+ * The route table: the HTTP API's paths with their methods, rights and parameters. The server derives from it the errors 404 and 405, the refusal of
+ * unknown parameters, the route label in metrics, and the OpenAPI document. HEAD is served wherever GET is.
+ */
+export const routes: Readonly<Record<string, Route>> = {
+  '/rpc': {
+    GET: operation({
+      id: 'get',
+      headId: 'head',
+      summary: 'Reads a key.',
+      needs: 'read',
+      query: readQuery,
+      returns: 'value',
+      errors: [
+        'key_not_found',
+        'not_caught_up',
+        'headers_gone',
+        'index_missing',
+        'include_too_large',
+        'query_too_slow',
+        'scan_not_ready',
+      ],
+      handle: readKey,
+    }),
+    PUT: operation({ id: 'put', ...put }),
+    POST: operation({
+      id: 'putBytes',
+      ...put,
+      summary: 'Sets a key, as PUT does. Generated clients use it to send raw bytes.',
+    }),
+    PATCH: operation({
+      id: 'patch',
+      summary: 'Changes fields of a value, or when it expires.',
+      needs: 'write',
+      query: new Query({ table, key, wait, ttlMs }),
+      body: 'patch',
+      returns: 'written',
+      errors: ['key_not_found', 'body_unexpected', 'request_malformed', 'value_not_json'],
+      handle: patchKey,
+    }),
+    DELETE: operation({
+      id: 'delete',
+      summary: 'Deletes a key. Deleting a key that does not exist is not an error.',
+      needs: 'write',
+      query: new Query({ table, key, wait, headers, keepHeaders }),
+      returns: 'written',
+      errors: ['not_caught_up'],
+      handle: deleteKey,
+    }),
+  },
+  '/rpc/cluster': {
+    GET: operation({
+      id: 'getForPeer',
+      isForPeers: true,
+      headId: 'headForPeer',
+      summary: 'Reads a key from this node’s memory only; for its peers.',
+      needs: 'read',
+      query: new Query({ table, key }),
+      returns: 'ownValue',
+      errors: ['key_not_found', 'not_caught_up'],
+      handle: peekKey,
+    }),
+    POST: operation({
+      id: 'writeForPeer',
+      isForPeers: true,
+      summary: 'Makes writes that another node forwards to the owner of a partition.',
+      needs: 'write',
+      query: new Query({ table, sha256 }),
+      body: 'groups',
+      returns: 'outcomes',
+      errors: ['request_malformed'],
+      handle: writeAsOwner,
+    }),
+  },
+  '/rpc/cluster/keys': {
+    POST: operation({
+      id: 'getManyForPeer',
+      isForPeers: true,
+      summary: 'Reads keys for another node, which keeps another part of the table.',
+      needs: 'read',
+      query: new Query({ table, sha256 }),
+      body: 'question',
+      returns: 'held',
+      errors: ['request_malformed', 'not_caught_up', 'partition_unavailable'],
+      handle: holdKeys,
+    }),
+  },
+  '/rpc/batch': {
+    POST: operation({
+      id: 'batch',
+      summary: 'Reads and writes many keys.',
+      needs: 'login',
+      query: new Query({ table, consistency, wait, atomic }),
+      body: 'batch',
+      returns: 'values',
+      errors: ['request_malformed', 'content_type_unsupported', 'partitions_differ', 'condition_failed'],
+      handle: runBatch,
+    }),
+  },
+  '/rpc/scan': {
+    GET: operation({
+      id: 'scan',
+      headId: 'scanHead',
+      summary: 'Reads keys in order, from this node’s memory.',
+      needs: 'read',
+      query: new Query({ table, prefix, from, to, after, order, where, limit, keysOnly, consistency }),
+      returns: 'entries',
+      errors: ['scan_disabled', 'not_caught_up', 'scan_not_ready', 'query_too_slow', 'schema_unavailable'],
+      handle: scanKeys,
+    }),
+  },
+  '/rpc/query': {
+    GET: operation({
+      ...query,
+      id: 'find',
+      query: new Query({
+        table,
+        where,
+        group,
+        sort,
+        fields,
+        limit: queryLimit,
+        after: queryAfter,
+        prefix,
+        count,
+        consistency,
+        include,
+        types: withTypes,
+      }),
+      handle: queryByParameters,
+    }),
+    POST: operation({
+      ...query,
+      id: 'query',
+      query: new Query({ table, prefix, consistency }),
+      body: 'query',
+      handle: queryByBody,
+    }),
+  },
+  '/rpc/live': {
+    POST: operation({
+      id: 'queryLive',
+      summary: 'Streams the results of queries: each at first, and again whenever it differs.',
+      // Any login may send the request. The handler checks the right to read each query's table.
+      needs: 'login',
+      query: new Query({ table, consistency }),
+      body: 'queries',
+      returns: 'results',
+      errors: [
+        'too_many_live_queries',
+        'index_missing',
+        'scan_disabled',
+        'not_caught_up',
+        'scan_not_ready',
+        'request_malformed',
+      ],
+      handle: streamResults,
+    }),
+  },
+  '/rpc/sql': {
+    GET: operation({
+      id: 'sqlTables',
+      summary: 'Lists the tables that the client may read with SQL, or the columns of one.',
+      needs: 'sql',
+      findsTables: true,
+      query: new Query({ table: sqlTable }),
+      returns: 'sqlTables',
+      errors: sqlErrors,
+      handle: listSqlTables,
+    }),
+    POST: operation({
+      id: 'sql',
+      summary: 'Runs a SQL statement that reads, and streams its rows.',
+      needs: 'sql',
+      findsTables: true,
+      query: new Query({ consistency, format }),
+      body: 'sql',
+      returns: 'rows',
+      errors: ['sql_invalid', 'request_malformed', ...sqlErrors],
+      handle: runSql,
+    }),
+  },
+  '/rpc/watch': {
+    GET: operation({
+      id: 'watch',
+      summary: 'Streams changes to a key, or to all keys with a prefix, as they happen.',
+      needs: 'read',
+      query: new Query({ table, key: watchedKey, prefix, initial, where, fields }),
+      returns: 'changes',
+      errors: [
+        'position_gone',
+        'position_not_reached',
+        'scan_disabled',
+        'not_caught_up',
+        'scan_not_ready',
+        'schema_unavailable',
+      ],
+      handle: watchKeys,
+    }),
+  },
+  '/rpc/history': {
+    GET: operation({
+      id: 'history',
+      summary: 'Reads the versions of a key from Kafka, the newest first.',
+      needs: 'history',
+      query: new Query({ table, key, limit: versionLimit, after: queryAfter, bytes: withBytes }),
+      returns: 'versions',
+      errors: [
+        'key_reserved',
+        'too_many_histories',
+        'not_caught_up',
+        'position_not_reached',
+        'partition_unavailable',
+        'log_unavailable',
+        'log_rejected',
+        'quota_exceeded',
+      ],
+      handle: showHistory,
+    }),
+  },
+  '/rpc/rehome': {
+    POST: operation({
+      id: 'rehome',
+      summary: 'Has all nodes write keys by the topic’s present number of partitions, or by another partitioner.',
+      needs: 'admin',
+      query: new Query({ table, partitioner, removeOldRecords }),
+      returns: 'rehomed',
+      errors: [
+        'rehome_refused',
+        'read_only',
+        'not_caught_up',
+        'position_not_reached',
+        'log_unavailable',
+        'log_rejected',
+        'quota_exceeded',
+        'topic_unusable',
+        'swap_in_progress',
+        'owner_changed',
+        'write_outcome_unknown',
+      ],
+      handle: rehomeKeys,
+    }),
+  },
+  '/mcp': {
+    POST: operation({
+      id: 'mcp',
+      summary: 'Answers a message of the Model Context Protocol, whose tools read tables.',
+      // Any login may send the request. Each tool checks the rights to the table that it uses.
+      needs: 'login',
+      findsTables: true,
+      query: new Query({}),
+      body: 'mcp',
+      returns: {
+        mediaType: 'application/json',
+        schema: 'McpAnswer',
+        statuses: { 200: 'The response, or one server-sent event with it.', 202: 'The message needs no response.' },
+      },
+      errors: ['request_malformed', 'body_too_large'],
+      handle: serveMcp,
+    }),
+  },
+  '/queries/slow': {
+    GET: operation({
+      id: 'slowQueries',
+      summary: 'Lists the slowest recent queries at this node, without their constants.',
+      needs: 'admin',
+      isForAllTables: true,
+      query: new Query({}),
+      returns: {
+        mediaType: 'application/json',
+        schema: 'SlowQueries',
+        statuses: { 200: 'The slowest first, each with what would help.' },
+      },
+      errors: [],
+      handle: listSlowQueries,
+    }),
+  },
+  ...pages,
+};
+
+/** The routes that the docs and the OpenAPI document describe. The console's files are left out. */
+export const apiRoutes = Object.entries(routes).filter(([path]) => !path.startsWith(consolePath));

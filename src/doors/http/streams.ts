@@ -1,0 +1,81 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Call } from './operation.ts';
+import { beginStreaming } from './transport/response-writer.ts';
+
+// Helpers for responses that stay open: watches and live results.
+
+/** Bytes to send. `framed` has the framing of HTTP's chunked encoding or of a WebSocket, and `bare` is the same memory without the framing. */
+export interface Chunk {
+  readonly framed: Buffer;
+  readonly bare: Buffer;
+}
+
+const chunkEnd = Buffer.from('\r\n');
+
+/** Whether the client wants server-sent events. */
+export function acceptsEvents({ headers }: IncomingMessage): boolean {
+  return /text\/event-stream/i.test(headers.accept ?? '');
+}
+
+export function openStream({ request, response }: Call, contentType: string, more?: Record<string, string>): void {
+  const fields = {
+    'Content-Type': contentType,
+    // Without `no-transform`, a proxy that compresses holds events back.
+    'Cache-Control': 'no-store, no-transform',
+    Vary: 'Accept, Origin',
+    // Without this, nginx holds events back until its buffer is full.
+    'X-Accel-Buffering': 'no',
+    ...more,
+  };
+  // Use chunked encoding, because otherwise some clients, such as Python's requests, hold events back until a buffer is full. HTTP/1.0 does not
+  // support chunks.
+  response.useChunkedEncodingByDefault = request.httpVersion === '1.1';
+  beginStreaming(response, 200, { ...fields, Connection: 'close' });
+  response.flushHeaders();
+}
+
+/**
+ * Aborts `stream` when the client disconnects or its JWT expires. For an expiry, the abort reason is the login error. Call the returned function when
+ * the stream ends, to remove the listeners.
+ */
+export function abortWhenClientLeaves(
+  { request: { socket }, response, tables }: Call,
+  stream: AbortController,
+): () => void {
+  const stopWaiting = tables.client?.whenLoginEnds?.((error) => stream.abort(error));
+  const abort = () => stream.abort();
+  response.once('close', abort);
+  // End the stream when the client closes its side, because TCP cannot distinguish a client that has left from one that has only finished sending.
+  if (socket.readable) socket.once('end', abort);
+  else abort();
+  return () => {
+    stopWaiting?.();
+    socket.off('end', abort);
+  };
+}
+
+export function endStream(response: ServerResponse): void {
+  // Destroy the response if the client is not reading, so that it cannot delay the node's shutdown.
+  if ((response.socket ?? response).writableNeedDrain) response.destroy();
+  else response.end();
+}
+
+/**
+ * Writes a framed chunk straight to the socket, because node:http would frame it anew for each client. All events must use this function to stay in
+ * order: in Node.js 24, node:http holds its own chunks back until the next tick. A response has no socket while earlier responses are in progress.
+ */
+export function send(response: ServerResponse, { framed, bare }: Chunk): void {
+  if (response.socket === null) response.write(bare);
+  else response.socket.write(response.chunkedEncoding ? framed : bare);
+}
+
+export function sendText(response: ServerResponse, text: string): void {
+  if (text !== '') send(response, chunkOf(Buffer.from(text)));
+}
+
+/** Frames the parts as one HTTP chunk. They must not all be empty, because an empty chunk ends the response. */
+export function chunkOf(...parts: Buffer[]): Chunk {
+  const size = Buffer.from(`${parts.reduce((sum, { length }) => sum + length, 0).toString(16)}\r\n`);
+  const framed = Buffer.concat([size, ...parts, chunkEnd]);
+  return { framed, bare: framed.subarray(size.length, -chunkEnd.length) };
+}

@@ -1,0 +1,181 @@
+import { type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse, STATUS_CODES } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Clock } from '../../../runtime/clock.ts';
+import { resetOnDestroy } from '../../socket-reset.ts';
+import { Tunnel } from '../../threads/tunnel.ts';
+
+/**
+ * Header fields in wire format, each ending in CRLF, such as `Vary: Accept\r\n`. They are sent without validation, so callers must remove unprintable
+ * characters from untrusted text.
+ */
+export type FieldText = string;
+
+export interface ResponseWriterOptions {
+  readonly clock: Clock;
+  /** How long the server keeps idle connections. Responses announce this time in `Keep-Alive`. */
+  readonly keepAliveTimeoutMs: number;
+}
+
+/** How long an idle connection stays open. It exceeds the 60 s of common load balancers, so that the balancer closes the connection first. */
+export const keepAliveTimeoutMs = 65_000;
+
+/**
+ * The default `Cache-Control` field of responses. Without it, a proxy may return an old value or an old 404 (RFC 9111, 4.2.2). Unlike `no-store`, it
+ * lets a client keep a value and revalidate it with its ETag.
+ */
+export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
+/**
+ * Responses to pages of other origins get this field instead of `noCache`, so that the browser never caches them. Otherwise the web client would have to
+ * bypass the browser's cache itself, which would repeat the CORS preflight for each request.
+ */
+const noStore: FieldText = 'Cache-Control: no-store\r\n';
+
+/**
+ * The largest body that is written straight to the socket. Longer bodies go through node:http, whose overhead is small compared with the cost of
+ * their bytes.
+ */
+const lengthMax = 16 * 1024;
+const statusLines = new Map<number, string>();
+
+/**
+ * Sends a response with a single write to the socket, bypassing node:http where that is safe.
+ *
+ * node:http's `writeHead` and `end` check every field and write in three pieces. That takes a quarter of the processor time of a read from memory (`npm run
+ * bench -- http`). This class writes the same bytes as one string, and then emits `finish` on the response, so that node:http goes on to the next request. It
+ * emits `finish` only when the operating system has all the bytes, because node:http may close the connection as idle from then on.
+ *
+ * The class leaves a response to node:http if:
+ * - the response must wait for earlier ones on a pipelined connection (it has no socket yet);
+ * - a `Connection` or CORS header has been set with `setHeader`;
+ * - the connection must close afterwards (`Connection: close`, HTTP/1.0, shutdown);
+ * - the request has an unread body, which node:http then discards;
+ * - the client has not taken all of the previous response;
+ * - the body is longer than `lengthMax`.
+ */
+export class ResponseWriter {
+  readonly #clock: Clock;
+  readonly #keepAlive: FieldText;
+  #second = Number.NaN;
+  #lastFields: FieldText = '';
+
+  constructor({ clock, keepAliveTimeoutMs }: ResponseWriterOptions) {
+    this.#clock = clock;
+    this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveTimeoutMs / 1_000)}\r\n`;
+  }
+
+  /** Sends a response. `body` is text (sent as UTF-8), bytes, or undefined for a status without a body. A HEAD request gets only the body's length. */
+  send(
+    request: IncomingMessage,
+    response: ServerResponse,
+    status: number,
+    fields: FieldText,
+    body: string | Buffer | undefined,
+  ): void {
+    const isHead = request.method === 'HEAD';
+    const length = body === undefined ? 0 : Buffer.byteLength(body);
+    const caching = cachingOf(response);
+    const all = body === undefined ? fields + caching : `${fields}${caching}Content-Length: ${length}\r\n`;
+    const socket = freeSocket(request, response);
+    if (socket === undefined || length > lengthMax) {
+      response.writeHead(status, pairsOf(all));
+      response.end(isHead ? undefined : body);
+      return;
+    }
+    response.statusCode = status;
+    this.#write(socket, status, all, isHead ? undefined : body, length);
+    if (socket.writableLength === 0) response.emit('finish');
+    else finishWhenWritten(socket, response);
+  }
+
+  /** Begins a response whose length is not known. The caller writes the body. */
+  open(response: ServerResponse, status: number, fields: FieldText): void {
+    beginStreaming(response, status, pairsOf(fields + cachingOf(response)));
+  }
+
+  /** Writes a response straight to the socket, for a request that bypassed node:http. */
+  sendTo(socket: Socket, status: number, fields: FieldText, body: string | Buffer): void {
+    const length = Buffer.byteLength(body);
+    this.#write(socket, status, `${fields}${noCache}Content-Length: ${length}\r\n`, body, length);
+  }
+
+  #write(socket: Socket, status: number, fields: FieldText, body: string | Buffer | undefined, length: number): void {
+    const head = statusLine(status) + fields + this.#connectionFields();
+    if (body === undefined) socket.write(head, 'latin1');
+    else if (typeof body !== 'string') socket.write(head + body.toString('latin1'), 'latin1');
+    else socket.write(head + body, length === body.length ? 'latin1' : 'utf8');
+  }
+
+  /** Returns the fields that node:http adds to every response, and the blank line that ends the head. The text is cached for a second. */
+  #connectionFields(): FieldText {
+    const second = Math.floor(this.#clock.nowMs() / 1_000);
+    if (second !== this.#second) {
+      this.#second = second;
+      this.#lastFields = `Date: ${new Date(second * 1_000).toUTCString()}\r\n${this.#keepAlive}\r\n`;
+    }
+    return this.#lastFields;
+  }
+}
+
+/**
+ * Writes the head of a response whose length is not known. Every such response must begin here.
+ *
+ * HTTP/1.0, which nginx uses by default, has no chunks, so the end of the connection marks the end of the body. Until
+ * such a response has finished, closing its connection resets it. Otherwise a part would pass for the whole.
+ */
+export function beginStreaming(response: ServerResponse, status: number, fields: OutgoingHttpHeaders | string[]): void {
+  response.writeHead(status, fields);
+  if (response.chunkedEncoding) return;
+  const { socket } = response.req;
+  const tunnel = Tunnel.of(socket);
+  const resetOnClose = (isOn: boolean): void => (tunnel ? tunnel.resetOnClose(isOn) : resetOnDestroy(socket, isOn));
+  resetOnClose(true);
+  // This listener must run before node:http's, which closes the connection.
+  response.prependOnceListener('finish', () => resetOnClose(false));
+}
+
+function cachingOf(response: ServerResponse): FieldText {
+  return response.hasHeader('Access-Control-Allow-Origin') ? noStore : noCache;
+}
+
+/** Returns the socket if the response can be written to it directly. Returns undefined if node:http has to send the response. */
+function freeSocket(request: IncomingMessage, response: ServerResponse): Socket | undefined {
+  const { socket } = response;
+  if (!socket?.writable || socket.writableLength > 0) return undefined;
+  const isFree =
+    response.shouldKeepAlive &&
+    // A direct write to the socket would omit headers that were set with `setHeader`, so leave such a response to node:http. There are two such headers:
+    // `Connection` during shutdown, and the CORS header for web pages of allowed origins.
+    !response.hasHeader('Connection') &&
+    !response.hasHeader('Access-Control-Allow-Origin') &&
+    // Leave HTTP/1.0 to node:http, because the connection has to be closed there to end a response without a length.
+    request.httpVersionMinor === 1 &&
+    (request.complete ||
+      (request.headers['content-length'] === undefined && request.headers['transfer-encoding'] === undefined));
+  return isFree ? socket : undefined;
+}
+
+function finishWhenWritten(socket: Socket, response: ServerResponse): void {
+  socket.write('', () => {
+    if (!socket.destroyed) response.emit('finish');
+  });
+}
+
+function statusLine(status: number): string {
+  let line = statusLines.get(status);
+  if (line === undefined) {
+    line = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
+    statusLines.set(status, line);
+  }
+  return line;
+}
+
+/** Splits header fields into the flat list that `writeHead` takes: name, value, name, value. */
+function pairsOf(fields: FieldText): string[] {
+  return fields
+    .split('\r\n')
+    .slice(0, -1)
+    .flatMap((field) => {
+      const colon = field.indexOf(': ');
+      return [field.slice(0, colon), field.slice(colon + 2)];
+    });
+}

@@ -1,0 +1,188 @@
+import { createServer, type Server, type Socket } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
+import { parentPort, workerData } from 'node:worker_threads';
+import { plain } from '../../formats/format.ts';
+import type { Credentials } from '../../node/access.ts';
+import { AccessList, allows } from '../../runtime/access.ts';
+import { systemClock } from '../../runtime/clock.ts';
+import { limitConnections } from '../../runtime/descriptors.ts';
+import { collectGarbageSoon } from '../../runtime/garbage.ts';
+import { loggerTo } from '../../runtime/logger.ts';
+import { listen } from '../../runtime/port.ts';
+import { tuneThread } from '../../runtime/tune-thread.ts';
+import { limitOf } from '../../runtime/user-limits.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import { SharedReader } from '../../store/shared-reader.ts';
+import { addDuration } from '../http/request-metrics.ts';
+import { type PlainRead, PlainReads } from '../http/transport/plain-reads.ts';
+import { keepAliveTimeoutMs, ResponseWriter } from '../http/transport/response-writer.ts';
+import { WebGuard } from '../http/web-guard.ts';
+import { namedTopic } from '../other-topic.ts';
+import { PlainGets } from '../redis/plain-gets.ts';
+import { ServerTls } from '../tls.ts';
+import { Client } from './client.ts';
+import {
+  type FromReaderThread,
+  getsAt,
+  type ReaderTask,
+  redisClientsAt,
+  type ThreadTables,
+  type ToReaderThread,
+} from './reader-task.ts';
+import type { Greeting } from './tunnel.ts';
+
+const redisIdleTimeoutMs = 600_000;
+
+tuneThread();
+const task = workerData as ReaderTask;
+const { thread, threads, path, host, counts, accessFile } = task;
+const clock = systemClock;
+// This logger discards its lines, because the main thread watches the same files and logs the same events.
+const logger = loggerTo();
+let tables = new Map<string, Omit<ThreadTables[number], 'store'> & { readonly reader: SharedReader }>();
+let firstName = '';
+const accessList = accessFile === undefined ? undefined : new AccessList({ path: accessFile, clock, logger });
+const tls = task.tls && new ServerTls({ ...task.tls, clock, logger });
+const clients = new Map<number, Client>();
+let accepted = 0;
+let isDraining = false;
+
+function takeTables(list: ThreadTables): void {
+  const before = tables;
+  firstName = list[0]!.name;
+  tables = new Map(
+    list.map(({ store, ...table }) => {
+      const reader = store === undefined ? before.get(table.name)!.reader : new SharedReader(store);
+      return [table.name, { ...table, reader }];
+    }),
+  );
+  for (const { name, reader } of before.values()) {
+    if (tables.get(name)?.reader === reader) continue;
+    reader.close();
+    collectGarbageSoon(clock);
+  }
+}
+
+// `splice` empties the list in `task`. That object lives as long as the thread, and would otherwise keep the stores of closed tables in memory.
+takeTables((task.tables as ThreadTables[number][]).splice(0));
+
+function mayRead(credentials: Credentials | undefined, name: string, key: Buffer): boolean {
+  if (accessList === undefined) return true;
+  if (credentials === undefined || !('key' in credentials)) return false;
+  const entry = accessList.find(credentials.key, credentials.name);
+  // A user with a request limit is left to the main thread, because only that thread counts requests.
+  return entry !== undefined && limitOf(entry, 'requests') === undefined && allows(entry, 'read', name, key);
+}
+
+const nowMs = () => clock.nowMs();
+const copy = (entry: EntryCursor) => entry.copy();
+
+function recall({ table: name, key, include, credentials }: PlainRead) {
+  const table = tables.get(name ?? firstName);
+  if (!table?.isPlain || include !== undefined || !mayRead(credentials, table.name, key)) return undefined;
+  const found = table.reader.read(key, 0, key.length, nowMs, copy);
+  if (found === undefined) return undefined;
+  const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };
+  return { key, reading, format: plain, topic: namedTopic(table) };
+}
+
+const plainReads = new PlainReads({
+  guard: new WebGuard(task.guard),
+  responses: new ResponseWriter({ clock, keepAliveTimeoutMs }),
+  recall,
+});
+
+type Respond = ConstructorParameters<typeof Client>[0]['respond'];
+
+function serve(
+  protocol: Greeting['protocol'],
+  idleTimeoutMs: number,
+  responder: (socket: Socket, client: () => Client) => Respond,
+) {
+  const accept = (socket: Socket): void => {
+    accepted += 1;
+    const number = accepted;
+    const respond = responder(socket, () => client);
+    const client = new Client({ socket, path, protocol, thread, client: number, idleTimeoutMs, respond });
+    clients.set(number, client);
+    socket.once('close', () => {
+      clients.delete(number);
+      endWhenDrained();
+    });
+  };
+  const options = { allowHalfOpen: true, noDelay: true, keepAlive: true };
+  const server: Server =
+    tls === undefined
+      ? createServer(options, accept)
+      : tls.serve((more) => createTlsServer({ ...options, ...more }, accept));
+  // Give this thread its share of the file descriptors. A client can take three: its own socket, and both ends of its tunnel to the main thread.
+  limitConnections(server, 1 / (3 * threads));
+  return server;
+}
+
+const httpServer = serve('http', keepAliveTimeoutMs, (socket) => {
+  const respond = plainReads.responder(socket);
+  return (bytes, mayRespond) => {
+    const startedMs = clock.monotonicMs();
+    if (!mayRespond || !respond(bytes)) return bytes;
+    addDuration(counts, (clock.monotonicMs() - startedMs) / 1_000);
+    return undefined;
+  };
+});
+
+const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
+  counts[redisClientsAt]! += 1;
+  socket.once('close', () => {
+    counts[redisClientsAt]! -= 1;
+  });
+  const gets = new PlainGets({
+    socket,
+    recall: (bytes, start, end, take) => {
+      try {
+        const { name, reader, hasSpellings } = tables.get(firstName)!;
+        if (hasSpellings) return undefined;
+        const mayRespond = accessList === undefined || mayRead(client().credentials, name, bytes.subarray(start, end));
+        return mayRespond ? reader.read(bytes, start, end, nowMs, take) : undefined;
+      } catch {
+        // Leave the request to the main thread, which will hit the same error and report it.
+        return undefined;
+      }
+    },
+    count: () => {
+      counts[getsAt]! += 1;
+    },
+  });
+  return (bytes, mayRespond) => gets.respond(bytes, mayRespond);
+});
+
+const port = parentPort!;
+port.on('message', (message: ToReaderThread) => {
+  if (message === 'stop') {
+    for (const client of clients.values()) client.cut();
+    process.exit();
+  }
+  if (message !== 'drain' && 'tables' in message) return takeTables(message.tables);
+  if (message !== 'drain') return void clients.get(message.client)?.hear(message);
+  httpServer.close();
+  redisServer.close();
+  isDraining = true;
+  for (const client of clients.values()) client.drain();
+  endWhenDrained();
+});
+
+function endWhenDrained(): void {
+  if (isDraining && clients.size === 0) process.exit();
+}
+
+const place = { host, reusePort: threads > 1, logger };
+try {
+  await accessList?.run();
+  await tls?.run();
+  await listen(httpServer, { ...place, port: task.httpPort, portOption: 'API_PORT', name: 'HTTP server' });
+  if (task.redisPort !== undefined) {
+    await listen(redisServer, { ...place, port: task.redisPort, portOption: 'REDIS_PORT', name: 'Redis server' });
+  }
+  port.postMessage(undefined satisfies FromReaderThread);
+} catch (error) {
+  port.postMessage((error as Error).message satisfies FromReaderThread);
+}

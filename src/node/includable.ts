@@ -1,0 +1,41 @@
+import { type Includable, planIncludes, Relations } from '../query/include-plan.ts';
+import { BitacoraError, FatalError } from '../runtime/errors.ts';
+import { nameSuggestion } from '../runtime/options/file-options.ts';
+import type { TableSettings } from './table-settings.ts';
+
+export function includableOf(settings: TableSettings, relations: Relations, isSharded: boolean): Includable {
+  const { name, keep, keepFields, rows, indexes } = settings;
+  return {
+    name,
+    relations,
+    keep: keep === 'rows' ? { fields: keepFields } : undefined,
+    hasRecords: rows === 'records',
+    isSharded,
+    indexes: () => indexes,
+  };
+}
+
+/** Validates the tables' relations. Throws a `FatalError` if one could never be used in `include`, for example because its table is unknown. */
+export function checkRelations(tables: readonly TableSettings[], isSharded: boolean): void {
+  const all = tables.map((each) => includableOf(each, new Relations(each.relations), isSharded));
+  const find = (name: string): Includable => {
+    const found = all.find((table) => table.name === name);
+    if (found !== undefined) return found;
+    const hint =
+      nameSuggestion(
+        name,
+        tables.map((table) => table.name),
+      ) || ': add it, or remove the relation';
+    throw new BitacoraError('table_unknown', `There is no table ${JSON.stringify(name)}${hint}`);
+  };
+  for (const table of all) {
+    for (const relation of table.relations.all) {
+      try {
+        planIncludes([relation], table, find);
+      } catch (error) {
+        if (!(error instanceof BitacoraError)) throw error;
+        throw new FatalError(`table "${table.name}" cannot have its relation "${relation.name}". ${error.detail}`);
+      }
+    }
+  }
+}

@@ -1,0 +1,61 @@
+import { maySql, prefixesOf, sqlRightsOf } from '../runtime/access.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+import { withCommas } from '../runtime/with-commas.ts';
+import type { SqlClient } from '../sql/service.ts';
+import type { ClientTables, Tables } from './tables.ts';
+
+/**
+ * Returns the object through which SQL reaches the tables with a client's rights. `login` is the result of `Access.enter`, or `tables` itself if
+ * there is no access control. The object looks up the token's current rights at each use, so a connection may keep it.
+ */
+export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
+  const { client } = login;
+  const { unopened } = tables;
+  const allows = (name: string): boolean => client === undefined || maySql(client.latestEntry(), name);
+  const isOpen = (name: string): boolean => tables.all.some((table) => table.name === name || table.views.has(name));
+  return {
+    rights() {
+      const rights = client && sqlRightsOf(client.latestEntry());
+      if (rights !== '') return rights ?? 'all';
+      client!.audit('sql', '*');
+      throw new BitacoraError(
+        'access_denied',
+        `"${client!.entry.name}" lacks the right "sql", which SQL needs besides "read".`,
+      );
+    },
+    hold: () => client?.hold?.('queries'),
+    async tables() {
+      const views = tables.views.filter((name) => !tables.named(name).view!.hasClaims);
+      const names = new Set([...tables.all.map(({ name }) => name), ...views, ...((await unopened?.names()) ?? [])]);
+      return [...names].filter(allows).map((name) => ({ name, isOpen: isOpen(name) }));
+    },
+    view: (name) => (tables.views.includes(name) ? tables.named(name) : undefined),
+    noticesOf(name) {
+      const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
+      const hidden = tables.all.find((table) => table.name === name)?.status().hiddenOffsets;
+      if (hidden === undefined) return doubts;
+      const records = hidden === 1 ? '1 record' : `up to ${withCommas(hidden)} records`;
+      return [...doubts, `An open transaction hides ${records} of "${name}" until it ends.`];
+    },
+    async table(name, signal) {
+      if (allows(name)) await unopened?.open(name, signal);
+      if (allows(name) && isOpen(name)) {
+        return (client === undefined ? tables : tables.for({ ...client, entry: client.latestEntry() })).named(
+          name,
+          'login',
+        );
+      }
+      if (isOpen(name)) client!.audit('sql', name);
+      // Only a client that may read the table may learn that it exists.
+      if (isOpen(name) && prefixesOf(client!.latestEntry(), 'read', name).length > 0)
+        throw new BitacoraError(
+          'access_denied',
+          `"${client!.entry.name}" lacks the right "sql:${name}", which SQL needs besides "read".`,
+        );
+      throw new BitacoraError(
+        'table_unknown',
+        `There is no table ${JSON.stringify(name.slice(0, 250))} that you may read with SQL.`,
+      );
+    },
+  };
+}

@@ -1,0 +1,54 @@
+import type { TypeList } from '../formats/documents/types/types.ts';
+import type { FormatName } from '../formats/formats.ts';
+import type { ViewSettings } from '../query/named-view.ts';
+import type { Clock } from '../runtime/clock.ts';
+import type { Logger } from '../runtime/logger.ts';
+import type { Troubled } from '../runtime/troubles.ts';
+import type { IndexList } from '../table/table.ts';
+
+/** The default topic. A node creates it in any Kafka that lacks it, even without CREATE_TOPIC. */
+export const defaultTopic = 'bitacora';
+
+/** One table of a node. `tableOptions` in src/server/config explains each setting, and reads it. */
+export interface TableSettings {
+  /** The name by which clients and the access file refer to the table. */
+  readonly name: string;
+  /** Lists the entries of `views` in CONFIG_FILE that name this table. It is absent if there are none. */
+  readonly views?: readonly ViewSettings[] | undefined;
+  readonly topic: string;
+  readonly keyFormat: FormatName;
+  readonly valueFormat: FormatName;
+  readonly rows: 'keys' | 'records';
+  readonly since: number | undefined;
+  readonly memoryMax: number | undefined;
+  readonly keep: 'all' | 'rows';
+  readonly keepFields: readonly string[] | undefined;
+  readonly readOnly: boolean;
+  readonly createTopic: boolean;
+  readonly allowRetention: boolean;
+  readonly kafkaPartitions: number;
+  readonly partitioner: 'auto' | 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
+  readonly orderedIndex: 'on' | 'off';
+  readonly types: TypeList;
+  readonly indexes: IndexList;
+  readonly columns: readonly string[];
+  readonly relations: string | undefined;
+}
+
+/** A node's tables. Their names and topics are unique. The first table serves requests that name no table. */
+export type TableList = readonly [TableSettings, ...TableSettings[]];
+
+/** Tells a running node which tables to serve. */
+export interface TableSource extends Troubled {
+  /**
+   * Calls `change` with each new list of tables. `change` may refuse the list with a `FatalError`. The tables then stay as they are, and the source
+   * logs why.
+   */
+  watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void;
+  stop(): void;
+}
+
+/** Returns the names of the tables and of their views. */
+export function namesIn(tables: TableList): string[] {
+  return tables.flatMap((table) => [table, ...(table.views ?? [])]).map(({ name }) => name);
+}

@@ -1,0 +1,216 @@
+import { Constant } from '../../formats/documents/constant.ts';
+import { type Path, shown, type Visitor } from '../../formats/documents/path.ts';
+import { momentAt } from '../../formats/documents/time-value.ts';
+import { type Kind, kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
+import { type Document, documentOf, missing } from '../../formats/json/bytes.ts';
+import { itemsOf } from '../../formats/json/text.ts';
+import { isClock, timeForms } from '../../formats/times/time.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+import { holds } from '../expr.ts';
+import { type FieldFilter, operatorsIn } from '../filter.ts';
+import { isRelative } from '../relative.ts';
+import type { FieldNames } from './field-names.ts';
+
+export const hintCodes = [
+  'field_unknown',
+  'kind_differs',
+  'time_invalid',
+  'conditions_joined',
+  'not_a_number',
+  'not_a_time',
+  'include_unmatched',
+  'values_undecoded',
+  'value_unavailable',
+  'type_unfit',
+  'time_as_text',
+] as const;
+
+/** A reason why a result may be empty, incomplete, or not what was meant. */
+export interface Hint {
+  readonly code: (typeof hintCodes)[number];
+  readonly field: string;
+  /** Explains the problem to a person. */
+  readonly message: string;
+  /** Lists similar field names that the sampled values have. Only the code `field_unknown` has suggestions. */
+  readonly suggestions?: readonly string[];
+}
+
+export interface CheckedField extends FieldFilter {
+  /** If true, a field that holds only null or empty arrays causes no hint. */
+  readonly mayBeUnset?: boolean;
+}
+
+/** Describes the sample of values on which a hint is based. */
+export interface Evidence {
+  readonly values: number;
+  /** Whether the sample has all values that the query covers. */
+  readonly isAll: boolean;
+  readonly names: FieldNames;
+}
+
+/** An operator such as `$eq` or `$gt`, with its constants. It can match only values that are comparable with one of those constants. */
+interface Comparison {
+  readonly needsText: boolean;
+  /** Whether the constant is a relative time (`$now`), which only times can be compared with. */
+  readonly needsTime: boolean;
+  readonly constants: readonly (readonly [json: string, constant: Constant])[];
+}
+
+const comparing: ReadonlySet<string> = new Set(['$eq', '$in', '$gt', '$gte', '$lt', '$lte', '$prefix', '$contains']);
+const noFields = documentOf('{}');
+const words = new Map<Kind, readonly [many: string, one: string]>([
+  [kinds.null, ['null', 'null']],
+  [kinds.number, ['numbers', 'a number']],
+  [kinds.string, ['text', 'text']],
+  [kinds.object, ['objects', 'an object']],
+  [kinds.array, ['arrays', 'an array']],
+  [kinds.boolean, ['true or false', 'true or false']],
+]);
+/** Matches the start of a further condition in the short filter syntax: a separator, a field name and an operator. */
+const laterCondition = /([\s,;&])"?([^\s,;&=<>!^"]+)"?\s*[!^]?[=<>]/;
+const searchedLengthMax = 1_000;
+/** The constants of a longer `$in` list are not checked, because parsing them again would take too long. */
+const listItemsMax = 100;
+const timeExamples = new Map([
+  ['times', '"2026-03-01T10:00:00Z" or "2026-03-01"'],
+  ['times of day', '"10:00:00"'],
+]);
+
+/** Finds out from a sample of values whether the conditions on one field can match at all. */
+export class FieldCheck {
+  readonly #path: Path;
+  /** Whether the filter's conditions on the checked field reject a row that lacks this field. It is true for `{"$gt":5}`, and false for `{"$ne":5}`. */
+  readonly #needsField: boolean;
+  readonly #mayBeUnset: boolean;
+  /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
+  readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
+  /** The filter's comparisons that no sampled value could have matched so far, because the values were of another kind, such as text instead of numbers. */
+  #unmet: readonly Comparison[];
+  #isPresent = false;
+  /** Names the kinds of values that were seen in the field, such as "numbers". */
+  readonly #held = new Set<string>();
+  /** The types of values that were tried already. All values of one type are comparable with the same constants, so only the first one is tried. */
+  readonly #tried = new Set<string>();
+
+  constructor({ path, json, expr, type, mayBeUnset = false }: CheckedField) {
+    this.#mayBeUnset = mayBeUnset;
+    this.#path = path;
+    this.#needsField = !holds(expr, noFields);
+    const comparisons = (operatorsIn(json) ?? [['$eq', json]])
+      .filter(([name]) => comparing.has(name))
+      .map(([name, value]): Comparison => {
+        const items = name === '$in' ? itemsOf(value) : [value];
+        const checked = items.length > listItemsMax ? [] : items;
+        const isBound = /^\$[gl]t/.test(name);
+        return {
+          needsText: name === '$prefix' || name === '$contains',
+          needsTime: isBound && isRelative(value),
+          constants: checked.map((item) => [item, new Constant(type?.constant(item, isBound) ?? item, true, isBound)]),
+        };
+      });
+    // `#unmet` lists the comparisons that cause a hint unless a sampled row has a value of a comparable kind. Leave out comparisons with `null`: they also
+    // match rows that lack the field, so they can match whatever kinds of values the field holds.
+    this.#unmet = comparisons.filter(
+      ({ constants }) => constants.length > 0 && constants.every(([, { kind }]) => kind !== kinds.null),
+    );
+    for (const [item] of this.#unmet.flatMap(({ constants }) => (constants.length === 1 ? constants : []))) {
+      const text = item.startsWith('"') ? (JSON.parse(item) as string) : '';
+      const [, separator, field] = laterCondition.exec(text.slice(0, searchedLengthMax)) ?? [];
+      if (field !== undefined) this.#joined ??= { text, separator: separator!, field };
+    }
+  }
+
+  /** Whether the caller should go on sampling, because more values may change the hint. */
+  get isOpen(): boolean {
+    return this.#isPresent ? this.#unmet.length > 0 : this.#needsField;
+  }
+
+  /**
+   * Whether the caller should collect the field names of the sampled rows. Two hints need those names. One suggests a similar name for an unknown field. The
+   * other warns that `category=bikes,price<5` was read as a single condition, and must know whether `price` is a field.
+   */
+  get needsNames(): boolean {
+    return !this.#isPresent || this.#joined !== undefined;
+  }
+
+  /** Checks the field in one document of the sample, which must be valid JSON. */
+  see(document: Document): void {
+    this.#path.some(document, this.#visit);
+  }
+
+  readonly #visit: Visitor = (document, at) => {
+    if (at === missing) return false;
+    this.#isPresent = true;
+    const kind = kindAt(document, at);
+    const mark = timeMarkAt(document, at);
+    const held = mark === 0 ? words.get(kind)![0] : isClock(timeForms[mark - 1]!) ? 'times of day' : 'times';
+    const isTime = !Number.isNaN(momentAt(document, at));
+    const type = `${document.isTyped} ${isTime} ${held}`;
+    if (this.#tried.has(type)) return false;
+    this.#tried.add(type);
+    this.#held.add(held);
+    const compares = ({ needsText, constants }: Comparison): boolean =>
+      needsText ? kind === kinds.string : constants.some(([, each]) => !Number.isNaN(each.compare(document, at)));
+    this.#unmet = this.#unmet.filter((comparison) => !(comparison.needsTime ? isTime : compares(comparison)));
+    return this.#unmet.length === 0;
+  };
+
+  hint({ values, isAll, names }: Evidence): Hint | undefined {
+    const field = this.#path.name;
+    const examined = values === 1 ? 'the one value examined' : `the ${withCommas(values)} values examined`;
+    if (!this.#isPresent) {
+      if (!this.#needsField) return undefined;
+      const suggestions = names.like(field);
+      const question = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.map(shown).join(' or ')}?`;
+      const lack = isAll ? `No value has the field ${shown(field)}.` : `${shown(field)} is no field in ${examined}.`;
+      return { code: 'field_unknown', field, message: lack + question, suggestions };
+    }
+    const joined = this.#joined;
+    // Warn if a constant seems to contain a second condition, as `bikes price<5` does. URLs and similar texts often look like that with `&`, `,` or `;` in
+    // place of the space. In those cases, warn only if the second condition names an existing field.
+    if (joined !== undefined && (joined.separator.trim() === '' || names.has(joined.field))) {
+      const message = `${shown(joined.text)} was read as one value of ${shown(field)}. If it has a condition on ${shown(joined.field)}, give that separately.`;
+      return { code: 'conditions_joined', field, message };
+    }
+    const [unmet] = this.#unmet;
+    if (unmet === undefined) return undefined;
+    const [json, { kind }] = unmet.constants[0]!;
+    const held = heldText(this.#held);
+    if (this.#mayBeUnset && (held === 'only null' || held === 'only arrays')) return undefined;
+    const holds = `${shown(field)} holds ${held}${isAll ? '' : ` in ${examined}`}`;
+    const constant = json.length > 100 ? `${json.slice(0, 100)}…` : json;
+    if (unmet.needsTime) {
+      const message = `${holds}, but $now compares only with times, such as "2026-03-01T10:00:00Z". For seconds or ms since 1970, give the field the type epoch_s or epoch_ms in the setting "types".`;
+      return { code: 'kind_differs', field, message };
+    }
+    if (timeExamples.has(held)) {
+      const message = `${holds}, and ${constant} is no such time. Write one like ${timeExamples.get(held)}.`;
+      return { code: 'time_invalid', field, message };
+    }
+    const message = `${holds}, and you compared it with ${words.get(kind)![1]}.${adviceOn(held, kind, constant, unmet.needsText)}`;
+    return { code: 'kind_differs', field, message };
+  }
+}
+
+/**
+ * Names the kinds of values in a field, such as "numbers and text". Arrays and null are named only if the field has nothing else: filters compare an
+ * array's items, and null does not explain a mismatch.
+ */
+function heldText(held: ReadonlySet<string>): string {
+  const telling = [...held].filter((each) => each !== 'null' && each !== 'arrays').sort();
+  if (telling.length > 0) return telling.join(' and ');
+  return held.has('null') ? 'only null' : 'only arrays';
+}
+
+function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean): string {
+  if (held === 'objects') return ' Name a field inside, after a dot.';
+  if (needsText) return ' $prefix and $contains find only text.';
+  if (held === 'text' && kind === kinds.number)
+    return ` Write "${constant}" to compare texts, among which "10" comes before "9", or give the field the type number in the table's setting "types".`;
+  if (held === 'numbers' && /^"\d{4}-\d\d/.test(constant))
+    return ' If the numbers are times, give the field a type such as epoch_ms in the table\'s setting "types".';
+  const isQuoted =
+    (held === 'numbers' && /^"-?\d+(\.\d+)?"$/.test(constant)) ||
+    (held === 'true or false' && /^"(true|false)"$/.test(constant));
+  return isQuoted ? ' Leave the quotes out.' : '';
+}

@@ -1,0 +1,259 @@
+import { createHash } from 'node:crypto';
+import type { DeclaredFields } from '../formats/declared.ts';
+import { DocumentReader, isJson } from '../formats/documents/documents.ts';
+import { folded } from '../formats/documents/fold.ts';
+import { invalid, Path, shown } from '../formats/documents/path.ts';
+import { Projection } from '../formats/documents/projection.ts';
+import type { FieldTypes } from '../formats/documents/types/types.ts';
+import type { Bytes, TableFormat } from '../formats/format.ts';
+import { backslash, type Document, documentOf } from '../formats/json/bytes.ts';
+import { itemsOf, membersOf } from '../formats/json/text.ts';
+import { unkeptField } from '../formats/kept/kept-fields.ts';
+import { type Claims, claimOf, isClaimValue, kindOfClaim } from '../runtime/claims.ts';
+import { BitacoraError, orError } from '../runtime/errors.ts';
+import { type FieldFilter, Filter, operatorsIn } from './filter.ts';
+import type { Include } from './include.ts';
+import type { Query } from './query.ts';
+
+/** This constant takes the place of each claim while a view's filter is checked. */
+const exampleClaim = '"$claim"';
+
+/** Holds one entry of `views` in the configuration file. */
+export interface ViewSettings {
+  readonly name: string;
+  /** Holds the JSON of a filter, in which `{"$claim":NAME}` may stand for a constant. */
+  readonly where: string;
+  readonly fields: readonly string[];
+  /** Lists the relations that clients may include, such as `lines` and `lines.product`. */
+  readonly relations: readonly string[];
+}
+
+/**
+ * A view as it is declared in the configuration file. Its filter may have placeholders for claims of a client's JWT, which `bind` fills in. See
+ * docs/adr/0046-views.md.
+ */
+export class NamedView {
+  readonly settings: ViewSettings;
+  readonly name: string;
+  readonly hasClaims: boolean;
+  /** Lists the fields that the view's own filter names. */
+  readonly tested: readonly string[];
+  /** Lists the fields that the view's filter compares with a claim of the client's login. */
+  readonly claimed: readonly string[];
+  /** Cuts a row to the fields that clients see. */
+  readonly shown: Projection;
+  readonly #declared = new WeakMap<DeclaredFields, DeclaredFields>();
+
+  /** Throws `parameter_invalid`. */
+  constructor(settings: ViewSettings) {
+    let hasClaims = false;
+    const example = withClaims(settings.where, (_, operator) => {
+      hasClaims = true;
+      return takesList(operator) ? `[${exampleClaim}]` : exampleClaim;
+    });
+    const filter = Filter.parse(example).fixedFor('A view');
+    if (filter.hasSearch) throw invalid('The filter of a view cannot have $search. Name a field, and use $contains.');
+    filter.fields.forEach(checkConstants);
+    this.settings = settings;
+    this.name = settings.name;
+    this.hasClaims = hasClaims;
+    this.tested = filter.fields.map(({ path }) => path.name);
+    this.claimed = filter.fields
+      .filter(({ json }) => hasClaims && json.includes(exampleClaim))
+      .map(({ path }) => path.name);
+    this.shown = new Projection(settings.fields, { isQueried: true });
+  }
+
+  /**
+   * Returns the view for one client, with each `$claim` placeholder in its filter replaced by that claim of the client's JWT. Returns the error `access_denied`
+   * if a claim is missing, or has a value that the filter cannot use.
+   */
+  bind(claims: Claims | undefined, types: FieldTypes | undefined): BoundView | BitacoraError {
+    const refusal = (need: string): BitacoraError =>
+      new BitacoraError('access_denied', `The view "${this.name}" needs a JWT ${need}.`);
+    const where = orError(() =>
+      withClaims(this.settings.where, (name, operator) => {
+        const claim = claimOf(claims, name);
+        const items = takesList(operator) && Array.isArray(claim) ? claim : [claim];
+        const isText = operator === '$prefix' || operator === '$contains';
+        // Check that the claim can be the operand of its operator. For `$prefix` and `$contains` (`isText`), refuse an empty string, because it would match
+        // every row.
+        if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue))
+          return JSON.stringify(takesList(operator) ? items : claim);
+        const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
+        const need = `whose claim ${shown(name)} is ${kind}${takesList(operator) ? ', or a list of these' : ''}`;
+        if (claims === undefined) throw refusal(`${need}. This request has no JWT`);
+        const cure = takesList(operator) ? ' with other items' : ', for which the view needs $in';
+        throw refusal(`${need}. In this token, it is ${kindOfClaim(claim)}${Array.isArray(claim) ? cure : ''}`);
+      }),
+    );
+    if (where instanceof BitacoraError) return where;
+    const filter = orError(() => Filter.parse(where).typed(types));
+    // The client must not get the filter's own error, which may name hidden fields.
+    if (filter instanceof BitacoraError) return refusal('whose claims are valid text, within the limits of a filter');
+    return new BoundView(this, filter);
+  }
+
+  /** Returns whether the path is a shown field, or lies inside one. */
+  shows(name: string): boolean {
+    return unkeptField(this.shown.names, [name]) === undefined;
+  }
+
+  /** Narrows a schema's field types to the members that the view shows. The result is cached for each schema object. */
+  declared(schema: DeclaredFields): DeclaredFields {
+    if (!this.#declared.has(schema)) {
+      const { names } = this.shown;
+      const isCut = (member: string): boolean => names.some((name) => name.startsWith(`${member}.`));
+      const members = [...schema].filter(([member]) => names.includes(member) || isCut(member));
+      this.#declared.set(
+        schema,
+        new Map(members.map(([member, type]) => [member, names.includes(member) ? type : 'nested'])),
+      );
+    }
+    return this.#declared.get(schema)!;
+  }
+
+  /** Throws `parameter_invalid` unless each include is only the name of a relation that the view lists. */
+  checkIncludes(includes: readonly Include[], parent = ''): void {
+    const { relations } = this.settings;
+    for (const { name, include = [], ...settings } of includes) {
+      const path = parent + name;
+      const isListed = relations.some((each) => each === path || each.startsWith(`${path}.`));
+      if (!isListed || Object.values(settings).some((each) => each !== undefined)) {
+        const listed = relations.join(', ') || 'none';
+        throw invalid(`The view "${this.name}" takes includes by name alone, and only these: ${listed}.`);
+      }
+      this.checkIncludes(include, `${path}.`);
+    }
+  }
+}
+
+/** A path of a query that leads inside a shown field, as `address.zip` leads inside `address`. */
+export interface InnerPath {
+  readonly path: Path;
+  /** The number of parts of the shown field. A member with a dot in its name may be hidden if it lies less deep. */
+  readonly shownDepth: number;
+}
+
+/** A named view as it applies to one client. Its filter has that client's claims filled in. */
+export class BoundView {
+  readonly definition: NamedView;
+  readonly filter: Filter;
+  /** A hash of the view's settings and of its filter with the client's claims filled in. Two clients get the same id only if both are equal. */
+  readonly id: string;
+
+  constructor(definition: NamedView, filter: Filter) {
+    this.definition = definition;
+    this.filter = filter;
+    this.id = createHash('sha256')
+      .update(JSON.stringify([definition.settings, filter.json]))
+      .digest('base64');
+  }
+
+  /**
+   * Restricts a client's query to this view. Returns the fields to return, and a filter that combines the view's filter with the client's. Throws
+   * `parameter_invalid` if the query names a field that the view hides.
+   *
+   * `inner` lists the query's paths that lead inside a field of the view, such as `address.zip` inside `address`. Such a path could also read a hidden member
+   * named "address.zip". So unless `inner` is empty, the caller must test each row in three steps:
+   * 1. Apply the view's filter to the whole row.
+   * 2. Remove the hidden members with `withoutDotted`.
+   * 3. Apply the client's filter, which is `filter.second` in the result.
+   */
+  narrow({
+    filter,
+    grouping,
+    order,
+    fields,
+  }: Query): Pick<Query, 'filter' | 'fields'> & { inner: readonly InnerPath[] } {
+    const { definition } = this;
+    const { names } = definition.shown;
+    const paths = [
+      ...filter.fields.map(({ path }) => path),
+      ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
+    ];
+    const inner = paths.filter(({ name }) => !names.includes(name));
+    const innerFields = fields?.names.filter((name) => !names.includes(name)) ?? [];
+    // Allow a path that the view does not list only if it lies below a listed field, as `address.zip` lies below `address`. A name with an empty part, such as
+    // `a..b`, is one literal field name, so it does not lie below `a`.
+    const hidden = [...inner, ...innerFields.map(Path.of)].find(
+      ({ name, parts }) => parts.length === 1 || !definition.shows(name),
+    );
+    if (hidden !== undefined) {
+      const listed = `${names.slice(0, 20).map(shown).join(', ')}${names.length > 20 ? ' and others' : ''}`;
+      throw invalid(`The view "${definition.name}" has no field ${shown(hidden.name)}. It has ${listed}.`);
+    }
+    return {
+      filter:
+        filter.fields.length + inner.length === 0 && !filter.hasSearch ? this.filter : Filter.both(this.filter, filter),
+      fields: fields === undefined ? definition.shown : new Projection(fields.names, { within: definition.shown }),
+      inner: inner.map((path) => ({
+        path,
+        shownDepth: path.parts.findIndex((_, last) => names.includes(path.parts.slice(0, last + 1).join('.'))) + 1,
+      })),
+    };
+  }
+
+  /** Returns whether the view has the row. Returns `lacking` if the value's schema has to be fetched first. */
+  has(format: TableFormat, key: Buffer, value: Bytes): boolean | 'lacking' {
+    const document = new DocumentReader(format.value).of(value);
+    if (typeof document === 'string') return document === 'lacking' && document;
+    return this.filter.matches(document, this.filter.rowOf(format, key, value));
+  }
+
+  /**
+   * Reduces a row to the view's fields if a query could otherwise read a hidden member with a dot in its name. For example, if the view shows `address`, the
+   * path `address.zip` would also find a hidden top-level member named "address.zip". `inner` lists the query's paths of that kind. Apply the view's own filter
+   * before this call, because that filter may need the hidden fields.
+   */
+  withoutDotted(document: Document, inner: readonly InnerPath[]): Document {
+    const bytes = document.bytes.subarray(document.start, document.end);
+    const mayFind = ({ path: { parts } }: InnerPath): boolean =>
+      parts.slice(0, -1).some((part) => bytes.includes(`${part}.`));
+    const needsCut = (bytes.includes(backslash) || inner.some(mayFind)) && isJson(document);
+    return needsCut ? cutDocument(document, this.definition.shown) : document;
+  }
+}
+
+/** Returns a document that has only these fields. The given document must be valid JSON. */
+export function cutDocument({ bytes, start, end, isTyped, types }: Document, fields: Projection): Document {
+  return { ...documentOf(fields.of(bytes.toString('utf8', start, end), isTyped), isTyped), types };
+}
+
+/**
+ * Matches the JSON of a constant that is probably a mistyped `{ $claim: NAME }` in the configuration file. There are three such mistakes: `{ claim: NAME }`,
+ * the string `"{NAME}"`, and an unquoted `{NAME}`, which YAML parses as `{"NAME":null}`.
+ */
+const likeClaim = /^(\{"claim":"[^"]*"\}|"\$?\{+[\w.:/-]+\}+"|\{"[^"]*":null\})$/;
+
+/**
+ * Throws `parameter_invalid` if a view's filter has a constant that looks like a mistyped `{ $claim: NAME }`, such as `"{NAME}"`. The operand of an explicit
+ * `$eq` is not checked, so that users can still write such a constant on purpose.
+ */
+function checkConstants({ path, json }: FieldFilter): void {
+  const constants = operatorsIn(json)?.flatMap(([name, value]) =>
+    takesList(name) ? itemsOf(value) : name === '$ne' ? value : [],
+  );
+  const doubtful = (constants ?? [json]).find((each) => likeClaim.test(each));
+  if (doubtful === undefined) return;
+  throw invalid(
+    `${shown(path.name)} is compared with the constant ${doubtful}. For a claim, write { $claim: NAME }. If you mean the constant, write { $eq: ${doubtful} }.`,
+  );
+}
+
+function takesList(operator: string): boolean {
+  return operator === '$in' || operator === '$nin';
+}
+
+/** Replaces each `{"$claim":NAME}` with the JSON that `constantOf` returns. `operator` is the name of the member whose value is `json`. */
+function withClaims(json: string, constantOf: (claim: string, operator: string) => string, operator = ''): string {
+  if (json.startsWith('[')) return `[${itemsOf(json).map((item) => withClaims(item, constantOf))}]`;
+  if (!json.startsWith('{')) return json;
+  const members = membersOf(json);
+  const claim = members.find(([name]) => name === '$claim')?.[1];
+  if (claim === undefined)
+    return `{${members.map(([name, value]) => `${JSON.stringify(name)}:${withClaims(value, constantOf, name)}`)}}`;
+  if (members.length > 1 || !/^"[^"]/.test(claim))
+    throw invalid('$claim stands alone in place of a constant, and takes a name, as in { $claim: company }.');
+  return constantOf(JSON.parse(claim) as string, operator);
+}

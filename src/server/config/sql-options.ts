@@ -1,0 +1,38 @@
+import { integer } from '../../runtime/options/option-types.ts';
+import { byteSize, milliseconds } from '../../runtime/options/quantities.ts';
+import type { Options } from '../../runtime/options/read-options.ts';
+import { processBytesMin } from '../../sql/limits.ts';
+
+export const sqlOptions = {
+  sqlPort: {
+    env: 'BITACORA_SQL_PORT',
+    type: integer(1, 65535),
+    defaultNote: 'off',
+    help: 'Port for clients of PostgreSQL, which read tables with SQL. It listens on API_HOST, with the same tokens and the same TLS as the HTTP API. See docs/SQL.md.',
+  },
+  sqlTimeoutMs: {
+    env: 'BITACORA_SQL_TIMEOUT_MS',
+    type: milliseconds(100, 86_400_000),
+    default: '60000',
+    help: 'How long a SQL statement may work. The time for copying its tables, and for which its result waits for the client, does not count.',
+  },
+  sqlMemoryMax: {
+    env: 'BITACORA_SQL_MEMORY_MAX',
+    type: byteSize(processBytesMin),
+    defaultNote:
+      'a quarter of the machine or container divided by BITACORA_SQL_PROCESSES_MAX, or 1 GiB if that is more. In a container, it is at most what MEMORY_MAX and 192 MiB leave',
+    help: 'Memory for each process that runs SQL, with its copies of tables. It is not a part of MEMORY_MAX. A container must have room for both.',
+  },
+  sqlProcessesMax: {
+    env: 'BITACORA_SQL_PROCESSES_MAX',
+    type: integer(0, 64),
+    default: '4',
+    help: 'How many processes may run SQL. Clients that may read the same rows share one. 0 turns SQL off.',
+  },
+  sqlIdleMs: {
+    env: 'BITACORA_SQL_IDLE_MS',
+    type: milliseconds(100, 86_400_000),
+    default: '600000',
+    help: 'How long a SQL process stays without statements, and a result or cursor without being read. The next statement then copies its tables again.',
+  },
+} as const satisfies Options;

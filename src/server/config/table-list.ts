@@ -1,0 +1,143 @@
+import { typesProblem } from '../../formats/documents/types/types.ts';
+import { unkeptField } from '../../formats/kept/kept-fields.ts';
+import { checkRelations } from '../../node/includable.ts';
+import type { TableList, TableSettings } from '../../node/table-settings.ts';
+import { indexesProblem } from '../../query/index-list.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import { nameSuggestion } from '../../runtime/options/file-options.ts';
+import type { ValuesOf } from '../../runtime/options/read-options.ts';
+import type { ConfigFile, FileTable } from './config-file.ts';
+import { options } from './options.ts';
+import { tableOptions } from './table-options.ts';
+
+type Values = ValuesOf<typeof options>;
+
+const formatOptions = ['valueFormat', 'keyFormat'] as const;
+
+/**
+ * Builds and validates the settings of all tables: those `listed` in CONFIG_FILE, or else one for each topic of KAFKA_TOPIC. The node's options are
+ * the defaults, and the default table comes first. Throws a `FatalError` for invalid settings.
+ */
+export function tableList(values: Values, file: ConfigFile | undefined, listed = file?.tables): TableList {
+  if (listed !== undefined && file?.overridden.has(options.kafkaTopic.env)) {
+    throw new FatalError(
+      `KAFKA_TOPIC (or --kafka-topic) and the tables in ${file.path} both say what to serve: remove one`,
+    );
+  }
+  const tables =
+    listed?.map((table) => ({ ...defaultsOf(values, table.name), ...ownSettings(values, file!, table) })) ??
+    values.kafkaTopic.map((topic) => defaultsOf(values, topic));
+  const names = tables.map(({ name }) => name);
+  const list = listed === undefined ? 'KAFKA_TOPIC' : `"tables" in ${file!.path}`;
+  for (const option of formatOptions) {
+    const { env } = options[option];
+    const stranger = [...values[option].keys()].find((name) => name !== '' && !names.includes(name));
+    if (stranger !== undefined) {
+      throw new FatalError(`${env} has a format for "${stranger}", which ${list} does not name: correct one of them`);
+    }
+    if (values.schemaRegistryUrl !== undefined) continue;
+    if ([...values[option].values()].includes('registry')) {
+      throw new FatalError(`${env} names the format "registry": set SCHEMA_REGISTRY_URL too`);
+    }
+    const place = listed?.find((_, at) => tables[at]![option] === 'registry')?.places[option];
+    if (place !== undefined) throw new FatalError(`${place}: ${option} is "registry": set SCHEMA_REGISTRY_URL too`);
+  }
+  const stranger = values.indexes?.find(({ table }) => table !== undefined && !names.includes(table))?.table;
+  if (stranger !== undefined) {
+    throw new FatalError(`INDEXES has an index for "${stranger}", which ${list} does not name: correct one of them`);
+  }
+  const untyped = values.types?.find(({ table }) => table !== undefined && !names.includes(table))?.table;
+  if (untyped !== undefined) {
+    throw new FatalError(
+      `BITACORA_TYPES has a type for "${untyped}", which ${list} does not name: correct one of them`,
+    );
+  }
+  for (const { name, types } of tables) {
+    const problem = typesProblem(types);
+    if (problem !== undefined) throw new FatalError(`table "${name}" cannot have its types: ${problem}`);
+  }
+  if (values.since !== undefined && tables.every(({ rows }) => rows === 'keys')) {
+    throw new FatalError('SINCE is only for tables of records: set ROWS=records too, or unset it');
+  }
+  for (const [at, { name, rows, orderedIndex }] of tables.entries()) {
+    const { own, places } = listed?.[at] ?? {};
+    const idle = (['since', 'memoryMax'] as const).find((setting) => rows === 'keys' && own?.[setting] !== undefined);
+    if (idle !== undefined)
+      throw new FatalError(`${places![idle]}: ${idle} needs "rows: records": add that, or remove it`);
+    if (rows === 'keys') continue;
+    const refusal = `table "${name}" has records as rows, and so`;
+    if (values.shard !== undefined)
+      throw new FatalError(`${refusal} cannot be split: serve it on a node without SHARD`);
+    if (orderedIndex === 'off') throw new FatalError(`${refusal} needs ORDERED_INDEX=on`);
+    if (own?.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);
+  }
+  for (const { name, indexes, columns, orderedIndex } of tables) {
+    if (columns.length > 0 && orderedIndex === 'off')
+      throw new FatalError(`table "${name}" cannot have its columns: queries need ORDERED_INDEX=on`);
+    const isUseless = indexes.length > 0 && orderedIndex === 'off';
+    const problem = isUseless ? 'queries need ORDERED_INDEX=on' : indexesProblem(indexes);
+    if (problem !== undefined) throw new FatalError(`table "${name}" cannot have its indexes: ${problem}`);
+  }
+  if (values.keepFields !== undefined && tables.every(({ keep }) => keep === 'all')) {
+    throw new FatalError('KEEP_FIELDS is only for tables that keep rows: set KEEP=rows too, or unset it');
+  }
+  for (const [at, table] of tables.entries()) checkKeep(table, listed?.[at]);
+  checkRelations(tables, values.shard !== undefined);
+  const { defaultTable = names[0]! } = values;
+  const first = tables.find(({ name }) => name === defaultTable);
+  if (first === undefined) {
+    const hint = nameSuggestion(defaultTable, names) || ': add that table, or start the node with another default';
+    throw new FatalError(`DEFAULT_TABLE is "${defaultTable}", which ${list} does not name${hint}`);
+  }
+  return [first, ...tables.filter((table) => table !== first)];
+}
+
+function checkKeep(table: TableSettings, entry: FileTable | undefined): void {
+  const { name, keep, keepFields, rows, valueFormat, indexes, columns } = table;
+  if (keep === 'all') {
+    if (entry?.own.keepFields === undefined) return;
+    throw new FatalError(`${entry.places.keepFields}: keepFields needs "keep: rows": add that, or remove it`);
+  }
+  if (rows === 'records') {
+    throw new FatalError(`table "${name}" has records as rows, and so cannot have "keep: rows": set "keep: all"`);
+  }
+  const refusal = `table "${name}" keeps only rows, and so`;
+  if (['bytes', 'string', 'int', 'long', 'float', 'double'].includes(valueFormat)) {
+    throw new FatalError(`${refusal} cannot have values of the format ${valueFormat}: set "keep: all"`);
+  }
+  if (entry?.own.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);
+  for (const [what, fields] of [
+    ['an index', indexes.flat()],
+    ['a column', columns],
+    ['a type', Object.keys(entry?.own.types ?? {})],
+  ] as const) {
+    const field = unkeptField(keepFields, fields);
+    if (field === undefined) continue;
+    throw new FatalError(`table "${name}" has ${what} on "${field}", which it does not keep: add it to keepFields`);
+  }
+}
+
+function defaultsOf(values: Values, name: string): TableSettings {
+  const settings = Object.entries(tableOptions).map(([setting, { fallback }]) => [setting, fallback(values, name)]);
+  return { name, ...Object.fromEntries(settings) };
+}
+
+/**
+ * Returns the settings from a table's entry in CONFIG_FILE that take effect. A key or value format is left out if a flag or a variable sets it for
+ * this table by name, because that overrides the file.
+ */
+export function ownSettings(
+  values: Values,
+  file: ConfigFile,
+  { name, own, places }: FileTable,
+): Partial<TableSettings> {
+  if (values.readOnly && own.readOnly === false) {
+    throw new FatalError(
+      `${places.readOnly}: table "${name}" cannot be writable, because READ_ONLY is true for the node: remove one of the two`,
+    );
+  }
+  const overridden: string[] = formatOptions.filter(
+    (option) => file.overridden.has(options[option].env) && values[option].has(name),
+  );
+  return Object.fromEntries(Object.entries(own).filter(([setting]) => !overridden.includes(setting)));
+}

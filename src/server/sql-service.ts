@@ -1,0 +1,28 @@
+import { type SqlDemand, SqlService, type SqlServiceOptions } from '../sql/service.ts';
+import type { MemoryBudget } from '../table/memory/memory-budget.ts';
+import type { Config } from './config/config.ts';
+
+interface SqlParts extends Pick<SqlServiceOptions, 'onGrowth' | 'clock' | 'logger' | 'metrics'> {
+  readonly config: Config;
+  readonly memory: MemoryBudget;
+}
+
+export function sqlServiceOf({ config, memory, onGrowth, clock, logger, metrics }: SqlParts): SqlService {
+  return new SqlService({
+    processesMax: config.sqlProcessesMax,
+    bytesMax: config.sqlMemoryMax,
+    tablesBytesMax: memory.bytesMax,
+    timeoutMs: config.sqlTimeoutMs,
+    idleMs: config.sqlIdleMs,
+    ...{ onGrowth, clock, logger, metrics },
+  });
+}
+
+/**
+ * Returns the SQL processes that a node should expect from its start on. Without a SQL port or a setting for its memory,
+ * SQL may never be used. Without an access file, all clients have the same rights and share one process.
+ */
+export function expectedSql(sql: SqlService, { sqlPort, sqlMemoryMax, accessFile }: Config): SqlDemand | undefined {
+  if (sqlPort === undefined && sqlMemoryMax === undefined) return undefined;
+  return sql.demandOf(accessFile === undefined ? 1 : Number.POSITIVE_INFINITY);
+}

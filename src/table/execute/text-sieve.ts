@@ -1,0 +1,94 @@
+import type { DocumentReader } from '../../formats/documents/documents.ts';
+import { hasVerbatimKeys, type RowFormat, showsStored } from '../../formats/documents/shown-row.ts';
+import { Sought } from '../../formats/documents/sought.ts';
+import { neededBy } from '../../query/expr.ts';
+import { type Filter, searchBytesPerTurn } from '../../query/filter.ts';
+import { isValueField } from '../../query/undecoded.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { Rows } from '../../store/rows.ts';
+import { documentIn, typeFor } from '../index/field-indexes.ts';
+import { costs } from './search.ts';
+
+const sampledRows = 32;
+/**
+ * A query samples rows to estimate how many of them a quick search of their stored bytes would rule out. A sampled row with more bytes than this is not
+ * searched, and counts as not ruled out.
+ */
+const sampledBytesMax = 8 * 1024;
+/** The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the sample. */
+const goldenRatio = 0.618_033_988_75;
+
+/** A quick pre-filter that rules out rows whose stored bytes lack the text of a required `$search` or `$contains`. It decodes nothing. */
+export class TextSieve {
+  readonly #sought: readonly Sought[];
+  readonly #format: RowFormat;
+  readonly #reader: DocumentReader;
+  readonly #hasVerbatimKeys: boolean;
+  /**
+   * This pre-filter treats a row with more bytes than this as a possible match, without searching it. The query searches such a row later, with pauses, so that
+   * it does not block the event loop.
+   */
+  readonly #rowBytesMax: number;
+
+  /**
+   * Creates a pre-filter that rules out rows whose stored bytes lack a text that every match of the filter must contain. Returns undefined if the filter has no
+   * such text, or if the query goes through a named view.
+   */
+  static of({ expr, passes, seeksText }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
+    if (!seeksText || format.view !== undefined) return undefined;
+    const sought = neededBy(expr).flatMap((each) => {
+      if (each.op === 'search') return each.sought;
+      const isStored = isValueField(each.path) && each.path.typeIn(format.value.types) === undefined;
+      return isStored && each.sought !== undefined ? new Sought(each.sought, true) : [];
+    });
+    if (sought.length === 0) return undefined;
+    return new TextSieve(sought, format, reader, searchBytesPerTurn / passes);
+  }
+
+  private constructor(sought: Sought[], format: RowFormat, reader: DocumentReader, rowBytesMax: number) {
+    // The longest text is tried first, because it is rarer and faster to search for.
+    this.#sought = sought.sort((a, b) => b.text.length - a.text.length);
+    this.#format = format;
+    this.#reader = reader;
+    this.#hasVerbatimKeys = hasVerbatimKeys(format);
+    this.#rowBytesMax = rowBytesMax;
+  }
+
+  rulesOut(entry: EntryCursor): boolean {
+    if (entry.bytes > this.#rowBytesMax) return false;
+    const type = typeFor(this.#reader, entry);
+    for (let i = 0; i < this.#sought.length; i += 1) if (this.#lacks(this.#sought[i]!, entry, type)) return true;
+    return false;
+  }
+
+  /**
+   * Whether searching the stored bytes of all rows for the query's text is faster than building columns for the query. That is so if the table is large, and
+   * the search rules out most rows of a small sample.
+   */
+  beatsNewColumns(rows: Rows): boolean {
+    if (rows.idEnd <= costs.fewRows) return false;
+    let score = 0;
+    for (let i = 1; i <= sampledRows; i += 1) {
+      const entry = rows.currentOf(Math.floor(((i * goldenRatio) % 1) * rows.idEnd));
+      if (entry !== undefined) score += entry.bytes <= sampledBytesMax && this.rulesOut(entry) ? 1 : -3;
+    }
+    return score > 0;
+  }
+
+  #lacks(sought: Sought, entry: EntryCursor, type: string | undefined): boolean {
+    const { value } = this.#format;
+    const { chunk, keyStart, valueStart, valueEnd } = entry;
+    if (value.surelyLacks !== undefined) return value.surelyLacks(sought, chunk, valueStart, valueEnd, type);
+    const firstByte = valueStart < valueEnd ? chunk.bytes[valueStart]! : -1;
+    const isStored = sought.isInField
+      ? value.documents?.isAsStored(firstByte, type) !== false
+      : this.#hasVerbatimKeys && showsStored(value, firstByte, type);
+    return (
+      isStored &&
+      !sought.mayBeInWords(chunk, valueStart, valueEnd) &&
+      (sought.isInField || !sought.mayBeInWords(chunk, keyStart, valueStart)) &&
+      // Do not rule out a value that is not JSON, because the result has to count it in `notJson`.
+      documentIn(this.#reader, entry) !== 'not JSON'
+    );
+  }
+}

@@ -1,0 +1,47 @@
+import { access, constants } from 'node:fs/promises';
+import { delimiter, join } from 'node:path';
+import { type Browser, chromium } from 'playwright-core';
+import { Unavailable } from '../kafka/unavailable.ts';
+
+const names = ['chromium', 'chromium-browser', 'google-chrome'];
+/** The console rests nine times as long as a request took. In tests, the page counts calls instead of time, so that load makes no rest longer. */
+const countingNow = '{ let calls = 0; performance.now = () => ++calls / 1000; }';
+
+export interface BrowserOptions {
+  /** These names resolve to this machine. */
+  readonly hosts: readonly string[];
+  /** The browser keeps left pages for the back button, as those of users do. Playwright turns that off by default. */
+  readonly hasBackForwardCache?: boolean;
+}
+
+/** Headless Chromium: what CHROMIUM names, or the first one on PATH. */
+export async function startBrowser({ hosts, hasBackForwardCache }: BrowserOptions): Promise<Browser> {
+  const rules = hosts.map((host) => `MAP ${host} 127.0.0.1`).join(', ');
+  const browser = await chromium.launch({
+    executablePath: process.env.CHROMIUM ?? (await browserOnPath()),
+    // Chromium has no sandbox for root, who runs tests in containers.
+    chromiumSandbox: process.getuid?.() !== 0,
+    args: [`--host-resolver-rules=${rules}`],
+    ignoreDefaultArgs: hasBackForwardCache ? ['--disable-back-forward-cache'] : [],
+  });
+  // `newPage` calls `newContext` too.
+  const newContext = browser.newContext.bind(browser);
+  browser.newContext = async (options) => {
+    const context = await newContext(options);
+    await context.addInitScript(countingNow);
+    return context;
+  };
+  return browser;
+}
+
+async function browserOnPath(): Promise<string> {
+  const folders = (process.env.PATH ?? '').split(delimiter);
+  for (const path of names.flatMap((name) => folders.map((folder) => join(folder, name)))) {
+    const isThere = await access(path, constants.X_OK).then(
+      () => true,
+      () => false,
+    );
+    if (isThere) return path;
+  }
+  throw new Unavailable(`no browser on PATH (${names.join(', ')}), and CHROMIUM names none`);
+}

@@ -1,0 +1,119 @@
+import { execFile } from 'node:child_process';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import type { Context } from 'mocha';
+import { keptFolder } from '../conformance/kept.ts';
+import { type CliModules, dispatchIn } from './cli-process.ts';
+import { InProcessNode } from './in-process-node.ts';
+import { NodeProcess } from './node-process.ts';
+import type { RunningNode } from './running-node.ts';
+
+const run = promisify(execFile);
+const root = fileURLToPath(new URL('../../..', import.meta.url));
+const buildWithinMs = 600_000;
+
+/** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
+export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d'] as const;
+
+/** A built bitacora: an old one, or the one of this checkout. */
+export class Build {
+  readonly folder: string;
+
+  constructor(folder: string) {
+    this.folder = folder;
+  }
+
+  /** For `NodeProcess.start`. */
+  get program(): string[] {
+    return [join(this.folder, 'dist/cli.js')];
+  }
+
+  /** Starts a node. One of this checkout runs in the test's process, unless it hosts the broker. */
+  start(environment: Record<string, string>): Promise<RunningNode> {
+    if (this === current && environment.BROKER_LIST !== undefined) return InProcessNode.start(environment);
+    return NodeProcess.start(environment, [], { program: this.program });
+  }
+
+  /** Runs a command that must succeed in this process, and returns its output. */
+  async command(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
+    const modules: CliModules = [
+      await this.#load('cli/commands'),
+      await this.#load('cli/dispatch'),
+      await this.#load('cli/output'),
+    ];
+    const { code, stdout, stderr } = await dispatchIn(modules, argv, environment);
+    if (code !== 0) {
+      throw Object.assign(new Error(`bitacora ${argv.join(' ')} ended with ${code}: ${stderr}`), {
+        stdout: String(stdout),
+      });
+    }
+    return stdout.toString();
+  }
+
+  /** Runs a command that must succeed as a process of the built program, and returns its output. */
+  async commandProcess(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
+    const env = { PATH: process.env.PATH, HOME: process.env.HOME, ...environment };
+    const running = run(process.execPath, [...this.program, ...argv], { env });
+    running.child.stdin?.end();
+    return (await running).stdout;
+  }
+
+  client(): Promise<typeof import('../../../src/client/client.ts')> {
+    return this.#load('client/client');
+  }
+
+  library(): Promise<typeof import('../../../src/embed/embed.ts')> {
+    return this.#load('embed/embed');
+  }
+
+  #load<Module>(name: string): Promise<Module> {
+    return import(pathToFileURL(join(this.folder, `dist/${name}.js`)).href);
+  }
+}
+
+export const current = new Build(root);
+
+/** `buildOf` for a test, which gets the time for it. */
+export function released(context: Context, commit: string = releases[0]): Promise<Build> {
+  context.timeout(buildWithinMs);
+  return buildOf(commit);
+}
+
+/**
+ * Builds the commit from git on first use. The build lies below this checkout's node_modules, so it finds the compiler and the packages there,
+ * and `npm ci` removes it. A release that needs other versions of packages installs its own.
+ */
+export async function buildOf(commit: string): Promise<Build> {
+  const build = async (cwd: string): Promise<void> => {
+    const archive = ['archive', '--output', join(cwd, 'release.tar'), commit, ':!test', ':!docs'];
+    await run('git', archive, { cwd: root }).catch((cause) => {
+      throw new Error(`This clone does not have the release ${commit}. Run "git fetch --unshallow".`, { cause });
+    });
+    await run('tar', ['-xf', 'release.tar'], { cwd });
+    const installed = await packagesOf(root);
+    if ((await packagesOf(cwd)).some((each) => !installed.includes(each))) {
+      await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--prefer-offline'], { cwd });
+    }
+    // The types were checked before the release.
+    const settings = JSON.parse(await readFile(join(cwd, 'tsconfig.build.json'), 'utf8'));
+    Object.assign(settings.compilerOptions, {
+      noCheck: true,
+      declaration: false,
+      sourceMap: false,
+      incremental: false,
+    });
+    await writeFile(join(cwd, 'tsconfig.build.json'), JSON.stringify(settings));
+    await run('npm', ['run', 'build'], { cwd });
+  };
+  return new Build(await keptFolder(`release-${commit}`, build, join(root, 'node_modules/.cache')));
+}
+
+/** The places and versions of the packages that the program in `folder` needs to run. */
+async function packagesOf(folder: string): Promise<string[]> {
+  const { packages } = JSON.parse(await readFile(join(folder, 'package-lock.json'), 'utf8'));
+  return Object.entries<{ version: string; dev?: true }>(packages)
+    .filter(([path, { dev }]) => path !== '' && !dev)
+    .map(([path, { version }]) => `${path}@${version}`);
+}

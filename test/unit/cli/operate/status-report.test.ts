@@ -1,0 +1,194 @@
+import { expect } from 'chai';
+import type { Findings, NodeState } from '../../../../src/cli/operate/findings.ts';
+import { parseTroubles } from '../../../../src/cli/operate/status-nodes.ts';
+import { problemsOf, reportText } from '../../../../src/cli/operate/status-report.ts';
+import { parseTables } from '../../../../src/cli/operate/status-swaps.ts';
+import type { Health } from '../../../../src/cluster/health.ts';
+import type { BrokerState, PartitionState } from '../../../../src/kafka/cluster-state.ts';
+import { troubleTable } from '../../../../src/runtime/troubles.ts';
+
+const brokers = [1, 2, 3].map((id): BrokerState => ({ id, address: `kafka${id}:19092`, state: 'responding' }));
+const controllers = [101, 102, 103].map((id) => ({ id, isLeader: id === 102, behind: 0, isSilent: false }));
+const partitions = [0, 1, 2].map(
+  (partition): PartitionState => ({
+    topic: 'prices',
+    partition,
+    leader: partition + 1,
+    replicas: [1, 2, 3],
+    inSync: [1, 2, 3],
+    minInSync: 2,
+  }),
+);
+
+function node(id: string, health: Partial<Health> | string = {}): NodeState {
+  const well = { node: id, instance: 'i', state: 'serving', ready: true, reason: undefined, lagMs: 0, splitKeys: 0 };
+  const whole = {
+    ...well,
+    logAnswers: true,
+    readOnly: false,
+    isOld: false,
+    tables: new Set(['prices']),
+    partitions: [],
+    shard: undefined,
+    areHomesKept: true,
+  };
+  return { id, health: typeof health === 'string' ? health : { ...whole, ...health }, heardMs: 12_000 };
+}
+
+const well: Findings = {
+  kafka: { brokers, partitions },
+  controllers,
+  nodes: [node('node1:8082'), node('node2:8082')],
+};
+
+const report = (findings: Findings): string => reportText(findings, problemsOf(findings));
+const problems = (changed: Partial<Findings>): string[] =>
+  problemsOf({ ...well, ...changed }).map(({ problem, advice }) => `${problem} → ${advice}`);
+const withPartitions = (change: Partial<PartitionState>, state: BrokerState['state'] = 'away'): Findings['kafka'] => ({
+  brokers: brokers.map((broker) => (broker.id === 3 ? { ...broker, state } : broker)),
+  partitions: partitions.map((partition) => ({ ...partition, ...change })),
+});
+
+describe('the report of bitacora status', () => {
+  it('says in one line that all is well, and shows who does what', () => {
+    expect(report(well)).to.equal(`All is well: 3 brokers and 2 nodes. All copies of 3 partitions are in sync.
+
+BROKER  ADDRESS       STATE  LEADS  IN SYNC  BEHIND
+     1  kafka1:19092  up         1        3       0
+     2  kafka2:19092  up         1        3       0
+     3  kafka3:19092  up         1        3       0
+
+CONTROLLER  STATE     BEHIND
+       101  follower       0
+       102  leader         0
+       103  follower       0
+
+TABLE   PARTITIONS  COPIES IN SYNC  LEADERS
+prices           3  3 of 3          1,2,3
+
+NODE        STATE  BEHIND
+node1:8082  ready       0
+node2:8082  ready       0`);
+  });
+
+  it('begins with the problems, within 80 columns', () => {
+    const text = report({
+      kafka: withPartitions({ leader: 1, inSync: [1, 2] }),
+      controllers,
+      nodes: [node('node1:8082'), node('node2:8082', 'does not respond')],
+    });
+    expect(
+      text.slice(0, text.indexOf('BROKER')),
+    ).to.equal(` ✗ Broker 3 (kafka3:19092) is down. 3 partitions have one copy less.
+ → Start it. It then copies what it has missed.
+
+ ✗ Node node2:8082 does not respond. Its last heartbeat was 12 s ago.
+ → Restart it. Clients can use the other nodes.
+
+`);
+    const many = report({
+      ...well,
+      kafka: withPartitions({ topic: 'a-topic-with-a-long-name', inSync: [1], leader: 1 }),
+    });
+    for (const line of many.split('\n')) expect(line.length, line).to.be.at.most(80);
+  });
+
+  it('tells partitions that nobody can use from those that only lack a copy', () => {
+    expect(problems({ kafka: withPartitions({ leader: undefined, inSync: [3] }) })[0]).to.equal(
+      'Nobody can read or write 3 partitions without a leader: prices 0-2. → Start broker 3: no other has all records.',
+    );
+    expect(problems({ kafka: withPartitions({ leader: 1, inSync: [1] }) })[0]).to.equal(
+      'Writes to 3 partitions fail, because fewer copies are in sync than min.insync.replicas demands: prices 0-2. → ' +
+        'Bring back one of the brokers 2, 3.',
+    );
+    expect(problems({ kafka: withPartitions({ leader: 1, inSync: [1, 2] }, 'responding') })).to.deep.equal([
+      'Broker 3 is behind in 3 partitions: prices 0-2. → ' +
+        'Wait while it copies what it lacks. If that takes more than minutes, check its disk and network.',
+    ]);
+  });
+
+  it('says how many more controllers may fail', () => {
+    const silent = controllers.map((each) => ({ ...each, isSilent: each.id === 103 }));
+    expect(problems({ controllers: silent })).to.deep.equal([
+      'Controller 103 does not respond. → Restart it. If one more fails, Kafka cannot elect partition leaders.',
+    ]);
+    expect(problems({ controllers: [] })[0]).to.match(/^The controllers do not respond/);
+    expect(problems({ controllers: undefined })).to.deep.equal([]);
+  });
+
+  it('passes on the reason of a node without a list of troubles, and advises an abort only if a partition is blocked', () => {
+    const page = { tables: { prices: {} }, partitions: [{ table: 'prices', partition: 0, blocked: 2 }] };
+    const nodes = [
+      node('a:1', { ready: false, state: 'catching-up', reason: 'it has read 40% of the topic' }),
+      {
+        ...node('b:1', { reason: 'an open transaction hides what was written' }),
+        served: parseTables(JSON.stringify(page)),
+      },
+      node('c:1', { node: 'd:1' }),
+      node('e:1', { reason: 'large: the topic does not fit into memory' }),
+    ];
+    expect(problems({ nodes })).to.deep.equal([
+      `Node a:1 is not ready: it has read 40% of the topic. → ${troubleTable.catching_up.advice}`,
+      `Node b:1 reports: an open transaction hides what was written. → ${troubleTable.transaction_open.advice}`,
+      'At the address of node c:1, node d:1 responds. → Set NODENAME and API_PORT of node c:1 so that they lead to it.',
+      'Node e:1 reports: large: the topic does not fit into memory. → Fix the reason. The node’s log says more.',
+    ]);
+  });
+
+  it('shows the troubles that a node lists, also those of a later version, and a warning as a note', () => {
+    const listed = [
+      { code: 'disk_melts', severity: 'fatal', table: 'prices', problem: 'It is \u001b[2Jhot.', advice: 'Cool it.' },
+      { code: 'memory_low', severity: 'warning', problem: 'It is low.', advice: 'Add some.' },
+    ];
+    const troubles = parseTroubles(JSON.stringify({ troubles: listed }))!;
+    const nodes = [{ ...node('a:1', { reason: 'the list says this already' }), troubles }];
+    expect(
+      report({ ...well, nodes })
+        .split('\n\n')
+        .slice(0, 2),
+    ).to.deep.equal([
+      ' ✗ Node a:1, table "prices" (disk_melts): It is \\u001b[2Jhot.\n → Cool it.',
+      'Note: Node a:1 (memory_low): It is low. Add some.',
+    ]);
+    for (const text of ['<html>', 'null', '{}', '{"troubles":[null]}', '{"troubles":[{"code":1}]}'])
+      expect(parseTroubles(text), text).to.equal(undefined);
+  });
+
+  it('does not call a node well that fails to list its troubles', () => {
+    expect(problems({ nodes: [{ ...node('a:1'), troubles: 'does not respond' }] })).to.deep.equal([
+      'Node a:1 does not list its troubles: it does not respond. → Run this command again.',
+    ]);
+  });
+
+  it('still asks the nodes if Kafka does not respond', () => {
+    const text = report({ kafka: 'no broker can be reached', controllers: [], nodes: [node('a:1')] });
+    expect(text)
+      .to.match(/^ ✗ Kafka does not respond: no broker can be reached\n/)
+      .and.include('\na:1   ready       0');
+  });
+
+  it('names a ready node that Kafka does not respond to', () => {
+    const nodes = [node('node1:8082'), node('node2:8082', { logAnswers: false })];
+    expect(problems({ nodes })).to.have.length(1);
+    expect(problems({ nodes })[0]).to.match(/^Kafka does not respond to node node2:8082, so its writes fail/);
+    expect(report({ ...well, nodes })).to.match(/^node1:8082 +ready .*\nnode2:8082 +NO KAFKA /m);
+  });
+
+  it('notes that the named cluster has no node, unless a silent broker may have its heartbeats', () => {
+    const empty = { ...well, unknownCluster: 'shop', nodes: [] };
+    expect(report(empty)).to.include('Note: No node of the cluster "shop" announces itself');
+    for (const kafka of [withPartitions({}), 'connection refused'])
+      expect(report({ ...empty, kafka })).not.to.include('No node');
+    const named = [{ ...node('shop1:8082'), heardMs: undefined }];
+    expect(report({ ...empty, kafka: 'connection refused', nodes: named })).not.to.include('No node');
+    const others = { ...well, unknownCluster: 'shop', kafka: withPartitions({}) };
+    expect(report(others).replace(/\s+/g, ' ')).to.include('"shop" was found, so this report covers all clusters.');
+  });
+
+  it('sends clients only to nodes of the same cluster', () => {
+    const advice = (firstTopic: string) =>
+      problems({ nodes: [node('node1:8082'), { ...node('node2:8082', 'does not respond'), firstTopic }] })[0];
+    expect(advice('prices')).to.match(/→ Restart it\. Clients can use the other nodes\.$/);
+    expect(advice('flags')).to.match(/→ Restart it\.$/);
+  });
+});

@@ -1,0 +1,37 @@
+import { expect } from 'chai';
+import { folded } from '../../../../src/formats/documents/fold.ts';
+import { Sought } from '../../../../src/formats/documents/sought.ts';
+
+function mayBeIn(text: string | Buffer, sought: string): boolean {
+  const bytes = Buffer.from(text);
+  return new Sought(folded(sought)).mayBeIn(bytes, 0, bytes.length);
+}
+
+/** Returns the text as it is, as JSON, and as JSON in ASCII. */
+function spellingsOf(text: string): string[] {
+  const json = JSON.stringify(text);
+  return [text, json, json.replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)];
+}
+
+describe('the shortcut of $search over stored bytes', () => {
+  it('rules out no part of a text, however the text is spelled', () => {
+    const parts = [...'Nu\\\n"ÉßﬃΣИЙガ강\u00ad\u0306\u0301🙂', '00e9', 'ж'.repeat(31)];
+    const missed: string[][] = [];
+    for (const text of parts.flatMap((a) => parts.flatMap((b) => parts.map((c) => a + b + c)))) {
+      const whole = [...folded(text)];
+      for (const sought of [whole, whole.slice(1), whole.slice(0, -1), whole.slice(1, -1)].map((each) => each.join('')))
+        for (const spelling of spellingsOf(text)) if (!mayBeIn(spelling, sought)) missed.push([spelling, sought]);
+    }
+    expect(missed.slice(0, 5)).to.deep.equal([]);
+  });
+
+  it('rules out text with escapes and letters beyond ASCII', () => {
+    for (const spelling of spellingsOf('Платёж "принят"\n\tカード'))
+      for (const sought of ['needle', 'иголка']) expect(mayBeIn(spelling, sought), spelling).to.equal(false);
+  });
+
+  it('lets bytes pass that are not UTF-8, so that a hint can tell of them', () => {
+    for (const hex of ['ff', 'd0', 'd041', 'c080', 'e08080', 'eda080', '80'])
+      expect(mayBeIn(Buffer.from(hex, 'hex'), 'needle'), hex).to.equal(true);
+  });
+});

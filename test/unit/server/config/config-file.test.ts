@@ -1,0 +1,450 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough, Readable } from 'node:stream';
+import { Ajv } from 'ajv';
+import { expect } from 'chai';
+import { parse } from 'yaml';
+import { kafkaCommand } from '../../../../src/cli/command.ts';
+import { commands } from '../../../../src/cli/commands.ts';
+import { dispatch } from '../../../../src/cli/dispatch.ts';
+import { Output } from '../../../../src/cli/print/output.ts';
+import type { KafkaConnection } from '../../../../src/kafka/options.ts';
+import type { TableList } from '../../../../src/node/table-settings.ts';
+import type { Clock } from '../../../../src/runtime/clock.ts';
+import { FatalError } from '../../../../src/runtime/errors.ts';
+import type { Logger } from '../../../../src/runtime/logger.ts';
+import { type Config, nodeConfig, sharedSettings } from '../../../../src/server/config/config.ts';
+import { fileOptions, readWithFile } from '../../../../src/server/config/config-file.ts';
+import { options } from '../../../../src/server/config/options.ts';
+import { renewedRegistry } from '../../../../src/server/config/registry-renewal.ts';
+import { configSchema } from '../../../../tools/config-schema.ts';
+import { configurationPage } from '../../../../tools/configuration-page.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+
+describe('CONFIG_FILE', () => {
+  let folder: string;
+  let path: string;
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'bitacora-config-'));
+    path = join(folder, 'bitacora.yaml');
+  });
+
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  function configOf(text: string | Buffer, environment: NodeJS.ProcessEnv = {}, argv: string[] = []): Config {
+    writeFileSync(path, text);
+    const { values, file } = readWithFile(options, argv, { CONFIG_FILE: path, ...environment });
+    return nodeConfig(values, file);
+  }
+
+  async function run(argv: string[], environment: NodeJS.ProcessEnv = {}, table = commands) {
+    const stream = new PassThrough({ encoding: 'utf8', highWaterMark: 1_048_576 });
+    const notes: string[] = [];
+    const code = await dispatch(table, argv, {
+      environment,
+      stdin: Readable.from([]),
+      output: new Output(stream),
+      note: (line) => void notes.push(line),
+      interrupted: () => new AbortController().signal,
+    });
+    return { code, stdout: String(stream.read() ?? '').replaceAll(path, 'FILE'), notes };
+  }
+
+  const namesOf = (tables: TableList): string[] => tables.map(({ name }) => name);
+  const example = /```yaml\n(.*?)```/s.exec(configurationPage())![1]!;
+
+  it('gives each table its types, which nodes compare', () => {
+    const config = configOf('tables: { a: {}, b: { types: { n: number } }, c: { types: {} } }', {
+      BITACORA_TYPES: 'a:ts=epoch_s,ts=time,at=time',
+    });
+    expect(config.tables.map(({ types }) => types)).to.deep.equal([{ ts: 'epoch_s', at: 'time' }, { n: 'number' }, {}]);
+    expect(sharedSettings(config).BITACORA_TYPES).to.equal('a:at=time,a:ts=epoch_s,b:n=number');
+    expect(() => configOf('tables: { t: { types: { ts: date } } }')).to.throw(FatalError, 'must be one of time');
+    expect(() => configOf('tables: { t: {} }', { BITACORA_TYPES: 'u:ts=time' })).to.throw(FatalError, 'type for "u"');
+  });
+
+  it('gives the same tables in YAML, in JSON and as Windows saves it', () => {
+    const { tables, kafka, topics, hasTablesFromFile } = configOf(example);
+    expect(kafka.brokers).to.deep.equal(['kafka-1:9092', 'kafka-2:9092']);
+    expect(topics).to.deep.equal(['products-2026-12-25', 'customers', 'sessions']);
+    expect(hasTablesFromFile).to.equal(true);
+    expect(tables[1]).to.include({ keyFormat: 'connect', valueFormat: 'debezium', readOnly: true });
+    expect(configOf(JSON.stringify(parse(example), null, '\t')).tables).to.deep.equal(tables);
+    const ofWindows = Buffer.from(`\ufeff${example.replaceAll('\n', '\r\n')}`, 'utf16le');
+    expect(configOf(ofWindows).tables).to.deep.equal(tables);
+  });
+
+  it('gives each table what to keep, and refuses what contradicts that', () => {
+    const { tables } = configOf(
+      'keep: rows\nkeepFields: [id]\ntables: { a: {}, b: { keepFields: [x.y], indexes: [x.y.z] } }',
+    );
+    expect(tables.map(({ keep, keepFields }) => [keep, keepFields])).to.deep.equal([
+      ['rows', ['id']],
+      ['rows', ['x.y']],
+    ]);
+    for (const [settings, complaint] of [
+      ['keepFields: [id]', 'keepFields needs "keep: rows"'],
+      ['keep: rows, keepFields: []', 'empty list'],
+      ['keep: rows, keepFields: [lines.0]', 'item of an array'],
+      ['keep: rows, rows: records', 'cannot have "keep: rows"'],
+      ['keep: rows, valueFormat: long', 'format long'],
+      ['keep: rows, readOnly: false', 'takes no writes'],
+      ['keep: rows, keepFields: [id], indexes: [[id, idea]]', 'an index on "idea"'],
+      ['keep: rows, keepFields: [a.b], columns: [a]', 'a column on "a"'],
+    ])
+      expect(() => configOf(`tables: { t: { ${settings} } }`), settings).to.throw(FatalError, complaint);
+    expect(() => configOf('tables: { t: {} }', { BITACORA_KEEP_FIELDS: 'id' })).to.throw(FatalError, 'KEEP=rows too');
+  });
+
+  it('loses to variables, which lose to flags, and wins over KAFKA_CONFIG_FILE', () => {
+    writeFileSync(join(folder, 'client.properties'), 'bootstrap.servers=other:9092\n');
+    const text = 'apiPort: 1\navroPort: 2\nredisPort: 3\nbrokerList: own\nkafkaConfigFile: client.properties\n';
+    const config = configOf(text, { API_PORT: '11', AVRO_PORT: '12', REDIS_PORT: '' }, ['--api-port', '21']);
+    expect(config).to.include({ apiPort: 21, avroPort: 12, redisPort: 3, hasTablesFromFile: false });
+    expect(config.kafka.brokers).to.deep.equal(['own:9092']);
+  });
+
+  it('keeps values as they are typed, and tables in their order', () => {
+    const { tables } = configOf('tables:\n  b: { topic: 007 }\n  10: { topic: on }\n  2: { topic: 1e3 }\n');
+    expect(tables.map(({ name, topic }) => `${name}=${topic}`)).to.deep.equal(['b=007', '10=on', '2=1e3']);
+  });
+
+  it('puts DEFAULT_TABLE first, also among the tables of KAFKA_TOPIC', () => {
+    expect(namesOf(configOf('defaultTable: c\ntables: { a, b, c }').tables)).to.deep.equal(['c', 'a', 'b']);
+    expect(namesOf(configOf('kafkaTopic: [a, b]', { DEFAULT_TABLE: 'b' }).tables)).to.deep.equal(['b', 'a']);
+  });
+
+  it('takes the options of the node as defaults, unless a variable names the table', () => {
+    const text =
+      'partitioner: crc32\ntables:\n  a: { valueFormat: int, partitioner: fnv1a }\n  b: { topic: t, valueFormat: int }\n  c:';
+    const config = configOf(text, { VALUE_FORMAT: 'json,b:long' });
+    expect(sharedSettings(config)).to.include({
+      KAFKA_TOPIC: 'a,t,c',
+      VALUE_FORMAT: 'a:int,b:long,c:json',
+      PARTITIONER: 'a:fnv1a,b:crc32,c:crc32',
+    });
+    expect(sharedSettings(config, [config.tables[2]!])).to.include({ KAFKA_TOPIC: 'c', PARTITIONER: 'crc32' });
+  });
+
+  it('finds paths and secrets from its own folder', () => {
+    mkdirSync(join(folder, 'secrets'));
+    writeFileSync(join(folder, 'secrets/cluster'), 'sixteen characters\n');
+    const config = configOf('dataDir: data\nclusterSecretFile: secrets/cluster');
+    expect(config).to.include({ dataDir: join(folder, 'data'), clusterSecret: 'sixteen characters' });
+  });
+
+  const mistakes: ReadonlyArray<[text: string, complaint: string, environment?: NodeJS.ProcessEnv]> = [
+    ['apiPort: 1\nbrokerLsit: a', 'line 2: unknown option "brokerLsit"; did you mean brokerList?'],
+    ['API_PORT: 1', 'did you mean apiPort?'],
+    [
+      'tables:\n  a:\n    readonly: true',
+      'line 3: table "a" has the unknown setting "readonly"; did you mean readOnly?',
+    ],
+    ['tables:\n  a:\n    apiPort: 1', 'line 3: apiPort is the same for all tables'],
+    ['\napiPort: 1e3', 'line 2: apiPort is "1e3": expected integer', { API_PORT: '1' }],
+    ['apiPort: [1]', 'line 1: apiPort has a list: expected a single value'],
+    ['tables:\n  a:\n    topic:', 'line 3: topic has no value'],
+    ['tables:\n\ta:', 'line 2: YAML does not allow tabs'],
+    ['{"tables": {"a": {}', 'line 1: '],
+    ['# nothing yet', 'the file has no value'],
+    ['apiPort:1\ntables: { a }', 'line 1: expected "name: value"'],
+    ['tables: {}', 'line 1: tables is empty'],
+    ['tables: [a]', 'line 1: tables has a list'],
+    ['tables:\n  a:\n  a:', 'line 3: "a" is there twice'],
+    ['tables:\n  a b:', 'line 2: a table cannot be named "a b"'],
+    ['tables:\n  ..:', 'line 2: a table cannot be named ".."'],
+    ['tables:\n  a: b', 'write "a: { topic: TOPIC }"'],
+    ['tables:\n  a:\n  b: { topic: a }', 'line 3: table "b" has topic "a", which table "a" has too'],
+    ['tables:\n  a:\n  a-members:', 'line 3: table "a-members" has topic', { PEERS: 'a:1' }],
+    ['tables:\n  a: { valueFormat: registry }', 'line 2: valueFormat is "registry": set SCHEMA_REGISTRY_URL'],
+    ['tables:\n  a: { readOnly: false }', 'line 2: table "a" cannot be writable', { READ_ONLY: 'true' }],
+    ['tables: { a }', 'KAFKA_TOPIC (or --kafka-topic) and the tables in', { KAFKA_TOPIC: 'a' }],
+    ['tables: { a }\nkafkaTopic: a', 'line 2: kafkaTopic and tables both'],
+    ['tables: { a: { topic: t } }', 'KEY_FORMAT has a format for "t"', { KEY_FORMAT: 't:int' }],
+    ['tables: { prices }\ndefaultTable: price', 'does not name; did you mean prices?'],
+    ['kafkaSaslPassword: a\nkafkaSaslPasswordFile: b', 'line 1: kafkaSaslPassword and kafkaSaslPasswordFile are both'],
+  ];
+  for (const [text, complaint, environment] of mistakes) {
+    it(`is refused with ${JSON.stringify(text)}`, () => {
+      expect(() => configOf(text, environment)).to.throw(FatalError, complaint);
+    });
+  }
+
+  it('shows no secret in an error', () => {
+    const values = [
+      'hunter2',
+      '!hunter2',
+      '*hunter2',
+      '@hunter2',
+      '"\\hunter2"',
+      '"a"hunter2',
+      '|hunter2',
+      'a: hunter2',
+      '[hunter2',
+      '>hunter2',
+      '!a!hunter2 b',
+    ];
+    for (const text of [...values.map((value) => `clusterSecret: ${value}`), '{ clusterSecret:hunter2 }']) {
+      expect(() => configOf(text), text).to.throw(FatalError, /^(?!.*unter2).*line 1: /s);
+    }
+  });
+
+  it('has a JSON Schema with every option, which accepts the example and refuses mistakes', () => {
+    expect([...fileOptions.keys()]).to.include.members(Object.keys(options).filter((name) => name !== 'configFile'));
+    const isValid = new Ajv({ allowUnionTypes: true }).compile(configSchema());
+    expect(isValid(parse(example))).to.equal(true);
+    const wrong = ['apiPrt: 1', 'apiPort: a', 'tables: {}', 'tables: { a: { keyFormat: jsn } }', 'tables: { a b }'];
+    expect(wrong.filter((text) => isValid(parse(text)))).to.deep.equal([]);
+  });
+
+  it('reaches other commands, and the renewal of secrets', async () => {
+    const secret = join(folder, 'password');
+    writeFileSync(secret, 'first');
+    const kafka = 'brokerList: k\nkafkaSaslMechanism: plain\nkafkaSaslUsername: ana\nkafkaSaslPasswordFile: password';
+    writeFileSync(path, `${kafka}\nschemaRegistryUrl: http://localhost:1\nschemaRegistryTokenFile: password`);
+    let connection: KafkaConnection | undefined;
+    const tool = kafkaCommand({
+      path: ['tool'],
+      summary: '',
+      flags: {},
+      async run(input) {
+        connection = input.connection;
+      },
+    });
+    await run(['tool', '--config-file', path], {}, [tool]);
+    const { variables } = readWithFile(options, [], { CONFIG_FILE: path });
+    const registry = renewedRegistry(variables, { info() {}, error: expect.fail });
+    expect(connection!.brokers).to.deep.equal(['k:9092']);
+    writeFileSync(secret, 'second');
+    await Promise.resolve();
+    expect({ ...connection!.sasl }).to.include({ username: 'ana', password: 'second' });
+    expect(registry.token).to.equal('second');
+  });
+
+  it('lets a secret in a file that a variable names win, also at its renewal', () => {
+    writeFileSync(join(folder, 'token'), 'of-variable');
+    writeFileSync(path, 'schemaRegistryUrl: http://localhost:1\nschemaRegistryToken: of-file');
+    const environment = { CONFIG_FILE: path, SCHEMA_REGISTRY_TOKEN_FILE: join(folder, 'token') };
+    const { variables } = readWithFile(options, [], environment);
+    expect(renewedRegistry(variables, { info() {}, error: expect.fail }).token).to.equal('of-variable');
+  });
+
+  it('is explained by "config check", without secrets', async () => {
+    const lines = ['apiPort: 1', 'clusterSecret: hunter2hunter2hunter2', 'brokerGroupDelayMs: 5', 'tables:', '  a:'];
+    writeFileSync(path, [...lines, '    readOnly: yes'].join('\n'));
+    const { code, stdout } = await run(['config', 'check', path, '--key-format=int'], { API_PORT: '2' });
+    expect(code).to.equal(0);
+    expect(stdout.replace(/ +/g, ' ').split('\n')).to.include.members([
+      'apiPort 2 API_PORT',
+      'clusterSecret (hidden) FILE, line 2',
+      'a topic a FILE, line 5',
+      'a readOnly true FILE, line 6',
+      'a keyFormat int --key-format',
+      'FILE, line 1: apiPort is not used: a flag or a variable wins over it.',
+      'FILE, line 3: brokerGroupDelayMs is not used: only "bitacora broker" has this option.',
+    ]);
+    const all = await run(['config', 'check', '--all', '--json'], { CONFIG_FILE: path });
+    expect(JSON.parse(all.stdout).options).to.deep.include({ name: 'logLevel', value: 'info', source: 'default' });
+    expect(stdout + all.stdout).not.to.include('hunter2');
+    expect(await run(['config', 'check', path], { AVRO_PORT: '1' })).to.include({ code: 1, stdout: '' });
+  });
+
+  it('has its issuers listed by "config check"', async () => {
+    const issuers = 'a: { url: https://a.test, audience: x }, b: { url: "b:hunter2@b", audience: y, keysFile: k }';
+    writeFileSync(path, `accessFile: access.txt\nissuers: { ${issuers} }`);
+    expect((await run(['config', 'check', path])).stdout.replace(/ +/g, ' ').split('\n')).to.include.members([
+      'a https://a.test x discovery',
+      `b (hidden) y ${join(folder, 'k')}`,
+    ]);
+    const { stdout } = await run(['config', 'check', path, '--json']);
+    expect(JSON.parse(stdout).issuers).to.have.length(2);
+  });
+
+  it('has its access file checked by "config check", which passes if that file is missing', async () => {
+    const lines = ['accessFile: access.txt', 'issuers: { a: { url: https://a.test, audience: x } }', 'tables: { t: }'];
+    writeFileSync(path, [...lines, 'views: { mine: { table: t, fields: [id] } }'].join('\n'));
+    const missing = await run(['config', 'check', path]);
+    expect(missing.code).to.equal(0);
+    expect(missing.stdout).to.include('ACCESS_FILE was not checked');
+    writeFileSync(join(folder, 'access.txt'), 'users jwt:a/sub read:t read:mine read:nine');
+    const { code, stdout } = await run(['config', 'check', path]);
+    expect([code, stdout.match(/\w+(?=", which is no table)/g)]).to.deep.equal([0, ['nine']]);
+    writeFileSync(join(folder, 'access.txt'), 'users jwt:a/sub write:t/{sub}');
+    const wrong = await run(['config', 'check', path]);
+    expect(wrong).to.include({ code: 1, stdout: '' });
+    expect(wrong.notes.join()).to.match(/line 1: .*put a separator/);
+  });
+
+  it('fails "config check" whenever the start would refuse it or a file that it names', async () => {
+    const wrong = join(folder, 'wrong.txt');
+    writeFileSync(wrong, 'app HASH_OF_APP read');
+    writeFileSync(join(folder, 'access.txt'), '');
+    const issuers = 'issuers: { a: { url: https://a.test, audience: x, keysFile: wrong.txt } }';
+    const mistakes = {
+      'accessFile: wrong.txt': /ACCESS_FILE .*line 1/,
+      'apiTlsCertFile: wrong.txt\napiTlsKeyFile: wrong.txt': /API_TLS_KEY_FILE cannot be used/,
+      [`accessFile: access.txt\n${issuers}`]: /keysFile of issuer "a" cannot be used/,
+      'kafkaSslCertFile: wrong.txt\nkafkaSslKeyFile: wrong.txt': /KAFKA_SSL_CERT_FILE/,
+      'redisPort: 8082': /API_PORT and REDIS_PORT are both 8082/,
+      'redisPort: 5000\nsqlPort: 5000': /REDIS_PORT and BITACORA_SQL_PORT are both 5000/,
+    };
+    for (const [text, complaint] of Object.entries(mistakes)) {
+      writeFileSync(path, text);
+      const { code, stdout, notes } = await run(['config', 'check', path]);
+      expect({ code, stdout }, text).to.deep.equal({ code: 1, stdout: '' });
+      expect(notes.join()).to.match(complaint);
+    }
+  });
+
+  it('is not called valid by "config check" if a file is missing, and then fails with --strict', async () => {
+    writeFileSync(path, 'apiTlsCertFile: gone.pem\napiTlsKeyFile: gone.key');
+    const { code, stdout } = await run(['config', 'check', path]);
+    expect(code).to.equal(0);
+    expect(stdout).to.include('API_TLS_KEY_FILE was not checked').and.include('valid as far as they were checked');
+    expect(await run(['config', 'check', path, '--strict'])).to.include({ code: 1, stdout: '' });
+  });
+
+  it('has its views listed by "config check", which warns if no index leads to a claim', async () => {
+    const view = (where: string): string => `{ table: t, where: { ${where} }, fields: [id, total] }`;
+    const views = { a: 'firm: { $claim: firm }', b: 'paid: true, firm: { $claim: firm }', c: 'total: 1' };
+    const lines = Object.entries(views).map(([name, where]) => `  ${name}: ${view(where)}`);
+    writeFileSync(path, ['tables: { t: { indexes: [[paid, firm]] } }', 'views:', ...lines].join('\n'));
+    const warning =
+      'Queries of view "a" may read all rows of table "t". Check the spelling of "firm", and give the table an index that begins with it.';
+    const { stdout } = await run(['config', 'check', path]);
+    expect(stdout.replace(/ +/g, ' ').split('\n')).to.include.members(['a t firm id,total none', warning]);
+    expect(JSON.parse((await run(['config', 'check', path, '--json'])).stdout).warnings).to.deep.equal([warning]);
+  });
+
+  it('shows no secret that stands in the wrong place', async () => {
+    const values = [
+      'SASL_SSL://ana:hunter2@k:9092',
+      'ana:hunter2@k:9092',
+      'https://k/?t=hunter2',
+      'x clusterSecret=hunter2',
+    ];
+    const lines = [
+      ...[...fileOptions.keys()].flatMap((name) => [
+        ...values.map((value) => `${name}: ${value}`),
+        `${name}: x\n  kafkaSaslPassword hunter2`,
+      ]),
+      ...[
+        'kafkaSaslPassword hunter2',
+        'kafkaSaslPassword hunter2: x',
+        'sasl.password=hunter2: x',
+        '{clusterSecret hunter2}',
+      ],
+      ...[
+        'kafkaSaslPassword:hunter2',
+        'kafkaSaslPassword = hunter2',
+        'tables:\n  a:\n    topic: a\n      clusterSecret hunter2',
+      ],
+      ...['tables:\n  clusterSecret hunter2:', 'tables:\n  a: {clusterSecret hunter2}', 'kafkaSaslPassword: |hunter2'],
+    ];
+    const shown: string[] = [];
+    for (const line of lines) {
+      writeFileSync(path, `${line}\n`);
+      const printed = JSON.stringify(await run(['config', 'check', path]));
+      if (printed.includes('hunter2')) shown.push(printed);
+    }
+    expect(shown, shown.join('\n')).to.deep.equal([]);
+  });
+
+  describe('while a node runs', () => {
+    /** Returns a function that saves a text, lets the node read the file, and returns what that caused. */
+    function watching(
+      first: string,
+      refusal?: string,
+    ): (text: string | undefined, reads?: number) => Promise<string[]> {
+      const events: string[] = [];
+      const log = (level: string) => (line: string) => void events.push(`${level}: ${line.replace(path, 'FILE')}`);
+      const logger = { info() {}, warn: log('warn'), error: log('error') } as unknown as Logger;
+      let check: () => void;
+      let onChecked = (): void => {};
+      const clock: Clock = Object.assign(new FakeClock(), {
+        after(_delayMs: number, callback: () => void) {
+          check = callback;
+          onChecked();
+          return () => {};
+        },
+      });
+      configOf(first).tableSource!.watch(clock, logger, (tables) => {
+        if (namesOf(tables).includes('refused')) throw new FatalError(refusal!);
+        events.push(tables.map(({ name, topic, valueFormat }) => `${name}=${topic}/${valueFormat}`).join());
+      });
+      return async (text, reads = 2) => {
+        if (text === undefined) rmSync(path);
+        else writeFileSync(path, text);
+        for (let read = 0; read < reads; read += 1) {
+          await new Promise<void>((resolve) => {
+            onChecked = resolve;
+            check();
+          });
+        }
+        return events.splice(0);
+      };
+    }
+
+    const refused = 'error: CONFIG_FILE has changed but cannot be used, so the node goes on as before: ';
+
+    it('passes on new tables, but neither a comment nor what one read finds', async () => {
+      const save = watching('tables: { a }\n');
+      expect(await save('tables: { a } # note\n')).to.deep.equal([]);
+      expect(await save('tables: { a, b }\n', 1)).to.deep.equal([]);
+      expect(await save('tables: { a: { topic: t }, c }\n')).to.deep.equal(['a=t/auto,c=c/auto']);
+      expect(await save('tables: { a }\n')).to.deep.equal(['a=a/auto']);
+    });
+
+    it('says once why a file changes nothing, and accepts the next one', async () => {
+      const save = watching('tables: { a }\n', 'no room');
+      const faults: ReadonlyArray<[string | undefined, string]> = [
+        ['tables: { a: { topik: t } }\n', 'FILE, line 1: table "a" has the unknown setting'],
+        [undefined, 'ENOENT'],
+        ['', 'CONFIG_FILE is "FILE", but that file is empty'],
+        ['apiPort: 1\n', 'FILE has no tables'],
+        ['tables: { a, b }\nreplicas: 2\n', 'REPLICAS is set, but SHARD is not'],
+        ['tables:\n  a:\n    topic: a-20', 'FILE ends in the middle of a line'],
+        ['tables: { a, refused }\n', 'no room'],
+      ];
+      for (const [text, fault] of faults) {
+        const events = await save(text, 4);
+        expect(events, fault).to.have.length(1);
+        expect(events[0]).to.include(refused + fault);
+      }
+      expect(await save('tables: { a, b }\n')).to.deep.equal(['a=a/auto,b=b/auto']);
+    });
+
+    for (const whole of ['tables:\n  a:\n    topic: t\n  b:\n...', '{"tables": {"a": {"topic": "t"}, "b": {}}}']) {
+      it(`accepts no first part of ${JSON.stringify(whole)}`, async () => {
+        const save = watching(`${whole}\n`);
+        for (let length = 0; length < whole.length; length += 1) {
+          for (const event of await save(whole.slice(0, length))) expect(event).to.include(refused);
+        }
+        expect(await save(whole.replace('b:', 'c:').replace('"b"', '"c"'))).to.deep.equal(['a=t/auto,c=c/auto']);
+      });
+    }
+
+    it('keeps other options, and names those that need a restart', async () => {
+      const save = watching('apiPort: 1\ntables: { a }\n');
+      expect(await save('valueFormat: json\ntables: { a, b }\n')).to.deep.equal([
+        'a=a/auto,b=b/auto',
+        'warn: CONFIG_FILE has changes that need a restart of the node: apiPort, valueFormat',
+      ]);
+    });
+
+    it('needs a restart to go from KAFKA_TOPIC to tables', async () => {
+      expect(await watching('kafkaTopic: a\n')('tables: { a, b }\n')).to.deep.equal([
+        'warn: CONFIG_FILE has changes that need a restart of the node: tables',
+      ]);
+    });
+
+    it('warns if another table becomes the default, and keeps DEFAULT_TABLE', async () => {
+      expect((await watching('tables: { b }\n')('tables: { a, b }\n'))[1]).to.include('now go to "a" instead of "b"');
+      const save = watching('defaultTable: b\ntables: { b }\n');
+      expect(await save('defaultTable: b\ntables: { a, b }\n')).to.deep.equal(['b=b/auto,a=a/auto']);
+      expect((await save('defaultTable: a\ntables: { a }\n'))[0]).to.include(`${refused}DEFAULT_TABLE is "b"`);
+    });
+  });
+});

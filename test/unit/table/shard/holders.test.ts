@@ -1,0 +1,57 @@
+import { expect } from 'chai';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
+import type { Holder, HolderAnswer } from '../../../../src/table/peers.ts';
+import { Holders, type HoldersOptions } from '../../../../src/table/read/holders.ts';
+import { Shard } from '../../../../src/table/shard.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+
+const empty: HolderAnswer = { partitions: 1, positions: [0], owners: [], copies: [], keys: [], after: undefined };
+const tooSlow = new BitacoraError('query_too_slow', 'Add an index.');
+const never = new Promise<never>(() => {});
+
+describe('a query for a partition that two other nodes keep', () => {
+  /** The first node ends the query with `outcome` after `afterMs`. Returns the result, and the nodes that got the query. */
+  async function run(outcome: HolderAnswer | BitacoraError, afterMs: number, wellForMs = Number.POSITIVE_INFINITY) {
+    const clock = new FakeClock();
+    const wellUntilMs = clock.monotonicMs() + wellForMs;
+    const asked: number[] = [];
+    const nodes = [0, 1].map(
+      (i): Holder => ({
+        ...{ shard: new Shard(i, 2, 2), areHomesKept: true, isLeftAlone: false },
+        hold: async ({ query }) => {
+          if (query !== undefined) asked.push(i);
+          if (i === 1) return empty;
+          if (query === undefined) return clock.monotonicMs() < wellUntilMs ? empty : never;
+          return new Promise((resolve) => clock.after(afterMs, () => resolve(outcome)));
+        },
+      }),
+    );
+    const holders = new Holders({
+      ...{ shard: new Shard(0, 1, 0), readTimeoutMs: 5_000, clock },
+      peers: { timeoutMs: 250, holders: () => nodes },
+      replica: { topic: { topic: 't' }, memoryName: 't' },
+    } as unknown as HoldersOptions);
+    const query = { where: '{}', prefixes: [] };
+    const shares = holders.ask([0], { consistency: { level: 'linearizable' } }, (send) => send({ query }));
+    for (let ms = 0; ms < 5_000; ms += 250) await clock.pass(250);
+    return { answer: (await shares)[0]!.answer, asked };
+  }
+
+  it('is sent once, however long a node that is well works on it', async () => {
+    expect(await run(empty, 4_000)).to.deep.equal({ answer: empty, asked: [0] });
+  });
+
+  it('is not sent again if it was too slow', async () => {
+    expect(await run(tooSlow, 100)).to.deep.equal({ answer: tooSlow, asked: [0] });
+  });
+
+  it('goes to the second node if the first cannot answer', async () => {
+    expect(await run(new BitacoraError('not_caught_up', 'Wait.'), 100)).to.deep.equal({ answer: empty, asked: [0, 1] });
+  });
+
+  for (const wellForMs of [0, 2_000]) {
+    it(`goes to the second node if the first falls silent after ${wellForMs} ms`, async () => {
+      expect(await run(tooSlow, 60_000, wellForMs)).to.deep.equal({ answer: empty, asked: [0, 1] });
+    });
+  }
+});
