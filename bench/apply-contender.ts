@@ -6,8 +6,8 @@ import { keyAt } from './keys.ts';
 import { sampleDigest } from './sample-digest.ts';
 
 /**
- * What was fetched is in memory, as a broker would have sent it, and is checked, walked and, if wanted, applied to a store that is
- * empty at first.
+ * What was fetched is in memory, as a broker would have sent it, and is checked, walked and, if wanted, applied to a
+ * store that is empty at first.
  */
 export interface ApplyTask {
   readonly work: 'walk' | 'apply' | 'apply, ordered';

@@ -6,9 +6,9 @@ import { taskOf, tell } from './contender.ts';
 import { keyAt } from './keys.ts';
 
 /**
- * Who calls, from a process of its own: bitacora's client over one connection; one connection that sends calls which were made
- * before and reads of the answers only that they are there; HTTP, likewise, with one connection for each request in flight; or
- * undici, an HTTP client that makes sense of answers as ours does, with as many connections.
+ * Who calls, from a process of its own: bitacora's client over one connection; one connection that sends calls which
+ * were made before and reads of the answers only that they are there; HTTP, likewise, with one connection for each
+ * request in flight; or undici, an HTTP client that makes sense of answers as ours does, with as many connections.
  */
 export interface AvroLoadTask {
   readonly via: 'client' | 'prepared calls' | 'http' | 'http client';

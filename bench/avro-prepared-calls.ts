@@ -16,9 +16,9 @@ const patienceMs = 5_000;
 const headBytes = 12;
 
 /**
- * Calls of `get` on one connection that cost the caller next to nothing, so that the server is what is measured: they were made
- * before, and leave in one write as soon as answers come, one for each. Of an answer it is only looked at which call it is for
- * and whether it is an error. All must have the length of the first.
+ * Calls of `get` on one connection that cost the caller next to nothing, so that the server is what is measured: they
+ * were made before, and leave in one write as soon as answers come, one for each. Of an answer it is only looked at
+ * which call it is for and whether it is an error. All must have the length of the first.
  */
 export async function preparedCalls(
   options: PreparedCallsOptions,

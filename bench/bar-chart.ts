@@ -11,8 +11,10 @@ export interface Bar {
 }
 
 const width = 800;
-const [left, right] = [190, 40];
-const [top, bottom] = [52, 14];
+const left = 190;
+const right = 40;
+const top = 52;
+const bottom = 14;
 const titleHeight = 24;
 const rowHeight = 18;
 const barHeight = 12;
@@ -41,11 +43,16 @@ text { fill: #1f2328 }
 }
 `;
 
-/** Ratios as bars over a logarithmic axis. They begin at 1: to the right bitacora is better, to the left the other program. */
+/**
+ * Ratios as bars over a logarithmic axis. They begin at 1: to the right bitacora is better, to the left the other
+ * program.
+ */
 export function barChart(groups: readonly BarGroup[]): string {
   const ticks = ticksFor(groups.flatMap(({ bars }) => bars.map(({ ratio }) => ratio)));
-  const [least, most] = [Math.log(ticks.at(0)!), Math.log(ticks.at(-1)!)];
-  const [start, end] = [left + labelWidth, width - right - labelWidth];
+  const least = Math.log(ticks.at(0)!);
+  const most = Math.log(ticks.at(-1)!);
+  const start = left + labelWidth;
+  const end = width - right - labelWidth;
   const xOf = (ratio: number): number => tenths(start + ((end - start) * (Math.log(ratio) - least)) / (most - least));
   const parts: string[] = [];
   let y = top;
@@ -80,7 +87,8 @@ export function barChart(groups: readonly BarGroup[]): string {
 
 /** Round numbers around all ratios and 1. */
 export function ticksFor(ratios: readonly number[]): number[] {
-  const [least, most] = [Math.min(0.5, ...ratios), Math.max(2, ...ratios)];
+  const least = Math.min(0.5, ...ratios);
+  const most = Math.max(2, ...ratios);
   const powers = Array.from({ length: 13 }, (_, i) => i - 6);
   const all = powers.flatMap((power) => [1, 2, 5].map((digit) => Number(`${digit}e${power}`)));
   const first = all.findLastIndex((tick) => tick <= least);
@@ -89,7 +97,8 @@ export function ticksFor(ratios: readonly number[]): number[] {
 }
 
 function barSvg({ name, ratio, label }: Bar, y: number, xOf: (ratio: number) => number): string {
-  const [one, end] = [xOf(1), xOf(ratio)];
+  const one = xOf(1);
+  const end = xOf(ratio);
   const isAbove = ratio >= 1;
   const baseline = y + barHeight - 2;
   return [

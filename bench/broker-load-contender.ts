@@ -6,7 +6,10 @@ import { produceApi } from '../src/kafka/protocol/messages/produce.ts';
 import { writeBatch } from '../src/kafka/protocol/record-batch.ts';
 import { taskOf, tell } from './contender.ts';
 
-/** A producer and a consumer that cost far less than any broker: requests are made once, and only the start of a response is read. */
+/**
+ * A producer and a consumer that cost far less than any broker: requests are made once, and only the start of a
+ * response is read.
+ */
 export interface BrokerLoadTask {
   readonly port: number;
   /** With one partition, to which nobody else writes. */
@@ -28,12 +31,18 @@ export interface BrokerLoadResult {
 
 interface Load {
   start(): void;
-  /** Takes what has arrived, and sends the next requests unless the time is over. Returns whether responses are still to come. */
+  /**
+   * Takes what has arrived, and sends the next requests unless the time is over. Returns whether responses are still to
+   * come.
+   */
   take(bytes: Buffer, isOver: boolean): boolean;
   readonly records: number;
 }
 
-/** Defaults of Kafka's Java clients: batch.size, max.in.flight.requests.per.connection, fetch.max.bytes, max.partition.fetch.bytes. */
+/**
+ * Defaults of Kafka's Java clients: batch.size, max.in.flight.requests.per.connection, fetch.max.bytes,
+ * max.partition.fetch.bytes.
+ */
 const batchBytesMax = 16_384;
 const inFlight = 5;
 const fetchBytesMax = 50 * 1024 * 1024;
@@ -71,7 +80,8 @@ function producer(socket: Socket): Load {
   const several = Buffer.concat(Array.from({ length: inFlight }, () => request));
   // Correlation id, tags, one topic with its name, one partition with its index.
   const errorAt = lengthBytes + 4 + 1 + 1 + (1 + topic.length) + 1 + 4;
-  let [sent, received] = [0, 0];
+  let sent = 0;
+  let received = 0;
   const send = (count: number): void => {
     sent += count;
     socket.write(several.subarray(0, count * request.length));
@@ -112,8 +122,10 @@ function consumer(socket: Socket): Load {
   // Error, three offsets, no aborted transactions, preferred replica.
   const recordBytesAt = errorAt + 2 + 3 * 8 + 4 + 4;
   const head = Buffer.alloc(recordBytesAt + 4 + 8);
-  let [arrived, expected] = [0, 0];
-  let [offset, records] = [0, 0];
+  let arrived = 0;
+  let expected = 0;
+  let offset = 0;
+  let records = 0;
   const begin = (): void => {
     const error = head.readInt16BE(errorAt);
     const baseOffset = Number(head.readBigInt64BE(recordBytesAt + 4));

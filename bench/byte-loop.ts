@@ -11,9 +11,15 @@ export interface ByteLoad {
   /** Whole requests of one connection, ready to send, round and round. */
   readonly requestsOf: (connection: number) => readonly Buffer[];
   readonly greetingOf?: (connection: number) => Greeting;
-  /** Whether who measures is never asleep, lest each answer has to wake it: not where a third process needs the processors. */
+  /**
+   * Whether who measures is never asleep, lest each answer has to wake it: not where a third process needs the
+   * processors.
+   */
   readonly staysAwake: boolean;
-  /** Where the answer that begins at `start` ends; -1: it is not all in `bytes[start, end)`. Throws when it is not what was asked for. */
+  /**
+   * Where the answer that begins at `start` ends; -1: it is not all in `bytes[start, end)`. Throws when it is not what
+   * was asked for.
+   */
   readonly answerEnd: (bytes: Buffer, start: number, end: number) => number;
 }
 
@@ -31,7 +37,9 @@ const lengthMark = Buffer.from('\r\nContent-Length: ');
 const firstOfSuccess = '2'.charCodeAt(0);
 const statusAt = 'HTTP/1.1 '.length;
 
-/** An answer of HTTP that says how long it is, in the letters that Node.js writes it with; anything but success throws. */
+/**
+ * An answer of HTTP that says how long it is, in the letters that Node.js writes it with; anything but success throws.
+ */
 export function httpAnswerEnd(bytes: Buffer, start: number, end: number): number {
   const headEnd = bytes.indexOf(headEndMark, start) + headEndMark.length;
   if (headEnd < headEndMark.length || headEnd > end) return -1;
@@ -50,8 +58,9 @@ const patienceMs = 10_000;
 const inputBytes = 256 * 1024;
 
 /**
- * Sends requests of any protocol over TCP, as many on the way at a time as wanted, until the time is over. As `closedLoop` it costs
- * less than what it is pointed at, but finds the end of each answer, so that answers may differ in length.
+ * Sends requests of any protocol over TCP, as many on the way at a time as wanted, until the time is over. As
+ * `closedLoop` it costs less than what it is pointed at, but finds the end of each answer, so that answers may differ
+ * in length.
  */
 export async function byteLoop(load: ByteLoad): Promise<LoadResult> {
   const { connections, inFlight, durationMs, requestsOf } = load;
@@ -70,7 +79,8 @@ export async function byteLoop(load: ByteLoad): Promise<LoadResult> {
     new Promise((resolve) => {
       const requests = requestsOf(index);
       let next = 0;
-      let [sent, done] = [0, 0];
+      let sent = 0;
+      let done = 0;
       const sentMs = new Float64Array(inFlight);
       const input = Buffer.allocUnsafe(inputBytes);
       let filled = 0;
@@ -89,7 +99,8 @@ export async function byteLoop(load: ByteLoad): Promise<LoadResult> {
         chunk.copy(input, filled);
         filled += chunk.length;
         const nowMs = performance.now();
-        let [at, free] = [0, 0];
+        let at = 0;
+        let free = 0;
         try {
           while (at < filled) {
             const end = load.answerEnd(input, at, filled);

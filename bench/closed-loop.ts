@@ -20,9 +20,9 @@ const longestUs = 1_000_000;
 const patienceMs = 5_000;
 
 /**
- * Sends requests over keep-alive connections, one outstanding on each, until the time is over. Made to cost less than any server
- * it is pointed at: requests are prepared, nothing is parsed. All responses must have the length of the first and begin like it; a
- * response is over when that many bytes have come.
+ * Sends requests over keep-alive connections, one outstanding on each, until the time is over. Made to cost less than
+ * any server it is pointed at: requests are prepared, nothing is parsed. All responses must have the length of the
+ * first and begin like it; a response is over when that many bytes have come.
  */
 export async function closedLoop(options: LoadOptions): Promise<LoadResult> {
   const { port, connections, durationMs, requests } = options;
@@ -52,8 +52,9 @@ export async function closedLoop(options: LoadOptions): Promise<LoadResult> {
       socket.write(requests[next]!);
     };
     const onBytes = (count: number): boolean => {
-      if (missing === responseBytes && !begins(input, count, statusDigit))
+      if (missing === responseBytes && !begins(input, count, statusDigit)) {
         fail(new Error('a response had another status'));
+      }
       missing -= count;
       if (missing > 0) return true;
       if (missing < 0) fail(new Error('a response was longer than the first one'));
@@ -135,8 +136,9 @@ export async function firstResponse(
       const head = received.toString('latin1', 0, headEnd);
       const announced = Number(/^content-length: (\d+)\r$/im.exec(head)?.[1]);
       const bodyBytes = request.toString('latin1', 0, 5) === 'HEAD ' ? 0 : announced;
-      if (!/^HTTP\/1\.1 (200|404) /.test(head) || Number.isNaN(announced))
+      if (!/^HTTP\/1\.1 (200|404) /.test(head) || Number.isNaN(announced)) {
         throw new Error(`unexpected answer: ${head}`);
+      }
       if (received.length >= headEnd + bodyBytes) return { head, body: received.subarray(headEnd), bodyBytes };
     }
   } finally {

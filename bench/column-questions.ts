@@ -59,7 +59,10 @@ export function groupOf(brand?: string): ColumnQuestion {
   };
 }
 
-/** Each database returns whole products. Only brands and prices are compared, because equal prices may come in any order. */
+/**
+ * Each database returns whole products. Only brands and prices are compared, because equal prices may come in any
+ * order.
+ */
 export function topOf(brand: string): ColumnQuestion {
   return {
     body: { where: { brand }, sort: ['-price'], limit: topLimit },

@@ -105,7 +105,8 @@ async function compare({ title, questions, formats, aims }: Load, time: Time): P
   for (const name of [...formats, ...others]) {
     let asked = 0;
     runs[name] = async () => {
-      const [endMs, first] = [performance.now() + roundMs, asked];
+      const endMs = performance.now() + roundMs;
+      const first = asked;
       let totalMs = 0;
       do totalMs += await time(name, questions[asked++ % questions.length]!);
       while (performance.now() < endMs);
@@ -160,8 +161,9 @@ export async function rowsAt(node: ProductNode, body: object): Promise<Rows> {
   for (;;) {
     const { status, text } = await ask(node, 'POST', '/rpc/query', { body: JSON.stringify(body), agent });
     if (status === 200) return rowsIn(JSON.parse(text) as QueryAnswer);
-    if (!text.includes('query_too_slow') || performance.now() > deadlineMs)
+    if (!text.includes('query_too_slow') || performance.now() > deadlineMs) {
       throw new Error(`${JSON.stringify(body)}: ${text}`);
+    }
   }
 }
 
@@ -177,8 +179,9 @@ export async function whenBuilt(node: ProductNode): Promise<void> {
 }
 
 /**
- * Warms the node up, and checks that its columns follow writes. Returns functions that run one round and give its writes per second:
- * with five columns and a query each second, with those columns and no query, and without columns. They change the products, and drop the indexes.
+ * Warms the node up, and checks that its columns follow writes. Returns functions that run one round and give its
+ * writes per second: with five columns and a query each second, with those columns and no query, and without columns.
+ * They change the products, and drop the indexes.
  */
 export async function columnWriteRounds(
   node: ProductNode,

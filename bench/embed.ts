@@ -35,7 +35,8 @@ export const embed: Bench = {
     const filled = await filledTopic(kafka, await javaStreams(), { records: million, partitions: 1, codec: 'none' });
     const task: EmbedTask = { brokerList: kafka.brokerList, topic: filled.topic, records: million };
     const gets = await askOnce<readonly EmbedFigures[]>('embed-contender.ts', task, withinMs, profileFolder);
-    const [tableGets, mapGets] = [gets.map((each) => each.tableGets), gets.map((each) => each.mapGets)];
+    const tableGets = gets.map((each) => each.tableGets);
+    const mapGets = gets.map((each) => each.mapGets);
 
     const place = { topic: freshTopicName('orders'), partitions };
     await createTopic(kafka, place.topic, { partitions });

@@ -31,7 +31,10 @@ export const explore: Bench = {
   },
 };
 
-/** Fills a topic, and searches it with `kcat | jq` and with each build. Each operator gets a new process. The aims and `$search`, which the releases lack, are only for `current`. */
+/**
+ * Fills a topic, and searches it with `kcat | jq` and with each build. Each operator gets a new process. The aims and
+ * `$search`, which the releases lack, are only for `current`.
+ */
 export async function exploreMeasures(
   kafka: BenchContext['kafka'],
   builds: Readonly<Record<string, Build>>,
@@ -57,8 +60,9 @@ export async function exploreMeasures(
     const { result, ms } = await timed(() => searchWithTools(broker.brokerList, topic, words[0]));
     check(result, 0, records);
     tools.push(ms);
-    for (const { build, filter, times } of contenders)
+    for (const { build, filter, times } of contenders) {
       times.push(await measure(build, filter, broker.brokerList, topic, records));
+    }
   }
   await deleteTopic(broker, topic);
   const row = (what: string, each: number[]): Measure => ({
@@ -134,7 +138,8 @@ async function measure(
       check(result, word, records);
       return ms;
     };
-    const [first, second] = [await searchMs(0), await searchMs(1)];
+    const first = await searchMs(0);
+    const second = await searchMs(1);
     // A search that goes by keys may leave a column incomplete. A count passes over all rows.
     await explored.ask('POST', '/rpc/query', { where: filter(words[1]), count: true });
     const isBuilt = async () => (await explored.tables())[0]!.columns?.every(({ complete }) => complete) ?? true;

@@ -21,7 +21,9 @@ const host = '127.0.0.1';
 /** As the node has it, so that answers say the same. */
 const keepAliveTimeoutMs = 65_000;
 
-/** The least that node:http can do for the same answer; like the node, it reads the body of a POST before it answers. */
+/**
+ * The least that node:http can do for the same answer; like the node, it reads the body of a POST before it answers.
+ */
 function bareServer(headers: Record<string, string>, text: string): Server {
   const body = Buffer.from(text);
   const pairs = Object.entries(headers).flat();

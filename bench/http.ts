@@ -11,7 +11,9 @@ const roundMs = 1_200;
 const warmUpMs = 1_200;
 const startWithinMs = 20_000;
 const valueBytes = 100;
-/** As many keys, and only those of the second half are asked for: their offsets have five digits, so answers one length. */
+/**
+ * As many keys, and only those of the second half are asked for: their offsets have five digits, so answers one length.
+ */
 const keys = 20_000;
 const askedKeys = Array.from({ length: keys / 2 }, (_, i) => keyAt(keys / 2 + i));
 const batchKeys = 100;

@@ -36,7 +36,8 @@ export const importBench: Bench = {
       return (user + system) / 1_000;
     };
     const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-import-'));
-    const [original, copy] = [join(folder, 'original'), join(folder, 'copy')];
+    const original = join(folder, 'original');
+    const copy = join(folder, 'copy');
     const imports: number[] = [];
     const exports: number[] = [];
     try {

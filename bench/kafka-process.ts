@@ -12,15 +12,23 @@ import { serverSettings } from '../test/support/kafka/settings.ts';
 const host = '127.0.0.1';
 const startTimeoutMs = 60_000;
 
-/** As Kafka's own scripts start everything (`KAFKA_JVM_PERFORMANCE_OPTS` in kafka-run-class.sh): both compilers, and G1. */
+/**
+ * As Kafka's own scripts start everything (`KAFKA_JVM_PERFORMANCE_OPTS` in kafka-run-class.sh): both compilers, and G1.
+ */
 export const kafkaJvmFlags = [
-  ...['-server', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20', '-XX:InitiatingHeapOccupancyPercent=35'],
-  ...['-XX:+ExplicitGCInvokesConcurrent', '-Djava.awt.headless=true'],
+  '-server',
+  '-XX:+UseG1GC',
+  '-XX:MaxGCPauseMillis=20',
+  '-XX:InitiatingHeapOccupancyPercent=35',
+  '-XX:+ExplicitGCInvokesConcurrent',
+  '-Djava.awt.headless=true',
 ];
 /** `KAFKA_HEAP_OPTS` in kafka-server-start.sh. */
 const serverHeapFlags = ['-Xms1G', '-Xmx1G'];
 
-/** A Kafka server under the flags that its users run it with; the one that tests share is made to start quickly instead. */
+/**
+ * A Kafka server under the flags that its users run it with; the one that tests share is made to start quickly instead.
+ */
 export class KafkaProcess {
   readonly how = 'maven';
   readonly brokerList: string;

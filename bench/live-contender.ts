@@ -61,7 +61,9 @@ let lastN = 0;
 
 const queryOf = (room: number) => ({ where: { room }, sort: ['-n'], limit });
 
-/** A row that is news has a higher `n` than all before. It replaces the oldest row of the table, which was in any room. */
+/**
+ * A row that is news has a higher `n` than all before. It replaces the oldest row of the table, which was in any room.
+ */
 function rowOf(room: number, isNews = true): { key: string; value: Buffer } {
   lastN += 1;
   const value = { room, n: isNews ? lastN : -lastN, author: `user${lastN % 997}`, text: 't'.repeat(100) };
@@ -76,8 +78,9 @@ function hear(follower: Follower, line: string): void {
   results += 1;
   const writes = writesByRoom[follower.room]!;
   const nowMs = performance.now();
-  for (; follower.seen < writes.length && writes[follower.seen]!.n <= n; follower.seen += 1)
+  for (; follower.seen < writes.length && writes[follower.seen]!.n <= n; follower.seen += 1) {
     delaysMs.push(nowMs - writes[follower.seen]!.dueMs);
+  }
 }
 
 function follow(room: number): Follower {
@@ -102,7 +105,9 @@ async function liveSeconds(): Promise<number> {
   return Number(/^bitacora_live_seconds_total (.*)$/m.exec(await (await fetch(`${url}/metrics`)).text())![1]);
 }
 
-/** Once the writes have stopped, each client must have the result of a new query, and that must have the last writes. */
+/**
+ * Once the writes have stopped, each client must have the result of a new query, and that must have the last writes.
+ */
 async function checkResults(): Promise<void> {
   for (const [room, writes] of writesByRoom.entries()) {
     const response = await fetch(`${url}/rpc/query`, { method: 'POST', body: JSON.stringify(queryOf(room)) });
@@ -126,7 +131,8 @@ function percentile(values: readonly number[], part: number): number {
 
 /** Writes at a fixed rate, whether or not the node keeps up. */
 async function measure({ seconds, newsEvery, isUnchecked }: LiveRequest): Promise<LiveRound> {
-  [delaysMs, results] = [[], 0];
+  delaysMs = [];
+  results = 0;
   const secondsBefore = await liveSeconds();
   const startMs = performance.now();
   const acknowledged: Promise<number>[] = [];
@@ -145,9 +151,12 @@ async function measure({ seconds, newsEvery, isUnchecked }: LiveRequest): Promis
   await until(() => followers.every(({ room, seen }) => seen === writesByRoom[room]!.length), { what: 'all results' });
   if (!isUnchecked) await checkResults();
   return {
-    ...{ p50Ms: percentile(delaysMs, 0.5), p99Ms: percentile(delaysMs, 0.99) },
+    p50Ms: percentile(delaysMs, 0.5),
+    p99Ms: percentile(delaysMs, 0.99),
     writeP99Ms: percentile(writeDelaysMs, 0.99),
-    ...{ writesPerSecond: acknowledged.length / tookSeconds, resultsPerSecond: results / tookSeconds, share },
+    writesPerSecond: acknowledged.length / tookSeconds,
+    resultsPerSecond: results / tookSeconds,
+    share,
   };
 }
 

@@ -14,7 +14,10 @@ import { alternate, ratio } from './rounds.ts';
 const answerWithinMs = 180_000;
 const load = { clients: 1_000, queries: 100, rows: 100_000, writesPerSecond: 1_000 };
 const aim = { atMost: 100 };
-/** One client shows how long a look-up waits for the thread. Pipelines show how much of a busy thread is left for look-ups. */
+/**
+ * One client shows how long a look-up waits for the thread. Pipelines show how much of a busy thread is left for
+ * look-ups.
+ */
 const lookUpLoads = {
   'one client': { connections: 1, inFlight: 1 },
   pipelines: { connections: 8, inFlight: 32 },

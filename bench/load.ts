@@ -38,7 +38,8 @@ export const load: Bench = {
   async run({ kafka: start, quick, profileFolder }) {
     const kafka = await start();
     const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-'));
-    const [csv, records] = [join(folder, 'rows.csv'), join(folder, 'records.txt')];
+    const csv = join(folder, 'rows.csv');
+    const records = join(folder, 'records.txt');
     const setup = { kafka, program: [...profileFlags(profileFolder), ...current.program], rowCount: 1_000_000 };
     try {
       await writeCsv(csv, setup.rowCount);
@@ -85,9 +86,12 @@ export function loadThroughNode(setup: LoadSetup, csv: string): Promise<Run> {
   return measure(setup, { argv: () => ['load', csv, '--key', 'sku'], usesNode: true });
 }
 
-/** What `simple-batch.ts` saves a node. The member `dryRun` changes nothing, but leaves a body to the general parser. */
+/**
+ * What `simple-batch.ts` saves a node. The member `dryRun` changes nothing, but leaves a body to the general parser.
+ */
 async function batchParsers({ kafka, program }: LoadSetup): Promise<Measure[]> {
-  const [batches, batchRows] = [40, 1_000];
+  const batches = 40;
+  const batchRows = 1_000;
   const lists = Array.from({ length: batches }, (_, batch) => {
     const rows = Array.from({ length: batchRows }, (_, i) => rowAt(batch * batchRows + i));
     return JSON.stringify(rows.map((row) => ({ key: row.sku, value: JSON.stringify(row) })));
@@ -168,7 +172,8 @@ async function measure(
     const env = { PATH: process.env.PATH, BROKER_LIST: kafka.brokerList, BITACORA_URL: node?.url };
     const command = [process.execPath, '--import', reportUse, ...program, ...argv(topic)];
     const nodeUs = (): number => (node === undefined ? 0 : useOf(node.pid).processorUs);
-    const [startedMs, nodeUsBefore] = [performance.now(), nodeUs()];
+    const startedMs = performance.now();
+    const nodeUsBefore = nodeUs();
     const { stderr } = await promisify(execFile)('sh', ['-c', 'exec "$@" < "$0"', input, ...command], {
       env,
       timeout: loadWithinMs,

@@ -16,13 +16,26 @@ export interface ProduceLoad {
   readonly rate: number;
 }
 
-/** Kafka's `kafka-producer-perf-test` with acks=all: the 99th percentile from the call of `send` until the acknowledgement, in ms. */
+/**
+ * Kafka's `kafka-producer-perf-test` with acks=all: the 99th percentile from the call of `send` until the
+ * acknowledgement, in ms.
+ */
 export async function producerP99Ms({ brokerList }: Reachable, load: ProduceLoad): Promise<number> {
   const output = await run('org.apache.kafka.tools.ProducerPerformance', [
-    ...['--topic', load.topic, '--num-records', String(load.records), '--record-size', String(load.recordBytes)],
-    ...['--throughput', String(load.rate), '--producer-props', `bootstrap.servers=${brokerList}`, 'acks=all'],
+    '--topic',
+    load.topic,
+    '--num-records',
+    String(load.records),
+    '--record-size',
+    String(load.recordBytes),
+    '--throughput',
+    String(load.rate),
+    '--producer-props',
+    `bootstrap.servers=${brokerList}`,
+    'acks=all',
   ]);
-  // The last line: 1000 records sent, 999.0 records/sec (0.10 MB/sec), ..., 1 ms 50th, 2 ms 95th, 3 ms 99th, 4 ms 99.9th.
+  // The last line: 1000 records sent, 999.0 records/sec (0.10 MB/sec), ..., 1 ms 50th, 2 ms 95th, 3 ms 99th, 4 ms
+  // 99.9th.
   const [, sent, p99] = /(\d+) records sent, .* (\d+) ms 99th, \d+ ms 99.9th/.exec(output) ?? [];
   if (Number(sent) !== load.records) throw new Error(`the producer did not send all of its records:\n${output}`);
   return Number(p99);

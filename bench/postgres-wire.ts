@@ -37,7 +37,10 @@ export function withStatements(
   };
 }
 
-/** The request that runs a prepared statement with its one parameter, and then those in `later`, which have none, in one transaction. */
+/**
+ * The request that runs a prepared statement with its one parameter, and then those in `later`, which have none, in one
+ * transaction.
+ */
 export function execution(statement: string, value: string, ...later: string[]): Buffer {
   const run = (name: string, parameters: string): string =>
     message('B', `\0${name}\0\0\0${parameters}\0\0`) + message('E', `\0${int32(0)}`);

@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs';
 
-/** In which Linux counts processor time for programs to read, on every architecture there is (`USER_HZ`, see proc(5)). */
+/**
+ * In which Linux counts processor time for programs to read, on every architecture there is (`USER_HZ`, see proc(5)).
+ */
 const ticksPerSecond = 100;
 
 export interface ProcessUse {

@@ -8,7 +8,10 @@ const writtenKeys = 50_000;
 const numbers = Array.from({ length: Math.floor(writtenKeys / writers) }, (_, i) => i * writers);
 let version = 0;
 
-/** Prepares a round of writes, and returns what runs it and gives the writes per second. Each write changes all fields of a product. */
+/**
+ * Prepares a round of writes, and returns what runs it and gives the writes per second. Each write changes all fields
+ * of a product.
+ */
 export function writeRound(port: number): () => Promise<number> {
   // Each round goes back and forth between two versions that the rounds before it do not have.
   const versions = [1 + (version % 14), 2 + (version % 14)];

@@ -115,14 +115,19 @@ export async function warmedUp(database: Database, { connections, questions }: L
   const own = Array.from({ length: connections }, (_, i) => requests.filter((_, at) => at % connections === i));
   const loop = async (durationMs: number): Promise<number> => {
     // A scan is too long to leave out the one that ends after the round.
-    let [answers, startMs, endMs] = [0, 0, 0];
+    let answers = 0;
+    let startMs = 0;
+    let endMs = 0;
     const requestsOf = (connection: number): Buffer[] => {
       startMs = performance.now();
       return own[connection]!;
     };
     const answerEnd = (bytes: Buffer, start: number, end: number): number => {
       const after = database.answerEnd(bytes, start, end);
-      if (after >= 0) [answers, endMs] = [answers + 1, performance.now()];
+      if (after >= 0) {
+        answers = answers + 1;
+        endMs = performance.now();
+      }
       return after;
     };
     await byteLoop({ ...database, connections, inFlight: 1, durationMs, requestsOf, answerEnd, staysAwake: false });
@@ -138,7 +143,10 @@ export async function checkAnswers(name: string, database: Database, load: Load,
 
 const knownMatches = new WeakMap<Question, Product[]>();
 
-/** It keeps only the matches. With all products in its heap, this process would collect garbage for seconds during the rounds. */
+/**
+ * It keeps only the matches. With all products in its heap, this process would collect garbage for seconds during the
+ * rounds.
+ */
 function matchesOf(question: Question, documents: number): readonly Product[] {
   const isMatch = ({ ean, category, brand, stock }: Product): boolean => {
     if (question.kind === 'one') return ean === question.ean;

@@ -84,7 +84,9 @@ export const redis: Bench = {
   },
 };
 
-/** A ready node with the embedded broker, which has each write on disk before its response. `port` is its Redis port. */
+/**
+ * A ready node with the embedded broker, which has each write on disk before its response. `port` is its Redis port.
+ */
 export async function startRedisNode(program?: readonly string[]): Promise<Server & { stop(): Promise<void> }> {
   const folder = await mkdtemp(join(tmpdir(), 'bitacora-bench-redis-'));
   const port = await freePort();

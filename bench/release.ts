@@ -15,7 +15,10 @@ import { getPart, setPart } from './release/redis.ts';
 import { startPart } from './release/start.ts';
 import { benchTable } from './report.ts';
 
-/** The parts of a group share their servers and data. Those without Kafka come first, and the parts that write follow those that check the products. */
+/**
+ * The parts of a group share their servers and data. Those without Kafka come first, and the parts that write follow
+ * those that check the products.
+ */
 const groups: readonly Readonly<Record<string, Part>>[] = [
   { start: startPart },
   { get: getPart },
@@ -38,7 +41,8 @@ const partNames = groups.flatMap((group) => Object.keys(group));
  * | BENCH_LOAD_ROWS | another number of rows for `load` |
  * | BENCH_INDEX_ROWS | the rows of `index` |
  *
- * With `--cpu-prof=FOLDER`, each part runs this build once more, and leaves that profile in FOLDER/PART. The measured rounds run without it.
+ * With `--cpu-prof=FOLDER`, each part runs this build once more, and leaves that profile in FOLDER/PART. The measured
+ * rounds run without it.
  */
 export const release: Bench = {
   name: 'release',

@@ -19,7 +19,8 @@ interface Load {
   readonly readers: readonly Reader[];
 }
 
-const [million, tenMillion] = [1_000_000, 10_000_000];
+const million = 1_000_000;
+const tenMillion = 10_000_000;
 const all: readonly Reader[] = ['node', 'reader and store', 'kafkajs into a Map', 'kafkajs, counting', ...javaReaders];
 const withAims: readonly Reader[] = ['node', 'reader and store', ...javaReaders];
 const forCodecs: readonly Reader[] = ['node', 'Java client into a HashMap'];
@@ -85,7 +86,8 @@ function measuresOf({ records, partitions, codec }: Load, results: Readonly<Reco
     return [{ what, unit: 'bytes', rounds: bytes }];
   });
   const compared = (above: Reader, below: Reader, atLeast?: number): Measure[] => {
-    const [upper, lower] = [results[above], results[below]];
+    const upper = results[above];
+    const lower = results[below];
     if (upper === undefined || lower === undefined) return [];
     // The aims are for a million records.
     const aim =

@@ -41,7 +41,9 @@ export function asJson(reports: readonly BenchReport[], machine: object): string
 }
 
 function figures({ rounds, unit }: Measure): [median: string, min: string, max: string, unit: string] {
-  const [middle, min, max] = [median(rounds), Math.min(...rounds), Math.max(...rounds)];
+  const middle = median(rounds);
+  const min = Math.min(...rounds);
+  const max = Math.max(...rounds);
   return [inDigits(middle, unit), inDigits(min, unit), inDigits(max, unit), unit];
 }
 

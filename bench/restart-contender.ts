@@ -35,7 +35,8 @@ if (values !== records) throw new Error(`the node has ${values} values`);
 const hasResumed = (await metricOf(port, 'bitacora_snapshot_start{outcome="resumed"}')) === 1;
 if (hasResumed !== resumes) throw new Error(`the node ${hasResumed ? 'resumed' : 'read everything'}`);
 const digest = sampleDigest(records, (key) => store.get(Buffer.from(key), Date.now())?.value);
-// With 10 million keys, a slow disk can use up the time that a node has to stop, and the next start would find no snapshot.
+// With 10 million keys, a slow disk can use up the time that a node has to stop, and the next start would find no
+// snapshot.
 const { systemClock } = await built<typeof import('../src/runtime/clock.ts')>('runtime/clock.js');
 const { after } = systemClock;
 systemClock.after = (delayMs, callback) => after(delayMs < 10_000 ? delayMs : 10 * delayMs, callback);
@@ -45,8 +46,9 @@ tell({ startMs, orderedMs, queriedMs, stopMs: performance.now() - stoppingMs, di
 
 /** The value under `keyAt(i)` has the price `i % 997`. */
 async function queried(): Promise<number> {
-  while (node.tables.first.indexes!.status[0]!.state === 'building')
+  while (node.tables.first.indexes!.status[0]!.state === 'building') {
     await new Promise((resolve) => setTimeout(resolve, 5));
+  }
   const query = (more: string) => fetch(`http://127.0.0.1:${port}/rpc/query?where={"price":0}&${more}`);
   const { index } = (await (await query('limit=1')).json()) as { index: string };
   const answeredMs = performance.now() - startedMs;

@@ -1,8 +1,8 @@
 import type { Aim, Measure } from './bench.ts';
 
 /**
- * Measures contenders in alternating rounds: first to last, then last to first, and so on, so that a machine that grows slower
- * or busier meanwhile is no contender's fault. Answers each contender's results by round.
+ * Measures contenders in alternating rounds: first to last, then last to first, and so on, so that a machine that grows
+ * slower or busier meanwhile is no contender's fault. Answers each contender's results by round.
  */
 export async function alternate<Name extends string, T>(
   rounds: number,

@@ -116,7 +116,10 @@ async function fillPostgres(postgres: Postgres, shop: Shop): Promise<Record<stri
   );
 }
 
-/** Checks some answers and warms the server up. Returns a function that runs a round, and returns its answers per second. */
+/**
+ * Checks some answers and warms the server up. Returns a function that runs a round, and returns its answers per
+ * second.
+ */
 async function checkedLoad(server: OrderServer, shop: Shop): Promise<() => Promise<number>> {
   const ids = Array.from({ length: shop.orders.count }, (_, i) => i + 1).sort((a, b) => scattered(a) - scattered(b));
   for (const id of ids.slice(0, checkedOrders)) {

@@ -33,8 +33,8 @@ export function envelopeOf(table: string, fields: readonly object[]): [before: s
 }
 
 /**
- * Returns a function that puts a row of another table into the recorded envelope. The table's key is `id`. `columns` names, for each
- * of its columns, the recorded column that has the same type.
+ * Returns a function that puts a row of another table into the recorded envelope. The table's key is `id`. `columns`
+ * names, for each of its columns, the recorded column that has the same type.
  */
 export function recordsOf(
   table: string,

@@ -73,7 +73,10 @@ function withItems<T>(
   );
 }
 
-/** Requests for rows from all over the table, each tried once. `closedLoop` needs responses of one length, so the others are left out. */
+/**
+ * Requests for rows from all over the table, each tried once. `closedLoop` needs responses of one length, so the others
+ * are left out.
+ */
 async function checkedRequests({ records, row }: ItemTopic, port: number): Promise<Buffer[]> {
   const byLength = new Map<number, Buffer[]>();
   for (let id = records; id > 0; id -= Math.ceil(records / askedKeys)) {

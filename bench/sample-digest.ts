@@ -5,8 +5,9 @@ import { keyAt } from './keys.ts';
 const stride = 16;
 
 /**
- * A digest of what is under the keys `keyAt(0)` to `keyAt(records - 1)`: equal digests mean that the same values were read. A sum
- * of CRCs is enough against a reader that loses, repeats or mixes up records, and costs little beside what is measured.
+ * A digest of what is under the keys `keyAt(0)` to `keyAt(records - 1)`: equal digests mean that the same values were
+ * read. A sum of CRCs is enough against a reader that loses, repeats or mixes up records, and costs little beside what
+ * is measured.
  */
 export function sampleDigest(
   records: number,

@@ -34,8 +34,9 @@ async function measure(tpch: Tpch, { kafka, scale, quick }: BenchContext): Promi
 
   await tpch.fillPostgres();
   const duck = await (await DuckDBInstance.create()).connect();
-  for (const table of tables)
+  for (const table of tables) {
     await duck.run(`${await tpch.definitionOf(table)}; COPY ${table.name} FROM '${tpch.fileOf(table)}' (HEADER)`);
+  }
   const queries: Record<'node' | 'duck' | 'postgres', number[]>[] = [];
   for (const [i, question] of tpch.questions.entries()) {
     const { outcome, reason } = await judge.compare(question);

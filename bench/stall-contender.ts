@@ -100,7 +100,8 @@ function processorMs(): number {
 let watching = true;
 function watch(lastMs: number, lastProcessorMs: number, lastPhase: Phase): void {
   if (!watching) return;
-  const [nowMs, nowProcessorMs] = [performance.now(), processorMs()];
+  const nowMs = performance.now();
+  const nowProcessorMs = processorMs();
   const stall = stalls[lastPhase];
   stall.longestMs = Math.max(stall.longestMs, nowMs - lastMs);
   stall.longestOwnMs = Math.max(stall.longestOwnMs, Math.min(nowMs - lastMs, nowProcessorMs - lastProcessorMs));
@@ -138,8 +139,11 @@ async function measure(): Promise<StallFigures> {
   collections.observe({ entryTypes: ['gc'] });
   const histogram = monitorEventLoopDelay({ resolution: resolutionMs });
   histogram.enable();
-  const [startedMs, writesBefore] = [performance.now(), log.writes];
-  let [orderedAtMs, snapshots, wasWriting] = [Number.POSITIVE_INFINITY, 0, false];
+  const startedMs = performance.now();
+  const writesBefore = log.writes;
+  let orderedAtMs = Number.POSITIVE_INFINITY;
+  let snapshots = 0;
+  let wasWriting = false;
   while (performance.now() < orderedAtMs + durationMs) {
     const isWriting = await isWritingSnapshot();
     if (wasWriting && !isWriting) snapshots += 1;

@@ -10,7 +10,10 @@ export interface StoreTask {
 }
 
 export interface StoreFigures {
-  /** Resident memory that filling took, and what the store says that it has asked for; null where there is none to say so. */
+  /**
+   * Resident memory that filling took, and what the store says that it has asked for; null where there is none to say
+   * so.
+   */
   readonly bytesPerKey: number;
   readonly saidBytesPerKey: number | null;
   readonly insertsPerSecond: number;
@@ -70,9 +73,9 @@ const record: RecordView = {
 };
 
 /**
- * Puts records as the replica does, from batches, whose making is not part of the time. Of every second batch each call is
- * timed, and of the others only the whole. A call has taken no longer than its wall time, which is others' fault too, and
- * than the processor time of the calls around it, which is also that of V8's helpers.
+ * Puts records as the replica does, from batches, whose making is not part of the time. Of every second batch each call
+ * is timed, and of the others only the whole. A call has taken no longer than its wall time, which is others' fault
+ * too, and than the processor time of the calls around it, which is also that of V8's helpers.
  */
 function putAll(put: Put, count: number, keyOf: (i: number) => number, firstOffset: number) {
   let elapsedMs = 0;
@@ -168,16 +171,19 @@ const getsPerSecond = getMany(get);
 
 /** Building the index, and walking through it. */
 function indexFigures(store: ArenaStore): IndexFigures {
-  let [buildMs, longestStepMs] = [0, 0];
+  let buildMs = 0;
+  let longestStepMs = 0;
   for (let isBuilt = false; !isBuilt; ) {
-    const [startedMs, processorBeforeMs] = [performance.now(), processorMs()];
+    const startedMs = performance.now();
+    const processorBeforeMs = processorMs();
     isBuilt = store.buildIndex();
     const stepMs = Math.min(performance.now() - startedMs, processorMs() - processorBeforeMs);
     buildMs += stepMs;
     longestStepMs = Math.max(longestStepMs, stepMs);
   }
   const startedMs = performance.now();
-  let [scanned, after] = [0, undefined as Buffer | undefined];
+  let scanned = 0;
+  let after = undefined as Buffer | undefined;
   do {
     const page: ScanPage = store.scan({ after, limit: pageKeys }, 0);
     scanned += page.entries.length;

@@ -48,8 +48,9 @@ export const store: Bench = {
   async run({ profileFolder, quick, summary }) {
     const redisPrograms = await findRedis();
     const all: Results[] = [];
-    for (const load of summary ? summaryLoads : quick ? quickLoads : loads)
+    for (const load of summary ? summaryLoads : quick ? quickLoads : loads) {
       all.push(await resultsOf(load, redisPrograms, profileFolder));
+    }
     return [...all.flatMap(measuresOf), ...growth(all)];
   },
 };
@@ -86,7 +87,8 @@ function measuresOf({ keys, stores, redis }: Results): Measure[] {
   const ofIndex = (what: string, unit: Measure['unit'], pick: (index: IndexFigures) => number): Measure[] =>
     indexes.length === 0 ? [] : [{ what: `${size}, arena, ordered: ${what}`, unit, rounds: indexes.map(pick) }];
   const compared = (what: string, above: Name, below: Name, pick: Pick): Measure[] => {
-    const [upper, lower] = [stores[above], stores[below]];
+    const upper = stores[above];
+    const lower = stores[below];
     return upper && lower ? [ratio(`${size}, ${what}: ${above} / ${below}`, upper.map(pick), lower.map(pick))] : [];
   };
   const bytes: Pick = ({ bytesPerKey }) => bytesPerKey;
@@ -147,10 +149,12 @@ function redisMeasures(
 
 /** What more keys cost: there are more cache misses, and tables are fuller or emptier. */
 function growth(all: readonly Results[]): Measure[] {
-  const [least, most] = [all.at(0)!, all.at(-1)!];
+  const least = all.at(0)!;
+  const most = all.at(-1)!;
   if (least === most) return [];
   return (['arena', 'arena, ordered'] as const).flatMap((name) => {
-    const [few, many] = [least.stores[name], most.stores[name]];
+    const few = least.stores[name];
+    const many = most.stores[name];
     if (few === undefined || many === undefined) return [];
     const from = `${name}, ${least.keys / 1_000_000} M to ${most.keys / 1_000_000} M`;
     const middle = (figures: readonly StoreFigures[], pick: (figures: StoreFigures) => number) =>

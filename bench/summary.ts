@@ -182,7 +182,8 @@ export function resultsOf(reports: readonly BenchReport[], versions: Versions): 
     return others
       .filter(({ program }) => measures.length > 0 && versions[program] !== undefined)
       .map(({ name, measure }) => {
-        const [our, their] = [named(measures, ours), named(measures, measure)];
+        const our = named(measures, ours);
+        const their = named(measures, measure);
         const [above, below] = our.unit === 'per second' ? [our, their] : [their, our];
         const ratios = ratio(what, above.rounds, below.rounds).rounds;
         return { what, bench, other: name, figure: median(our.rounds), ratios };

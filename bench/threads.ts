@@ -48,10 +48,14 @@ export const threads: Bench = {
     try {
       await redis.fill(keys, redisKeyAt, Buffer.alloc(valueBytes, 'v'));
       for (const count of threadCounts) {
-        const [brokerPort, redisPort] = [await freePort(), await freePort()];
+        const brokerPort = await freePort();
+        const redisPort = await freePort();
         const node = await NodeProcess.start({
-          ...{ BROKER_PORT: String(brokerPort), REDIS_PORT: String(redisPort), READ_THREADS: String(count) },
-          ...{ DATA_DIR: join(folder, String(count)), PEERS: '127.0.0.1:1' },
+          BROKER_PORT: String(brokerPort),
+          REDIS_PORT: String(redisPort),
+          READ_THREADS: String(count),
+          DATA_DIR: join(folder, String(count)),
+          PEERS: '127.0.0.1:1',
         });
         nodes.push(node);
         await node.ready();
@@ -60,7 +64,8 @@ export const threads: Bench = {
       }
       servers.Redis = { pid: redis.pid, httpPort: undefined, redisPort: redis.port };
       const measure = async (server: Server, load: () => Promise<{ perSecond: number; processorUs: number }>) => {
-        const [before, startedMs] = [useOf(server.pid).processorUs, performance.now()];
+        const before = useOf(server.pid).processorUs;
+        const startedMs = performance.now();
         const { perSecond, processorUs } = await load();
         const tookUs = (performance.now() - startedMs) * 1_000;
         return { perSecond, server: (useOf(server.pid).processorUs - before) / tookUs, client: processorUs / tookUs };

@@ -7,9 +7,11 @@ import { alternate, ratio } from './rounds.ts';
 
 const rounds = 9;
 const queriesPerRound = 5;
-const [hourMs, dayMs] = [3_600_000, 86_400_000];
+const hourMs = 3_600_000;
+const dayMs = 86_400_000;
 /** These 30 days in Madrid have a change of the clocks. */
-const [startMs, spanMs] = [Date.parse('2026-10-09T22:00:00Z'), 30 * dayMs + hourMs];
+const startMs = Date.parse('2026-10-09T22:00:00Z');
+const spanMs = 30 * dayMs + hourMs;
 const changeMs = Date.parse('2026-10-25T01:00:00Z');
 /** A prime above all numbers of rows. Its multiples come to each row once. */
 const rowStep = 2_654_435_761;
@@ -25,7 +27,8 @@ export const times: Bench = {
     const measures: Measure[] = [];
     for (const order of ['rising', 'mixed']) {
       for (const [unit, every] of Object.entries({ hour: '1h', day: '1d' })) {
-        const [byTime, byText] = [{ field: `${order}_time`, every, zone: 'Europe/Madrid' }, `${order}_${unit}`];
+        const byTime = { field: `${order}_time`, every, zone: 'Europe/Madrid' };
+        const byText = `${order}_${unit}`;
         deepStrictEqual(await ask(byTime), await ask(byText));
         const within = { [byTime.field]: { $gte: { $now: '-30d' }, $lt: { $now: '0s' } } };
         const { time, text, filtered } = await alternate(rounds, {
@@ -53,7 +56,10 @@ async function processorMs(ask: () => Promise<unknown>): Promise<number> {
   return (user + system) / 1_000 / queriesPerRound;
 }
 
-/** Each row has two times that no other row has, and the hour and the day of each as texts. Returns a function that counts the rows of each group. */
+/**
+ * Each row has two times that no other row has, and the hour and the day of each as texts. Returns a function that
+ * counts the rows of each group.
+ */
 async function tableOf(count: number): Promise<Ask> {
   const { plain } = await built<typeof import('../src/formats/format.ts')>('formats/format.js');
   const { parseQuery, queryAt } = await built<typeof import('../src/query/query.ts')>('query/query.js');
@@ -74,7 +80,8 @@ async function tableOf(count: number): Promise<Ask> {
   const fieldsOf = (order: string, row: number): string => {
     const sinceMs = Math.floor((row * spanMs) / count);
     const day = Math.floor((sinceMs - (startMs + sinceMs < changeMs ? 0 : hourMs)) / dayMs);
-    const [time, hour] = [new Date(startMs + sinceMs).toISOString(), 1_000 + Math.floor(sinceMs / hourMs)];
+    const time = new Date(startMs + sinceMs).toISOString();
+    const hour = 1_000 + Math.floor(sinceMs / hourMs);
     return `"${order}_time":"${time}","${order}_hour":"h${hour}","${order}_day":"d${100 + day}"`;
   };
   for (let row = 0; row < count; row += 1) {
@@ -87,7 +94,8 @@ async function tableOf(count: number): Promise<Ask> {
   }
   while (!store.buildIndex());
   const shared = { rows: store.rows!, format: plain.value, clock, logger: silentLogger };
-  const [memory, indexes] = [new MemoryBudget(2 ** 32), new FieldIndexes(shared)];
+  const memory = new MemoryBudget(2 ** 32);
+  const indexes = new FieldIndexes(shared);
   const columns = new Columns({ ...shared, indexes, memory, isOrdered: () => true });
   indexes.begin();
   const parts = {

@@ -21,7 +21,10 @@ interface Follower {
   latest?: LiveResult | undefined;
 }
 
-/** The users of half of the companies follow their pages, each on a connection of its own. Each write changes one of these pages. */
+/**
+ * The users of half of the companies follow their pages, each on a connection of its own. Each write changes one of
+ * these pages.
+ */
 export async function liveClients({ quick }: BenchContext, stage: ViewStage): Promise<Measure[]> {
   const { node, orders, companies } = stage;
   const clients = Math.floor(companies / 2);

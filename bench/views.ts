@@ -15,7 +15,10 @@ import { fields, forCompanies, page, type ViewStage, withViews } from './views-s
 const connections = 16;
 const checkedPages = 20;
 const warmUpMs = 1_500;
-/** The speed of a shared machine changes within seconds, so many short rounds give a steadier ratio than a few long ones. */
+/**
+ * The speed of a shared machine changes within seconds, so many short rounds give a steadier ratio than a few long
+ * ones.
+ */
 const roundMs = 750;
 const pagePath = `/rpc/query?sort=${page.sort}&limit=${page.limit}`;
 const viewPath = `${pagePath}&table=my_orders`;

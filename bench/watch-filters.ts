@@ -36,7 +36,8 @@ export async function measureFilters({ kafka, profileFolder }: Parameters<Bench[
     return async (request) => (await loader.ask<FiltersResult>(request, answerWithinMs)).perSecond;
   };
   try {
-    const [alone, watched] = [await start(0), await start(watchers)];
+    const alone = await start(0);
+    const watched = await start(watchers);
     const measures: Measure[] = [];
     for (const { customers, what } of loads) {
       const runs = { alone: () => alone({ changes, customers }), watched: () => watched({ changes, customers }) };

@@ -50,10 +50,13 @@ async function database() {
   const db = await connectClient({ nodes: [`127.0.0.1:${avroPort}`] });
   const write = async (keys: readonly string[]): Promise<void> => {
     const [first] = keys;
-    if (keys.length === 1) await db.put(first!, value);
-    else
-      for (const { status } of await db.putMany(keys.map((key) => ({ key, value }))))
+    if (keys.length === 1) {
+      await db.put(first!, value);
+    } else {
+      for (const { status } of await db.putMany(keys.map((key) => ({ key, value })))) {
         if (status === 'rejected') throw new Error('a write failed');
+      }
+    }
   };
   return { db, write };
 }
@@ -72,7 +75,8 @@ const http: Watching = async (count, onEvents) => {
     let rest: Buffer = Buffer.alloc(0);
     socket.on('data', (chunk: Buffer) => {
       const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
-      let [at, events] = [0, 0];
+      let at = 0;
+      let events = 0;
       for (let end = bytes.indexOf(lineFeed); end >= 0; end = bytes.indexOf(lineFeed, at)) {
         // After a while without events a node sends a bookmark.
         if (bytes[at + putStart.length - 1] === putStart.charCodeAt(putStart.length - 1)) events += 1;
@@ -111,7 +115,8 @@ const client: Watching = async (count, onEvents) => {
 };
 
 const etcd: Watching = async (count, onEvents) => {
-  const [session, writer] = [await connectEtcd(port), await connectEtcd(port)];
+  const session = await connectEtcd(port);
+  const writer = await connectEtcd(port);
   await watchEtcd(session, `${prefix}.`, count, onEvents);
   return async (keys) => {
     const batches = Array.from({ length: Math.ceil(keys.length / etcdPutsAtOnce) }, (_, i) =>
@@ -122,7 +127,8 @@ const etcd: Watching = async (count, onEvents) => {
 };
 
 const nats: Watching = async (count, onEvents) => {
-  const [connection, writer] = [await NatsConnection.open(port), await NatsConnection.open(port)];
+  const connection = await NatsConnection.open(port);
+  const writer = await NatsConnection.open(port);
   await connection.watch(prefix, count, onEvents);
   return (keys) => Promise.all(keys.map((key) => writer.put(key, value)));
 };

@@ -8,13 +8,16 @@ import { built, isBuilt } from './built.ts';
 export interface WholeNode {
   readonly node: Node;
   readonly port: number;
-  /** From its start until it serves: it has then described the topic, read to the end, and indexed the keys that have values. */
+  /**
+   * From its start until it serves: it has then described the topic, read to the end, and indexed the keys that have
+   * values.
+   */
   readonly startMs: number;
 }
 
 /**
- * The whole program, in this process so that its memory can be looked into. What `environment` does not say is as for a node of
- * its own: it resumes from no snapshot and leaves none.
+ * The whole program, in this process so that its memory can be looked into. What `environment` does not say is as for a
+ * node of its own: it resumes from no snapshot and leaves none.
  */
 export async function startWholeNode(environment: Readonly<Record<string, string>>): Promise<WholeNode> {
   const { createNode } = await built<typeof import('../src/server/node.ts')>('server/node.js');

@@ -1,4 +1,5 @@
-// A web application whose feature flags change while it runs. Requests read them from memory. Needs: npm install express
+// A web application whose feature flags change while it runs. Requests read them from memory. Needs: npm install
+// express
 
 import { json, openTable } from 'bitacora-db';
 import express from 'express';

@@ -1,4 +1,5 @@
-// Packs the web client of the last build as `bitacora-db-web`, and prints the name of the file: npm run pack:web [-- FOLDER]
+// Packs the web client of the last build as `bitacora-db-web`, and prints the name of the file: npm run pack:web [--
+// FOLDER]
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,5 +1,5 @@
-// npm runs this after it has installed the packages of a checkout, before it packs one, and when it installs from a git URL.
-// It builds the program, also where npm has not installed the compiler.
+// npm runs this after it has installed the packages of a checkout, before it packs one, and when it installs from a git
+// URL. It builds the program, also where npm has not installed the compiler.
 import { spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,11 +18,12 @@ function npm(...args) {
 }
 
 /**
- * For `npm install --global GIT_URL`, npm clones into a temporary folder and runs `npm install` there. That command inherits --global, so it
- * replaces the package's new folder with a link to the clone. npm would unpack the package through the link, and then delete the clone.
+ * For `npm install --global GIT_URL`, npm clones into a temporary folder and runs `npm install` there. That command
+ * inherits --global, so it replaces the package's new folder with a link to the clone. npm would unpack the package
+ * through the link, and then delete the clone.
  *
- * The same command deletes whatever npm has unpacked into that folder so far. That is why package.json bundles one small dependency: npm
- * then unpacks the other dependencies after this package, instead of at the same time.
+ * The same command deletes whatever npm has unpacked into that folder so far. That is why package.json bundles one
+ * small dependency: npm then unpacks the other dependencies after this package, instead of at the same time.
  */
 function restoreGlobalFolder() {
   if (env._PACOTE_NO_PREPARE_ === undefined || env.npm_config_global_prefix === undefined) return;
@@ -33,7 +34,8 @@ function restoreGlobalFolder() {
   mkdirSync(folder);
 }
 
-// The first `npx bitacora` in a clone runs this script too. A new build would delete files that a running node has yet to load.
+// The first `npx bitacora` in a clone runs this script too. A new build would delete files that a running node has yet
+// to load.
 if (env.npm_command === 'exec' && existsSync(join(root, 'dist/cli.js'))) process.exit(0);
 
 restoreGlobalFolder();
@@ -41,5 +43,6 @@ const hasCompiler = ['typescript', 'esbuild'].every((name) => existsSync(join(ro
 if (!hasCompiler) npm('ci', '--include=dev', '--include=optional', '--ignore-scripts', '--no-audit', '--no-fund');
 npm('run', '--silent', 'build');
 // npm sets NODE_ENV for --omit=dev.
-if (!hasCompiler && env.NODE_ENV === 'production')
+if (!hasCompiler && env.NODE_ENV === 'production') {
   npm('prune', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund');
+}

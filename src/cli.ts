@@ -25,7 +25,8 @@ function interrupted(): AbortSignal {
 
 try {
   const words = withDefault(process.argv.slice(2));
-  // These commands do not use kafkajs. The others are imported only when needed, because loading kafkajs takes longer than a whole `bitacora get`.
+  // These commands do not use kafkajs. The others are imported only when needed, because loading kafkajs takes longer
+  // than a whole `bitacora get`.
   const lightCommands = [startCommand, brokerCommand, ...dataCommands];
   const isLightCommand = lightCommands.some(({ path }) => path[0] === words[0]);
   const code = await dispatch(isLightCommand ? lightCommands : (await import('./cli/commands.ts')).commands, words, {
@@ -36,11 +37,12 @@ try {
     interrupted,
   });
   await output.flush().catch((error: unknown) => {
-    // Ignore an output error if the command has already failed. It may be the very error that made the command fail, and that has been reported.
+    // Ignore an output error if the command has already failed. It may be the very error that made the command fail,
+    // and that has been reported.
     if (code === 0) throw error;
   });
-  // After a success, the process is not ended here, because a node keeps running after its command has returned. After a failure, the exit is forced,
-  // because a connection that hangs could keep the process alive.
+  // After a success, the process is not ended here, because a node keeps running after its command has returned. After
+  // a failure, the exit is forced, because a connection that hangs could keep the process alive.
   if (code !== 0) process.exit(code);
 } catch (error) {
   // A fault of the environment is reported in one line. A bug in the program is reported with its stack.

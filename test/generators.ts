@@ -26,7 +26,8 @@ const unit = marked(
   'support/generators/fuzz.ts',
 );
 const unitOf = (...modules: string[]): string[] => unit.filter((file) => modules.includes(file.split('/')[2]!));
-const [unitOfTable, unitOfKafka] = [unitOf('table', 'store'), unitOf('kafka', 'broker')];
+const unitOfTable = unitOf('table', 'store');
+const unitOfKafka = unitOf('kafka', 'broker');
 
 const clusterFaults = 'test/nightly/cluster-faults.test.ts';
 const clusterFaultTitles = faultTable.flatMap(({ shownBy }) => shownBy[clusterFaults] ?? []);

@@ -1,4 +1,5 @@
-// Draws generators of test/generators.ts and seeds until the time is up: tsx test/long-run.ts --minutes 30 [GENERATOR...]
+// Draws generators of test/generators.ts and seeds until the time is up: tsx test/long-run.ts --minutes 30
+// [GENERATOR...]
 import { chmodSync, mkdtempSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,21 +21,24 @@ function refuse(message: string): never {
   process.exit(2);
 }
 
-if (!(minutes > 0 && minutes <= 10_000))
+if (!(minutes > 0 && minutes <= 10_000)) {
   refuse(`--minutes is "${values.minutes}". Give a number above 0, up to 10000.`);
+}
 if (!(Number.isInteger(drawsAtOnce) && drawsAtOnce > 0)) refuse('Set TEST_PROCESSES to a whole number above 0.');
 if (chosen.some((name) => !Object.hasOwn(generators, name))) {
   refuse(`Name any of these generators, or none:\n${Object.keys(generators).join(' ')}`);
 }
 for (const name of ['TEST_SEED', 'TEST_RUNS', 'TEST_COUNTS']) {
-  if (process.env[name])
+  if (process.env[name]) {
     refuse(`The long run chooses its own seeds and counts. Unset ${name}, or run a file with mocha.`);
+  }
 }
 
 const drawn = Object.entries(generators).filter(([name, { budgetMinutesMin = 0 }]) =>
   chosen.length > 0 ? chosen.includes(name) : minutes >= budgetMinutesMin,
 );
-// A draw that is cut off leaves its files behind. Under root, PostgreSQL runs as another user, who has to reach its own.
+// A draw that is cut off leaves its files behind. Under root, PostgreSQL runs as another user, who has to reach its
+// own.
 const temporary = mkdtempSync(join(tmpdir(), 'b-'));
 chmodSync(temporary, 0o711);
 

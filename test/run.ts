@@ -1,5 +1,5 @@
-// Runs a group of test/suites.ts, or some of its suites: tsx test/run.ts full kafka upgrade --costs
-// `--since COMMIT` leaves out the suites whose inputs have not changed. `--list` prints the names as JSON, and runs nothing.
+// Runs a group of test/suites.ts, or some of its suites: tsx test/run.ts full kafka upgrade --costs `--since COMMIT`
+// leaves out the suites whose inputs have not changed. `--list` prints the names as JSON, and runs nothing.
 import { parseArgs } from 'node:util';
 import { groups } from './suites.ts';
 import { memoryFolder } from './support/nodes/memory-folder.ts';
@@ -23,8 +23,9 @@ if (names.length === 0 || names.some((name) => !Object.hasOwn(suites, name))) {
 const changed = values.since === undefined ? undefined : changedSince(values.since);
 const due = names.filter((name) => changed === undefined || isDue(suites[name]!, changed));
 const leftOut = names.filter((name) => !due.includes(name));
-if (leftOut.length > 0)
+if (leftOut.length > 0) {
   console.error(`These suites do not run, as their inputs have not changed: ${leftOut.join(', ')}`);
+}
 
 if (values.list) {
   console.log(JSON.stringify(due));
@@ -34,7 +35,8 @@ if (values.list) {
   const isRelease = group === 'release';
   const havePassed = await runSuites(Object.fromEntries(due.map((name) => [name, suites[name]!])), {
     ...surroundings(isRelease ? undefined : memoryFolder(2 * 2 ** 30)),
-    // Suites often wait for timers and other processes: three at once leave two processors idle for a fifth of the time.
+    // Suites often wait for timers and other processes: three at once leave two processors idle for a fifth of the
+    // time.
     suitesAtOnce: Number(process.env.TEST_PROCESSES ?? (isRelease ? 1 : 4)),
     showsCosts: values.costs ?? false,
   });

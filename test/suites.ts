@@ -27,11 +27,23 @@ const nightlyOnly = [
   ...named('conformance', 'streams'),
 ];
 
-/** These files need Apache Kafka, or test how our Kafka clients get on with it. The others run on the embedded broker. */
+/**
+ * These files need Apache Kafka, or test how our Kafka clients get on with it. The others run on the embedded broker.
+ */
 const onKafka = named(
   'integration',
-  ...['node', 'quotas', 'records', 'rehome', 'retention', 'security', 'kafka/*'],
-  ...['cli/doctor', 'cli/groups', 'cli/produce-consume', 'cli/topics', 'cli/transactions'],
+  'node',
+  'quotas',
+  'records',
+  'rehome',
+  'retention',
+  'security',
+  'kafka/*',
+  'cli/doctor',
+  'cli/groups',
+  'cli/produce-consume',
+  'cli/topics',
+  'cli/transactions',
 );
 const onThreeBrokers = named('integration', 'cluster-faults', 'cli/no-leader');
 const brokers = named('integration', 'broker/*');
@@ -91,7 +103,10 @@ const storedAndSent = [
   'src/table/write/',
 ];
 
-/** The longest suites come first, so that the processors stay busy until the end. The shares add up to less than 20 minutes of two processors. */
+/**
+ * The longest suites come first, so that the processors stay busy until the end. The shares add up to less than 20
+ * minutes of two processors.
+ */
 export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> = {
   quick: {
     'unit-table': short(170, unitOfTable, '', 'Java'),

@@ -33,7 +33,10 @@ export function verdict(role: Role, needs: Need): Verdict {
   return needs === 'login' || needs === 'status' || role === needs || role === 'admin' ? 'yes' : '403';
 }
 
-/** What the embedded broker does with a request: `closed` ends the connection, the others name what the client has no right to. */
+/**
+ * What the embedded broker does with a request: `closed` ends the connection, the others name what the client has no
+ * right to.
+ */
 export type KafkaVerdict = 'yes' | 'closed' | 'transaction' | 'group' | 'topic' | 'cluster';
 
 const beforeLogin = ['ApiVersions', 'SaslHandshake', 'SaslAuthenticate'];
@@ -68,7 +71,8 @@ export function accessTables(): string {
     return table(title, [...needs.keys()], (request, role) => verdict(role, needs.get(request)!));
   };
   return [
-    ...[...ofServer('HTTP', httpRows), ...ofServer('Avro', avroRows)],
+    ...ofServer('HTTP', httpRows),
+    ...ofServer('Avro', avroRows),
     ...table('Kafka', Object.keys(needsByApi), (api, role) => kafkaVerdict(role, api)),
   ]
     .join('\n')

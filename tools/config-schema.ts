@@ -56,8 +56,9 @@ function schemaOf(type: OptionType<unknown>, textTypes: readonly string[]): obje
       ...(choices && { examples: choices }),
     };
   }
-  if (placeholder === 'FORMAT')
+  if (placeholder === 'FORMAT') {
     return { anyOf: [{ enum: choices }, { type: 'string', pattern: '^(avro|protobuf)/.' }] };
+  }
   if (choices !== undefined) return { enum: type.parse('true') === undefined ? choices : [true, false, 'on', 'off'] };
   return { type: placeholder === 'N' ? 'integer' : textTypes };
 }

@@ -15,7 +15,10 @@ import { configSchema, tablesSchema } from './config-schema.ts';
 import { configurationPage } from './configuration-page.ts';
 import { metricsTable } from './metrics-table.ts';
 
-/** Files that are made from the source, or have a part that is, by path from the top of the repository. `npm run docs` writes them. */
+/**
+ * Files that are made from the source, or have a part that is, by path from the top of the repository. `npm run docs`
+ * writes them.
+ */
 export const pages: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/CONFIGURATION.md': configurationPage,
   'docs/CLI.md': cliPage,
@@ -29,22 +32,30 @@ export const pages: Readonly<Record<string, () => string | Promise<string>>> = {
 
 /** Options that the Helm chart sets itself, or that make no sense there. */
 const notInChart: ReadonlySet<string> = new Set([
-  ...['BROKER_LIST', 'BROKER_PORT', 'BROKER_FLUSH', 'ACCEPT_DATA_LOSS', 'DATA_DIR', 'NODENAME'],
-  ...[
-    'API_HOST',
-    'API_PORT',
-    'AVRO_PORT',
-    'REDIS_PORT',
-    'BITACORA_SQL_PORT',
-    'API_TLS_CERT_FILE',
-    'API_TLS_KEY_FILE',
-    'ACCESS_FILE',
-    'ALLOW_ANONYMOUS',
-  ],
-  ...['CLUSTER_SECRET_FILE', 'SHARD', 'REPLICAS'],
+  'BROKER_LIST',
+  'BROKER_PORT',
+  'BROKER_FLUSH',
+  'ACCEPT_DATA_LOSS',
+  'DATA_DIR',
+  'NODENAME',
+  'API_HOST',
+  'API_PORT',
+  'AVRO_PORT',
+  'REDIS_PORT',
+  'BITACORA_SQL_PORT',
+  'API_TLS_CERT_FILE',
+  'API_TLS_KEY_FILE',
+  'ACCESS_FILE',
+  'ALLOW_ANONYMOUS',
+  'CLUSTER_SECRET_FILE',
+  'SHARD',
+  'REPLICAS',
 ]);
 
-/** The schema is written by hand, but for the tables, views, issuers and the names of options. Secrets have to be in files. */
+/**
+ * The schema is written by hand, but for the tables, views, issuers and the names of options. Secrets have to be in
+ * files.
+ */
 function chartSchema(): string {
   const schema = JSON.parse(readFileSync(pageUrl('docker/helm/values.schema.json'), 'utf8'));
   const names = Object.values<Option>(options).map(({ env, secret }) => (secret ? `${env}_FILE` : env));

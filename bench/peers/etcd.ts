@@ -19,9 +19,22 @@ export function startEtcd(path: string): Promise<PeerServer> {
       // One member talks to nobody: the system chooses the port.
       const peer = `http://${host}:0`;
       return [
-        ...['--name', 'bench', '--data-dir', `${folder}/data`, '--log-level', 'error'],
-        ...['--listen-client-urls', client, '--advertise-client-urls', client],
-        ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', `bench=${peer}`],
+        '--name',
+        'bench',
+        '--data-dir',
+        `${folder}/data`,
+        '--log-level',
+        'error',
+        '--listen-client-urls',
+        client,
+        '--advertise-client-urls',
+        client,
+        '--listen-peer-urls',
+        peer,
+        '--initial-advertise-peer-urls',
+        peer,
+        '--initial-cluster',
+        `bench=${peer}`,
         // It is filled and read; how it lasts is not measured.
         '--unsafe-no-fsync',
       ];
@@ -183,7 +196,10 @@ export async function updateEtcd(
   return written;
 }
 
-/** Watches all keys that begin with `prefix`, `count` times over one stream, as etcd's own client does. Resolves when all have begun. */
+/**
+ * Watches all keys that begin with `prefix`, `count` times over one stream, as etcd's own client does. Resolves when
+ * all have begun.
+ */
 export function watchEtcd(
   session: ClientHttp2Session,
   prefix: string,
@@ -202,7 +218,8 @@ export function watchEtcd(
     stream.once('error', reject);
     stream.on('data', (chunk: Buffer) => {
       const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
-      let [at, events] = [0, 0];
+      let at = 0;
+      let events = 0;
       while (bytes.length - at >= 5) {
         const frameEnd = at + 5 + bytes.readUInt32BE(at + 1);
         if (frameEnd > bytes.length) break;

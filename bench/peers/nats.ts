@@ -33,7 +33,9 @@ export function startNats(path: string): Promise<PeerServer> {
   );
 }
 
-/** What a connection begins with, and what tells that it was taken. Answers to requests come under the one subscription. */
+/**
+ * What a connection begins with, and what tells that it was taken. Answers to requests come under the one subscription.
+ */
 export function natsGreeting(connection: number): Buffer {
   const name = `${inbox}.${connection}`;
   const options = '{"verbose":false,"pedantic":false,"headers":true,"no_responders":true}';
@@ -48,7 +50,9 @@ export function natsGet(key: string, connection: number): Buffer {
 const lineFeed = 10;
 const space = 32;
 
-/** Where the message that begins at `start` ends; -1 when it is not all there. Anything but an answer to a get throws. */
+/**
+ * Where the message that begins at `start` ends; -1 when it is not all there. Anything but an answer to a get throws.
+ */
 export function natsAnswerEnd(bytes: Buffer, start: number, end: number): number {
   const lineEnd = bytes.indexOf(lineFeed, start);
   if (lineEnd < 0 || lineEnd >= end) return -1;
@@ -57,8 +61,9 @@ export function natsAnswerEnd(bytes: Buffer, start: number, end: number): number
   // HMSG subject sid bytes-of-headers bytes-of-all; an answer that has no value has no HMSG, or a status in it.
   if (bytes[start] !== 72) throw new Error(`NATS answered ${bytes.toString('latin1', start, lineEnd)}`);
   let total = 0;
-  for (let at = lineEnd - 2, factor = 1; bytes[at] !== space; at -= 1, factor *= 10)
+  for (let at = lineEnd - 2, factor = 1; bytes[at] !== space; at -= 1, factor *= 10) {
     total += (bytes[at]! - 48) * factor;
+  }
   const messageEnd = lineEnd + 1 + total + 2;
   return messageEnd > end ? -1 : messageEnd;
 }
@@ -159,7 +164,8 @@ export class NatsConnection {
 
   #take(chunk: Buffer): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
-    let [at, events] = [0, 0];
+    let at = 0;
+    let events = 0;
     for (;;) {
       const lineEnd = bytes.indexOf(lineFeed, at);
       if (lineEnd < 0) break;

@@ -46,9 +46,11 @@ export async function* firstQueryPart(context: PartContext): AsyncGenerator<Meas
     expected: judged([question], rows).get(question)!,
   });
   const [jsonNodes, path] = await both(nodesOf(context), fileOf(context));
-  const [fewPath, fewRows] = [join(folder, 'few.jsonl'), Math.ceil(rows / shareWithSchemas)];
+  const fewPath = join(folder, 'few.jsonl');
+  const fewRows = Math.ceil(rows / shareWithSchemas);
   await writeProducts(fewPath, fewRows);
-  const [all, few] = [productsIn(path, rows), productsIn(fewPath, fewRows)];
+  const all = productsIn(path, rows);
+  const few = productsIn(fewPath, fewRows);
   yield await compare('JSON', jsonNodes, duckDb, all, context);
 
   // Both nodes read the same topic. Two topics are written at once, because each writer needs a processor.
@@ -78,7 +80,10 @@ export async function* firstQueryPart(context: PartContext): AsyncGenerator<Meas
   }
 }
 
-/** Each node is asked once while its code is cold. This build is then asked again, each time after it has dropped its columns. */
+/**
+ * Each node is asked once while its code is cold. This build is then asked again, each time after it has dropped its
+ * columns.
+ */
 async function compare(
   format: FormatName,
   nodes: Nodes,
@@ -108,10 +113,12 @@ async function compare(
   // Otherwise the system writes the topics to disk during the rounds.
   execFileSync('sync');
   await atDuckDb();
-  const [old, cold] = [await atNode(releaseCommit), await atNode('this build')];
+  const old = await atNode(releaseCommit);
+  const cold = await atNode('this build');
   const { duck, again } = await alternate(laterRounds, { duck: atDuckDb, again: () => atNode('this build') });
-  if (profileFolder)
+  if (profileFolder) {
     await nodes['this build'].profile(join(profileFolder, `${format}.cpuprofile`), () => atNode('this build'));
+  }
   const title = `first query, ${format}`;
   const perRow = (name: string, times: readonly number[]): Measure => ({
     what: `${title}: ${name}, for each of ${rows.toLocaleString('en-US')} rows`,

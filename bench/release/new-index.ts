@@ -24,7 +24,10 @@ function lineAt(i: number): string {
   return `${keyAt(i)}\t{"category":"category-${i % 200}","price":${priceAt(i)},"stock":${i % 100}}\n`;
 }
 
-/** Builds an index on a number with a million values in random order. PostgreSQL may use parallel workers, as by default. */
+/**
+ * Builds an index on a number with a million values in random order. PostgreSQL may use parallel workers, as by
+ * default.
+ */
 export async function* indexPart(context: PartContext): AsyncGenerator<Measure[]> {
   const { indexRows, profileFolder } = context;
   const path = join(context.folder, 'rows.tsv');

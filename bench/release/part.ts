@@ -33,7 +33,9 @@ export function countFrom(variable: string, otherwise: number): number {
   return count;
 }
 
-/** `Promise.all` that waits for both even if one fails, so that no server starts after its part has stopped the others. */
+/**
+ * `Promise.all` that waits for both even if one fails, so that no server starts after its part has stopped the others.
+ */
 export async function both<A, B>(first: A | Promise<A>, second: B | Promise<B>): Promise<[A, B]> {
   await Promise.allSettled([first, second]);
   return [await first, await second];

@@ -35,8 +35,9 @@ async function* compare(context: PartContext, load: 'pipelined GET' | 'pipelined
     ...(await startNodes()),
     Redis: await Redis.start(programs, { isSynced: true }).then(prepared),
   };
-  if (!isRead)
+  if (!isRead) {
     for (const [name, node] of Object.entries(await startNodes())) servers[name + withOwners] = await giveOwners(node);
+  }
   const bareTask = isRead
     ? { linesPerRequest: 5, answer: `$${valueBytes}\r\n${value}\r\n` }
     : { linesPerRequest: 7, answer: '+OK\r\n', logPath: join(folder, 'bare.log') };

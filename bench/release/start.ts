@@ -31,7 +31,10 @@ export async function* startPart({ builds, folder, profileFolder }: PartContext)
   if (profileFolder) await startMs([...profileFlags(profileFolder), ...builds['this build'].program], folder);
 }
 
-/** Times a node with the embedded broker and an empty folder, from the start of its process until /health/ready says yes. */
+/**
+ * Times a node with the embedded broker and an empty folder, from the start of its process until /health/ready says
+ * yes.
+ */
 async function startMs(
   program: readonly string[],
   folder: string,

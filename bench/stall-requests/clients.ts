@@ -15,7 +15,9 @@ export interface Ports {
 const host = '127.0.0.1';
 const protocol = new ClientProtocol(ownJson('database.avpr'));
 
-/** Sends requests to the three ports of a node. A method rejects with the node's error if the node refuses the request. */
+/**
+ * Sends requests to the three ports of a node. A method rejects with the node's error if the node refuses the request.
+ */
 export class Clients {
   readonly ports: Ports;
 
@@ -33,8 +35,9 @@ export class Clients {
     const response = await this.#open(method, path, body, headers);
     let start = '';
     for await (const chunk of response) start ||= (chunk as Buffer).toString('utf8', 0, 1_000);
-    if (response.statusCode !== 200)
+    if (response.statusCode !== 200) {
       throw new Error(/"code":"(\w+)"/.exec(start)?.[1] ?? String(response.statusCode), { cause: start });
+    }
     return start;
   }
 

@@ -93,7 +93,10 @@ class MeasuredNode {
     Object.assign(registry.answers, schemasOf(topic));
     const redisPort = await freePort();
     const environment = {
-      ...{ BROKER_LIST: brokerList, KAFKA_TOPIC: topic, DATA_DIR: join(folder, topic), REDIS_PORT: String(redisPort) },
+      BROKER_LIST: brokerList,
+      KAFKA_TOPIC: topic,
+      DATA_DIR: join(folder, topic),
+      REDIS_PORT: String(redisPort),
       ...(setup === 'registry' && { SCHEMA_REGISTRY_URL: registry.url }),
       ...setups[setup],
     };

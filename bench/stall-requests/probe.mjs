@@ -1,4 +1,5 @@
-// A node imports this before its program. On SIGUSR2 it prints its longest pause and its peak of memory since the last signal.
+// A node imports this before its program. On SIGUSR2 it prints its longest pause and its peak of memory since the last
+// signal.
 import { readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 

@@ -9,7 +9,10 @@ const facets = ['decade', 'size', 'bechdel'];
 const films = { $count: {} };
 let stops = [];
 
-/** The filter for what the visitor has chosen. A facet leaves its own choice out, so that its other values keep their counts. */
+/**
+ * The filter for what the visitor has chosen. A facet leaves its own choice out, so that its other values keep their
+ * counts.
+ */
 function filter(exceptFacet) {
   const { search, chosen } = view.choices();
   const where = search === '' ? {} : { title: { $contains: search } };

@@ -31,7 +31,8 @@ export async function startProvider(issuer, clients) {
     cookies: { keys: [randomUUID()] },
     claims: { profile: ['name', 'company'] },
     findAccount: (_ctx, sub) => ({ accountId: sub, claims: () => ({ sub, ...users.get(sub) }) }),
-    // The node needs three things of an access token: it is a JWT, it has the audience, and it has the claim of the view.
+    // The node needs three things of an access token: it is a JWT, it has the audience, and it has the claim of the
+    // view.
     extraTokenClaims: (_ctx, { accountId }) => ({ company: users.get(accountId).company }),
     features: {
       resourceIndicators: {

@@ -1,4 +1,5 @@
-// Starts an identity provider, a node with its embedded broker, a stand-in for a database with Debezium, and a server for the page.
+// Starts an identity provider, a node with its embedded broker, a stand-in for a database with Debezium, and a server
+// for the page.
 import { spawn } from 'node:child_process';
 import { createHash, randomUUID } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -21,14 +21,19 @@ import { Topics } from './topics/topics.ts';
 import { TransactionCoordinator, type TransactionTargets } from './txn/coordinator.ts';
 import { ProducerIds } from './txn/producer-ids.ts';
 
-/** The default size limit of a request leaves this many bytes of room beyond the largest message that a topic allows. */
+/**
+ * The default size limit of a request leaves this many bytes of room beyond the largest message that a topic allows.
+ */
 const requestOverheadBytes = 64 * 1024;
 
 export interface BrokerParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** The token for the folder lock. Pass an earlier broker's token only if that broker has ended, because the new broker then takes over its lock. */
+  /**
+   * The token for the folder lock. Pass an earlier broker's token only if that broker has ended, because the new broker
+   * then takes over its lock.
+   */
   readonly lockToken?: string;
   /** Reports a damaged file to the caller, because Kafka's protocol cannot tell a reader which file is damaged. */
   readonly onDamage?: (damage: DamagedSegmentError) => void;
@@ -49,8 +54,9 @@ export class Broker {
   }
 
   /**
-   * Starts a broker: locks its folder, recovers its files and listens for clients. Rejects with a `FolderInUseError` or a `PortUnavailableError`
-   * if the folder or a port is unavailable, and with another `FatalError` if the files are unusable.
+   * Starts a broker: locks its folder, recovers its files and listens for clients. Rejects with a `FolderInUseError` or
+   * a `PortUnavailableError` if the folder or a port is unavailable, and with another `FatalError` if the files are
+   * unusable.
    */
   static async start(
     options: BrokerOptions,
@@ -76,8 +82,8 @@ export class Broker {
         clock,
         logger,
       });
-      // At shutdown, the steps in `undo` run in reverse order. So the logs close first, which stops a running compaction, and then this step waits for it
-      // to end.
+      // At shutdown, the steps in `undo` run in reverse order. So the logs close first, which stops a running
+      // compaction, and then this step waits for it to end.
       undo.push(() => maintenance.ended());
       undo.push(() => topics.close());
       const { groups, transactions, targets } = coordinators(topics, options, { clock, logger });
@@ -103,7 +109,14 @@ export class Broker {
 
       const faults = new Faults(logger, onDamage);
       const handlers = brokerHandlers({
-        ...{ topics, groups, transactions, targets, access, faults, clock, options },
+        topics,
+        groups,
+        transactions,
+        targets,
+        access,
+        faults,
+        clock,
+        options,
         quotas: new ClientQuotas(topics, clock),
       });
       const requestBytesMax = () =>

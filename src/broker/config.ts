@@ -12,7 +12,10 @@ const flushIntervalMs = 1_000;
 
 type Values = ValuesOf<typeof brokerOptions>;
 
-/** Returns the options for a broker that a node starts. The broker listens only on localhost. Options that a node does not have get their defaults. */
+/**
+ * Returns the options for a broker that a node starts. The broker listens only on localhost. Options that a node does
+ * not have get their defaults.
+ */
 export function embeddedBroker({
   brokerPort,
   dataDir,
@@ -25,7 +28,10 @@ export function embeddedBroker({
   return brokerOptionsOf({ ...defaults, brokerPort, dataDir, brokerFlush, acceptDataLoss, accessFile, connectionsMax });
 }
 
-/** Checks the user's settings and returns the broker's options. Throws a `FatalError` with a one-line message if they are invalid. */
+/**
+ * Checks the user's settings and returns the broker's options. Throws a `FatalError` with a one-line message if they
+ * are invalid.
+ */
 export function brokerOptionsOf(values: Values): BrokerOptions {
   const { connectionsMax, requestBytesMax, defaultPartitions, autoCreateTopics } = values;
   const { compactionIntervalMs, retentionIntervalMs, groupDelayMs, diskPercentMax } = values;
@@ -46,7 +52,9 @@ export function brokerOptionsOf(values: Values): BrokerOptions {
   };
 }
 
-/** For `localhost`, the broker listens on IPv4 and IPv6, since clients may try either. It advertises the IPv4 address. */
+/**
+ * For `localhost`, the broker listens on IPv4 and IPv6, since clients may try either. It advertises the IPv4 address.
+ */
 const loopback = { hosts: ['127.0.0.1', '::1'], advertised: '127.0.0.1' };
 
 function listenersOf(values: Values): ListenerOptions[] {

@@ -12,39 +12,53 @@ import { ageMsOf, startTicksOf } from './process-start.ts';
 export class FolderInUseError extends FatalError {}
 
 const touchEveryMs = 5_000;
-/** A lock from another machine expires if its file is not touched for this long, because the owner's process cannot be checked from here. */
+/**
+ * A lock from another machine expires if its file is not touched for this long, because the owner's process cannot be
+ * checked from here.
+ */
 const untouchedStaleMs = 30_000;
-/** The longest time that removing a dead owner's lock may take. After that, the broker that began the removal is assumed to have been killed. */
+/**
+ * The longest time that removing a dead owner's lock may take. After that, the broker that began the removal is assumed
+ * to have been killed.
+ */
 const lockRemovalMaxMs = 5_000;
-/** The tolerance for comparing a process's age with a file's time. Systems report the age in whole seconds, and FAT rounds times to two seconds. */
+/**
+ * The tolerance for comparing a process's age with a file's time. Systems report the age in whole seconds, and FAT
+ * rounds times to two seconds.
+ */
 const ageErrorMs = 5_000;
 const retryMs = 50;
 /**
- * The most attempts to take the lock. `attemptsMax * retryMs` must exceed `lockRemovalMaxMs`, so that a broker still gets the lock if another one was
- * killed while removing a dead owner's lock.
+ * The most attempts to take the lock. `attemptsMax * retryMs` must exceed `lockRemovalMaxMs`, so that a broker still
+ * gets the lock if another one was killed while removing a dead owner's lock.
  */
 const attemptsMax = 200;
 
 interface Owner {
   readonly pid: number;
-  /** The start time of the process, which tells it from a later process with the same id. Empty if the system does not report the time. */
+  /**
+   * The start time of the process, which tells it from a later process with the same id. Empty if the system does not
+   * report the time.
+   */
   readonly started: string;
   readonly host: string;
   readonly token: string;
 }
 
 /**
- * A lock file that prevents two brokers from using the same folder. Node.js has no system file locks, so the file names its owner: a host, a process id, the
- * process's start time, and a random token. The id and the start time show whether the owner has been killed.
+ * A lock file that prevents two brokers from using the same folder. Node.js has no system file locks, so the file names
+ * its owner: a host, a process id, the process's start time, and a random token. The id and the start time show whether
+ * the owner has been killed.
  *
- * If several brokers start together on a folder that is free, or whose owner is dead, exactly one gets the lock. A broker writes the file under another name
- * and then hard-links it to `.lock`, which fails if a lock exists.
+ * If several brokers start together on a folder that is free, or whose owner is dead, exactly one gets the lock. A
+ * broker writes the file under another name and then hard-links it to `.lock`, which fails if a lock exists.
  *
- * To remove a dead owner's lock, a broker first links `.lock` to `.lock.TOKEN.dead`, with the dead owner's token. Only one broker at a time can create that
- * link. That broker deletes `.lock` only if the file still names the dead owner, so it never deletes the lock of the next owner.
+ * To remove a dead owner's lock, a broker first links `.lock` to `.lock.TOKEN.dead`, with the dead owner's token. Only
+ * one broker at a time can create that link. That broker deletes `.lock` only if the file still names the dead owner,
+ * so it never deletes the lock of the next owner.
  *
- * An owner in this process always counts as alive, because threads cannot be checked. A caller that has seen such an owner end can take over the lock by
- * passing the same token.
+ * An owner in this process always counts as alive, because threads cannot be checked. A caller that has seen such an
+ * owner end can take over the lock by passing the same token.
  */
 export class FolderLock {
   readonly #path: string;
@@ -57,14 +71,18 @@ export class FolderLock {
     this.#owner = owner;
     this.#takenAtMs = clock.nowMs();
     const touch = (): void => {
-      // Refresh the lock file's time to show that its owner is alive. One failure does no harm, because the next refresh follows soon.
+      // Refresh the lock file's time to show that its owner is alive. One failure does no harm, because the next
+      // refresh follows soon.
       this.#touch(clock).catch(() => {});
       this.#stopTouching = clock.after(touchEveryMs, touch);
     };
     this.#stopTouching = clock.after(touchEveryMs, touch);
   }
 
-  /** Locks the folder, or rejects with a `FolderInUseError`. Takes over a lock with the same `token`: the caller knows that its broker has ended. */
+  /**
+   * Locks the folder, or rejects with a `FolderInUseError`. Takes over a lock with the same `token`: the caller knows
+   * that its broker has ended.
+   */
   static async take(folder: string, clock: Clock, token = newLockToken()): Promise<FolderLock> {
     const path = join(folder, '.lock');
     const owner = { pid: process.pid, started: await startTicksOf(process.pid), host: hostname(), token };
@@ -94,19 +112,26 @@ export class FolderLock {
   }
 
   async #touch(clock: Clock): Promise<void> {
-    // Never set the file's time to before the lock was taken, even if the clock was set back. If the file looked older than this process, other brokers could
-    // conclude that the owner has died and that this process has only reused its process id.
+    // Never set the file's time to before the lock was taken, even if the clock was set back. If the file looked older
+    // than this process, other brokers could conclude that the owner has died and that this process has only reused its
+    // process id.
     const now = new Date(Math.max(clock.nowMs(), this.#takenAtMs));
     if (await this.#isOurs()) await utimes(this.#path, now, now);
   }
 
-  /** Whether the lock file still names this owner. Another machine may have taken the lock while this machine was suspended. */
+  /**
+   * Whether the lock file still names this owner. Another machine may have taken the lock while this machine was
+   * suspended.
+   */
   async #isOurs(): Promise<boolean> {
     return (await ownerOf(this.#path))?.token === this.#owner.token;
   }
 }
 
-/** Returns a new lock token. Brokers that run one after another may share a token, so that each can take over the previous broker's lock. */
+/**
+ * Returns a new lock token. Brokers that run one after another may share a token, so that each can take over the
+ * previous broker's lock.
+ */
 export const newLockToken = (): string => randomBytes(8).toString('hex');
 
 /** Links or copies a file. Returns false if `to` exists or `from` does not. */
@@ -147,14 +172,18 @@ async function isAlive(
   }
   const started = await startTicksOf(owner.pid);
   if (owner.started !== '' && started !== '') return owner.started === started;
-  // A process with the lock's process id exists. It is either the broker that took the lock, or a later process that has reused the id. The system reports no
-  // start time to tell them apart, so use the lock file's modification time, which a running broker refreshes. An old file alone proves nothing, because the
-  // broker may be suspended. The broker counts as dead only if the process also started after the last refresh.
+  // A process with the lock's process id exists. It is either the broker that took the lock, or a later process that
+  // has reused the id. The system reports no start time to tell them apart, so use the lock file's modification time,
+  // which a running broker refreshes. An old file alone proves nothing, because the broker may be suspended. The broker
+  // counts as dead only if the process also started after the last refresh.
   const sinceTouchMs = await untouchedMs();
   return sinceTouchMs < untouchedStaleMs || sinceTouchMs < (await ageMsOf(owner.pid)) + ageErrorMs;
 }
 
-/** Whether the file is empty and new. On a file system without hard links, a lock looks like this while its owner creates it. */
+/**
+ * Whether the file is empty and new. On a file system without hard links, a lock looks like this while its owner
+ * creates it.
+ */
 async function isBeingCreated(path: string): Promise<boolean> {
   const found = await stat(path).catch(() => undefined);
   return found?.size === 0 && Date.now() - found.mtimeMs < lockRemovalMaxMs;
@@ -164,16 +193,18 @@ async function isBeingCreated(path: string): Promise<boolean> {
 async function removeDeadLock(path: string, dead: Owner | undefined): Promise<boolean> {
   const claimPath = `${path}.${dead?.token ?? 'unreadable'}.dead`;
   if (!(await tryLink(path, claimPath))) {
-    // Brokers that find a dead broker's lock compete to create the file `claimPath`, and only the winner may delete the lock. This broker has lost. If
-    // `claimPath` is old, the winner was killed before it finished. Delete `claimPath` then, so that the next attempt can succeed.
+    // Brokers that find a dead broker's lock compete to create the file `claimPath`, and only the winner may delete the
+    // lock. This broker has lost. If `claimPath` is old, the winner was killed before it finished. Delete `claimPath`
+    // then, so that the next attempt can succeed.
     const { ctimeMs } = await stat(claimPath).catch(() => ({ ctimeMs: Number.POSITIVE_INFINITY }));
     if (Date.now() - ctimeMs > lockRemovalMaxMs) await rm(claimPath, { force: true });
     return false;
   }
   const namesDeadOwner = async (file: string) => (await ownerOf(file))?.token === dead?.token;
-  // Delete the lock at `path` only if it still names the dead broker, because a live broker may have taken the lock meanwhile. `claimPath` is this broker's
-  // hard link to the lock, so it shows who had the lock when the link was made. On a file system without hard links, `claimPath` is only a copy, which may show
-  // a new lock half written. So `path` is checked as well.
+  // Delete the lock at `path` only if it still names the dead broker, because a live broker may have taken the lock
+  // meanwhile. `claimPath` is this broker's hard link to the lock, so it shows who had the lock when the link was made.
+  // On a file system without hard links, `claimPath` is only a copy, which may show a new lock half written. So `path`
+  // is checked as well.
   const isSame = (await namesDeadOwner(claimPath)) && !(await isBeingCreated(path)) && (await namesDeadOwner(path));
   if (isSame) await rm(path, { force: true });
   await rm(claimPath, { force: true });

@@ -16,7 +16,10 @@ export interface WorkerInput {
 }
 
 export interface WorkerData extends WorkerInput {
-  /** All threads of a `HostedBroker` get the same token, so that a new thread can take over the folder lock of the previous one. */
+  /**
+   * All threads of a `HostedBroker` get the same token, so that a new thread can take over the folder lock of the
+   * previous one.
+   */
   readonly lockToken: string;
 }
 
@@ -27,7 +30,10 @@ export type ToWorker =
   | { readonly kind: 'metrics'; readonly id: number };
 
 export type FromWorker =
-  /** A log line for the main thread to write. Only that thread writes the log, so that lines of different threads do not mix. */
+  /**
+   * A log line for the main thread to write. Only that thread writes the log, so that lines of different threads do not
+   * mix.
+   */
   | { readonly kind: 'log'; readonly json: string }
   | { readonly kind: 'damage'; readonly path: string; readonly message: string }
   | { readonly kind: 'started'; readonly addresses: readonly string[] }
@@ -41,7 +47,10 @@ export interface HostedBrokerOptions {
   readonly logger: Logger;
 }
 
-/** The broker's folder or port is already in use. If another broker uses it, the caller may be able to connect to that broker instead. */
+/**
+ * The broker's folder or port is already in use. If another broker uses it, the caller may be able to connect to that
+ * broker instead.
+ */
 export class BrokerTakenError extends FatalError {}
 
 const restartFirstMs = 500;
@@ -52,7 +61,9 @@ const stopTimeoutMs = 15_000;
 /** A thread that was started ahead of time and has no broker yet. */
 let spare: Worker | undefined;
 
-/** Starts a spare thread that preloads the broker's modules. The next broker runs in that thread, and so starts sooner. */
+/**
+ * Starts a spare thread that preloads the broker's modules. The next broker runs in that thread, and so starts sooner.
+ */
 export function prepareThread(): void {
   const worker = newThread();
   spare = worker;
@@ -66,8 +77,8 @@ export function prepareThread(): void {
 }
 
 /**
- * Ends the thread that `prepareThread` started in advance for a broker. Call this if no broker will be started after all, because another program's broker has
- * taken the port.
+ * Ends the thread that `prepareThread` started in advance for a broker. Call this if no broker will be started after
+ * all, because another program's broker has taken the port.
  */
 export function discardThread(): void {
   void spare?.terminate();
@@ -86,8 +97,8 @@ function newThread(): Worker {
 }
 
 /**
- * Runs a broker in a worker thread, so that the broker and the main thread do not delay each other. If the thread ends unexpectedly, a
- * new one is started. That is safe, because acknowledged records are on disk.
+ * Runs a broker in a worker thread, so that the broker and the main thread do not delay each other. If the thread ends
+ * unexpectedly, a new one is started. That is safe, because acknowledged records are on disk.
  */
 export class HostedBroker implements Service {
   readonly name = 'broker';
@@ -109,7 +120,10 @@ export class HostedBroker implements Service {
     this.#input = options.input;
   }
 
-  /** Updates the identity providers whose JWTs the broker accepts. The new list also applies if the broker's thread is restarted. */
+  /**
+   * Updates the identity providers whose JWTs the broker accepts. The new list also applies if the broker's thread is
+   * restarted.
+   */
   changeIssuers(issuers: readonly IssuerSettings[]): void {
     this.#input = { ...this.#input, options: { ...this.#input.options, issuers } };
     this.#send({ kind: 'issuers', issuers });
@@ -124,7 +138,8 @@ export class HostedBroker implements Service {
     this.#stopped.abort();
     const worker = this.#worker;
     if (worker === undefined) return;
-    // Tell the thread to stop, and wait for its exit. This also works while the broker is starting: it handles the message once its start has finished.
+    // Tell the thread to stop, and wait for its exit. This also works while the broker is starting: it handles the
+    // message once its start has finished.
     const ended = new Promise<void>((resolve) => worker.once('exit', () => resolve()));
     this.#send({ kind: 'stop' });
     const cancel = this.#options.clock.after(stopTimeoutMs, () => void worker.terminate());
@@ -149,7 +164,10 @@ export class HostedBroker implements Service {
     });
   }
 
-  /** Returns a message that names the partition's damaged file and how to repair it, or undefined if no reader has found damage there. */
+  /**
+   * Returns a message that names the partition's damaged file and how to repair it, or undefined if no reader has found
+   * damage there.
+   */
   damageOf(topic: string, partition: number): string | undefined {
     return this.#damages.get(`${topic}-${partition}`);
   }
@@ -181,7 +199,8 @@ export class HostedBroker implements Service {
       });
       worker.on('exit', () => {
         reject(new FatalError('the broker ended during its start'));
-        // Ignore the exit of a thread that has been replaced. After a failed start, a new thread may be running already.
+        // Ignore the exit of a thread that has been replaced. After a failed start, a new thread may be running
+        // already.
         if (this.#worker !== worker) return;
         const wasStarted = this.#isStarted;
         this.#isStarted = false;

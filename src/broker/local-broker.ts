@@ -16,13 +16,16 @@ export interface LocalBrokerOptions {
 }
 
 const dialTimeoutMs = 1_000;
-/** How long to wait for another node's broker to open its port. That broker may have locked the folder and still be recovering its files. */
+/**
+ * How long to wait for another node's broker to open its port. That broker may have locked the folder and still be
+ * recovering its files.
+ */
 const otherStartsWithinMs = 15_000;
 const lookAgainEveryMs = 200;
 
 /**
- * Lets all nodes of a machine share one broker. A node that finds no broker on the port starts one. Nodes that start later, or lose the race for
- * the folder or port, use the first node's broker.
+ * Lets all nodes of a machine share one broker. A node that finds no broker on the port starts one. Nodes that start
+ * later, or lose the race for the folder or port, use the first node's broker.
  */
 export class LocalBroker implements Service {
   readonly name = 'local broker';
@@ -48,7 +51,10 @@ export class LocalBroker implements Service {
     }
   }
 
-  /** Uses the broker that already runs. Logs this fact, because a user who is trying out a node may not expect to see another program's data. */
+  /**
+   * Uses the broker that already runs. Logs this fact, because a user who is trying out a node may not expect to see
+   * another program's data.
+   */
   #join(): void {
     discardThread();
     const { port, logger } = this.#options;
@@ -56,7 +62,10 @@ export class LocalBroker implements Service {
     logger.info(`this node uses the Kafka broker that already runs at localhost:${port}, with its topics; ${own}`);
   }
 
-  /** Called when this node begins to shut down. If `run` is still waiting for another node's broker to open the shared port, it stops waiting. */
+  /**
+   * Called when this node begins to shut down. If `run` is still waiting for another node's broker to open the shared
+   * port, it stops waiting.
+   */
   retire(): void {
     this.#isRetired = true;
   }
@@ -70,7 +79,10 @@ export class LocalBroker implements Service {
     return nodeLogin(this.#options.folder);
   }
 
-  /** Returns a message that names the partition's damaged file and how to repair it, or undefined if this node's own broker has found no damage. */
+  /**
+   * Returns a message that names the partition's damaged file and how to repair it, or undefined if this node's own
+   * broker has found no damage.
+   */
   damageOf(topic: string, partition: number): string | undefined {
     return this.#options.hosted.damageOf(topic, partition);
   }
@@ -93,7 +105,10 @@ export class LocalBroker implements Service {
   }
 }
 
-/** Prepares a broker's thread if nothing listens on the port. Call this early, so that the thread loads while the main thread does other work. */
+/**
+ * Prepares a broker's thread if nothing listens on the port. Call this early, so that the thread loads while the main
+ * thread does other work.
+ */
 export async function prepareBroker(port: number, clock: Clock): Promise<void> {
   if (!(await answers(port, clock))) prepareThread();
 }

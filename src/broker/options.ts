@@ -27,23 +27,32 @@ export interface BrokerOptions {
   /** The identity providers whose JWTs the broker accepts when it starts. The list can be changed later. */
   readonly issuers?: readonly IssuerSettings[] | undefined;
   readonly connectionsMax: number;
-  /** The size limit of a request. If undefined, the limit is `requestBytesPreset`, or more if a topic allows larger messages. */
+  /**
+   * The size limit of a request. If undefined, the limit is `requestBytesPreset`, or more if a topic allows larger
+   * messages.
+   */
   readonly requestBytesMax: number | undefined;
   /** The number of partitions of a topic that is created without a partition count. */
   readonly defaultPartitions: number;
   readonly autoCreateTopics: boolean;
-  /** How long a new group waits for more members before it assigns partitions. Waiting avoids a second rebalance when members start together. */
+  /**
+   * How long a new group waits for more members before it assigns partitions. Waiting avoids a second rebalance when
+   * members start together.
+   */
   readonly groupInitialRebalanceDelayMs: number;
   readonly compactionIntervalMs: number;
   readonly retentionIntervalMs: number;
   /**
-   * When the disk is fuller than this, the broker deletes the oldest segments of topics with the cleanup policy `delete`. If undefined, the
-   * disk may fill up.
+   * When the disk is fuller than this, the broker deletes the oldest segments of topics with the cleanup policy
+   * `delete`. If undefined, the disk may fill up.
    */
   readonly diskUsedPercentMax: number | undefined;
 }
 
-/** The default size limit of a request. It has room for several messages, because a client may write to many partitions at once. */
+/**
+ * The default size limit of a request. It has room for several messages, because a client may write to many partitions
+ * at once.
+ */
 export const requestBytesPreset = 16 * 1024 * 1024;
 
 /** The options that a node passes on to the embedded broker that it starts. */
@@ -83,7 +92,8 @@ export const embeddedBrokerOptions = {
 export const brokerOptions = {
   ...embeddedBrokerOptions,
   brokerFlush: { ...embeddedBrokerOptions.brokerFlush, flag: 'flush' },
-  // Port 0 is allowed here. A program that starts the broker this way finds the chosen port in the broker's first line of output.
+  // Port 0 is allowed here. A program that starts the broker this way finds the chosen port in the broker's first line
+  // of output.
   brokerPort: {
     ...embeddedBrokerOptions.brokerPort,
     flag: 'port',

@@ -6,20 +6,24 @@ import { promisify } from 'node:util';
 const askTimeoutMs = 10_000;
 
 /**
- * Returns the start time of a process in clock ticks since boot, from field 22 of Linux's /proc/PID/stat. Returns an empty text on other
- * systems, or if the process is hidden.
+ * Returns the start time of a process in clock ticks since boot, from field 22 of Linux's /proc/PID/stat. Returns an
+ * empty text on other systems, or if the process is hidden.
  */
 export async function startTicksOf(pid: number): Promise<string> {
   try {
     const text = await readFile(`/proc/${pid}/stat`, 'utf8');
-    // Field 2 is the program's name in parentheses. It may contain spaces and parentheses, so count the fields from the last ")".
+    // Field 2 is the program's name in parentheses. It may contain spaces and parentheses, so count the fields from the
+    // last ")".
     return text.slice(text.lastIndexOf(')') + 2).split(' ')[19] ?? '';
   } catch {
     return '';
   }
 }
 
-/** Returns an upper bound for the age of the process, to about a second. If the system does not report the age, the bound is the time since boot. */
+/**
+ * Returns an upper bound for the age of the process, to about a second. If the system does not report the age, the
+ * bound is the time since boot.
+ */
 export async function ageMsOf(pid: number): Promise<number> {
   const told = await askAgeSeconds(pid).catch(() => undefined);
   return 1_000 * (told ?? (pid === process.pid ? process.uptime() : uptime()));

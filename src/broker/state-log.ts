@@ -9,8 +9,9 @@ import type { PartitionLog } from './storage/partition-log.ts';
 /** The log in which a coordinator stores its state. It is an internal topic with one partition. */
 export interface StateLog {
   /**
-   * Appends the records synchronously as one batch. Resolves when they are as durable as the flush policy demands. If `producer` is given, the
-   * batch belongs to that producer's open transaction. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR.
+   * Appends the records synchronously as one batch. Resolves when they are as durable as the flush policy demands. If
+   * `producer` is given, the batch belongs to that producer's open transaction. Rejects with a `KafkaError`
+   * KAFKA_STORAGE_ERROR.
    */
   append(records: readonly NewRecord[], producer?: ProducerIdentity): Promise<void>;
   /** Visits all records and markers in order. */
@@ -86,7 +87,10 @@ async function visitBatch(buffer: Buffer, at: number, visit: (entry: StateEntry)
   });
 }
 
-/** Encodes the key or value of a coordinator's record. As in Kafka, the result starts with the int16 `prefix`: the version, or the kind of a key. */
+/**
+ * Encodes the key or value of a coordinator's record. As in Kafka, the result starts with the int16 `prefix`: the
+ * version, or the kind of a key.
+ */
 export function encodeState<M extends Message>(schema: M, value: MessageInput<M>, version: number, prefix = version) {
   const writer = new WireWriter();
   writer.int16(prefix);
@@ -94,7 +98,9 @@ export function encodeState<M extends Message>(schema: M, value: MessageInput<M>
   return writer.finish();
 }
 
-/** Decodes a record's value, which starts with its version as an int16. Throws a `WireError` if the value is damaged. */
+/**
+ * Decodes a record's value, which starts with its version as an int16. Throws a `WireError` if the value is damaged.
+ */
 export function decodeState<M extends Message>(schema: M, value: Buffer): MessageValue<M> {
   return schema.decode(value.subarray(2), new WireReader(value).int16()) as MessageValue<M>;
 }

@@ -11,7 +11,10 @@ import { PortUnavailableError } from './server/broker-server.ts';
 
 tuneThread();
 
-/** The port to `HostedBroker`, which starts this thread. The thread first loads its modules, then waits for its broker's options. */
+/**
+ * The port to `HostedBroker`, which starts this thread. The thread first loads its modules, then waits for its broker's
+ * options.
+ */
 const port = parentPort!;
 const tell = (message: FromWorker): void => port.postMessage(message);
 const metrics = new Metrics({ process: false });
@@ -42,7 +45,8 @@ async function start({ options, logLevel, lockToken }: WorkerData): Promise<Brok
 
 port.on('message', (message: ToWorker) => {
   if (message.kind === 'start') broker = start(message.data);
-  // Changing the JWT issuers reads their key files. That should succeed, because the node has just read them. If it fails, this thread ends and is restarted.
+  // Changing the JWT issuers reads their key files. That should succeed, because the node has just read them. If it
+  // fails, this thread ends and is restarted.
   else if (message.kind === 'issuers') void broker.then((started) => started?.logins?.changeIssuers(message.issuers));
   else if (message.kind === 'metrics') {
     metrics.text().then(

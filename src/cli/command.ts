@@ -8,13 +8,16 @@ import { type ConfigFile, fileOptions } from '../server/config/config-file.ts';
 import { options } from '../server/config/options.ts';
 import type { Output } from './print/output.ts';
 
-/** The value of `takes` for a command whose optional argument is the path of a configuration file. The argument then counts as --config-file. */
+/**
+ * The value of `takes` for a command whose optional argument is the path of a configuration file. The argument then
+ * counts as --config-file.
+ */
 export const configFileArgument = '[CONFIG_FILE]';
 
 export interface CliContext {
   /**
-   * The environment variables. When a command runs, this also has the options that were set by flags or in CONFIG_FILE, each under the name of its
-   * environment variable.
+   * The environment variables. When a command runs, this also has the options that were set by flags or in CONFIG_FILE,
+   * each under the name of its environment variable.
    */
   readonly environment: NodeJS.ProcessEnv;
   readonly stdin: Readable;
@@ -29,7 +32,10 @@ export interface CommandInput<O> {
   readonly flags: ValuesOf<O>;
   readonly positionals: readonly string[];
   readonly file?: ConfigFile | undefined;
-  /** Where each option's value came from (a flag, a variable or the file), by the option's name. An option that has its default value is not listed. */
+  /**
+   * Where each option's value came from (a flag, a variable or the file), by the option's name. An option that has its
+   * default value is not listed.
+   */
   readonly sources?: ReadonlyMap<string, string>;
 }
 
@@ -38,8 +44,8 @@ export interface Command<O = Options, Input = CommandInput<O>> {
   readonly path: readonly string[];
   readonly summary: string;
   /**
-   * The arguments other than flags. `NAME` means one, `NAME...` one or more, `[NAME]` one or none, and `KEY [VALUE]` one or two. A command without
-   * `takes` accepts no arguments.
+   * The arguments other than flags. `NAME` means one, `NAME...` one or more, `[NAME]` one or none, and `KEY [VALUE]`
+   * one or two. A command without `takes` accepts no arguments.
    */
   readonly takes?: string;
   readonly flags: O;
@@ -61,8 +67,8 @@ export const toolConfigFile = {
 const fileVariables = new Set([...fileOptions.values()].map(({ env }) => env));
 
 /**
- * Defines a command. The types of its flags are inferred for `run`, and then erased so that all commands fit into one list. If a configuration file
- * can set one of the command's options, the flag --config-file is added.
+ * Defines a command. The types of its flags are inferred for `run`, and then erased so that all commands fit into one
+ * list. If a configuration file can set one of the command's options, the flag --config-file is added.
  */
 export function command<const O extends Options>(definition: Command<O>): Command {
   const takesFile = Object.values(definition.flags).some((flag) => takesValue(flag) && fileVariables.has(flag.env));

@@ -24,7 +24,10 @@ export function completionCommand(commands: readonly Command[]): Command {
   });
 }
 
-/** Returns each incomplete command with the words that may follow it. For example, `topics` may be followed by `create` or `list`. */
+/**
+ * Returns each incomplete command with the words that may follow it. For example, `topics` may be followed by `create`
+ * or `list`.
+ */
 function nextWords(commands: readonly Command[]): [before: string, words: string][] {
   const befores = new Set(commands.flatMap(({ path }) => path.map((_, i) => path.slice(0, i).join(' '))));
   return [...befores].map((before) => {

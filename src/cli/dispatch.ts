@@ -9,14 +9,19 @@ import { commandHelp, overview } from './help.ts';
 const helpWords = ['--help', '-h'];
 const versionWords = ['--version', '-v'];
 
-/** Inserts the default command `start` if the arguments are empty or begin with a flag other than --help or --version. */
+/**
+ * Inserts the default command `start` if the arguments are empty or begin with a flag other than --help or --version.
+ */
 export function withDefault(argv: readonly string[]): readonly string[] {
   const [first] = argv;
   const isBare = first === undefined || (first.startsWith('-') && ![...helpWords, ...versionWords].includes(first));
   return isBare ? ['start', ...argv] : argv;
 }
 
-/** Runs the command that the arguments name. Returns the exit code: 0 for success, 2 for wrong arguments, or else the error's own, which is usually 1. */
+/**
+ * Runs the command that the arguments name. Returns the exit code: 0 for success, 2 for wrong arguments, or else the
+ * error's own, which is usually 1.
+ */
 export async function dispatch(
   commands: readonly Command[],
   argv: readonly string[],

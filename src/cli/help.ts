@@ -24,7 +24,9 @@ export function commandHelp(command: Command): string {
   ].join('\n');
 }
 
-/** Returns the output of `bitacora --help`. With a `group` such as `topics`, it lists only the commands of that group. */
+/**
+ * Returns the output of `bitacora --help`. With a `group` such as `topics`, it lists only the commands of that group.
+ */
 export function overview(commands: readonly Command[], group: readonly string[]): string {
   const listed = commands.filter(({ path }) => group.every((word, i) => path[i] === word));
   const names = listed.map(({ path, takes = '' }) => `${path.join(' ')} ${takes}`.trim());
@@ -56,8 +58,9 @@ function optionLines(options: Options): string[] {
     if (!takesValue(option)) return [flag, ...wrap(option.help, '      ')];
     const { type, env, alias, many, secret, defaultNote, default: fallback = defaultNote } = option;
     const more = `${many ? ' Can be repeated.' : ''}${fallback ? ` Default: ${fallback}.` : ''}${alias ? ` Also --${alias}.` : ''}`;
-    if (secret)
+    if (secret) {
       return [`  ${env}=${type.placeholder}  (or ${env}_FILE=FILE; not a flag)`, ...wrap(option.help + more, '      ')];
+    }
     const variable = env === undefined ? '' : `  (or ${env})`;
     return [`${flag} ${type.placeholder}${variable}`, ...wrap(option.help + more, '      ')];
   });

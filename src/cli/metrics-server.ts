@@ -7,8 +7,8 @@ export interface Health {
 }
 
 /**
- * Returns an HTTP server for `/metrics`, and for `/health` if `health` is given. It needs no login. A request for `/metrics` calls `health` first, so
- * that callback can refresh the data behind the metrics.
+ * Returns an HTTP server for `/metrics`, and for `/health` if `health` is given. It needs no login. A request for
+ * `/metrics` calls `health` first, so that callback can refresh the data behind the metrics.
  */
 export function metricsServer(metrics: Metrics, health?: () => Promise<Health>): Server {
   return createServer((request, response) => {

@@ -23,7 +23,10 @@ export const nodeFlags = {
 
 export interface NodeRequest {
   readonly method?: 'PUT' | 'POST' | 'DELETE';
-  /** Set this for a POST request that only reads. If no response arrives, the error then does not warn that the request may have taken effect. */
+  /**
+   * Set this for a POST request that only reads. If no response arrives, the error then does not warn that the request
+   * may have taken effect.
+   */
   readonly isRead?: boolean;
   /** The part of the path after `/rpc`. */
   readonly path?: string;
@@ -69,7 +72,10 @@ export async function askNode(flags: ValuesOf<typeof nodeFlags>, request: NodeRe
   return (await response.text().catch((error) => fail(flags.node, error, request))).trimEnd();
 }
 
-/** Sends a request, and returns the response with its body unread. Throws a `NodeError` unless the request has succeeded. */
+/**
+ * Sends a request, and returns the response with its body unread. Throws a `NodeError` unless the request has
+ * succeeded.
+ */
 export async function openResponse(
   { node, table, token }: ValuesOf<typeof nodeFlags>,
   request: NodeRequest,

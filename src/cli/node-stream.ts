@@ -14,7 +14,9 @@ export interface StreamEvents {
   lost(): void | Promise<void>;
 }
 
-/** Reads an endless response from a node. It reconnects when the connection breaks, but not if the first attempt fails. */
+/**
+ * Reads an endless response from a node. It reconnects when the connection breaks, but not if the first attempt fails.
+ */
 export class NodeStream {
   readonly #flags: ValuesOf<typeof nodeFlags>;
   readonly #stop: AbortSignal;
@@ -28,8 +30,9 @@ export class NodeStream {
   }
 
   /**
-   * Yields the response's lines that are JSON objects, until `stop` aborts. `request` is called to build the request for each new connection. Before
-   * the first successful connection, any error is thrown. After it, only a permanent `NodeError` is thrown, and other errors lead to a reconnect.
+   * Yields the response's lines that are JSON objects, until `stop` aborts. `request` is called to build the request
+   * for each new connection. Before the first successful connection, any error is thrown. After it, only a permanent
+   * `NodeError` is thrown, and other errors lead to a reconnect.
    */
   async *lines(request: () => NodeRequest): AsyncGenerator<string, void> {
     const stop = this.#stop;
@@ -41,7 +44,8 @@ export class NodeStream {
       try {
         const signal = AbortSignal.any([stop, attempt.signal]);
         const response = await openResponse(this.#flags, { ...request(), signal });
-        [this.#hasConnected, isLost] = [true, false];
+        this.#hasConnected = true;
+        isLost = false;
         this.#events.opened?.(response);
         let rest = '';
         for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {

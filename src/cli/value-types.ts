@@ -50,10 +50,16 @@ export type OffsetTarget =
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'time'; readonly timestampMs: number };
 
-/** Matches an ISO 8601 date, with an optional time. As in ECMAScript, a time without a zone is local time, but a date alone is UTC. */
+/**
+ * Matches an ISO 8601 date, with an optional time. As in ECMAScript, a time without a zone is local time, but a date
+ * alone is UTC.
+ */
 const isoTime = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d{1,9})?)?(Z|[+-]\d\d:\d\d)?)?$/;
 
-/** Parses the target of an offset reset: `earliest`, `latest`, an offset, an ISO 8601 time, or `@` followed by milliseconds since 1970. */
+/**
+ * Parses the target of an offset reset: `earliest`, `latest`, an offset, an ISO 8601 time, or `@` followed by
+ * milliseconds since 1970.
+ */
 export const offsetTarget: OptionType<OffsetTarget> = {
   label: 'earliest, latest, an offset, a time such as 2030-01-31T12:00:00Z, or @ and milliseconds since 1970',
   placeholder: 'WHERE',

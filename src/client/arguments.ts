@@ -1,12 +1,15 @@
 import { isHostPort } from '../runtime/host-port.ts';
 import type { ConditionData } from './wire/database-data.ts';
 
-/** Keys and values are bytes; a string stands for its UTF-8. Do not modify a buffer until the call that uses it has finished. */
+/**
+ * Keys and values are bytes; a string stands for its UTF-8. Do not modify a buffer until the call that uses it has
+ * finished.
+ */
 export type Bytes = Uint8Array | string;
 
 /**
- * The condition of a write. With `absent`, the key must have no value. With `present`, it must have one. With a version from an earlier read or write,
- * it must still have that version.
+ * The condition of a write. With `absent`, the key must have no value. With `present`, it must have one. With a version
+ * from an earlier read or write, it must still have that version.
  */
 export type OnlyIf =
   | 'absent'
@@ -16,7 +19,8 @@ export type OnlyIf =
 /** The longest delay of a Node.js timer. */
 const timeoutMsMax = 2_147_483_647;
 
-// Callers may write JavaScript, so every argument is checked. These functions throw a `TypeError` that says what is wrong.
+// Callers may write JavaScript, so every argument is checked. These functions throw a `TypeError` that says what is
+// wrong.
 
 export function bytesOf(name: string, bytes: Bytes): Buffer {
   if (typeof bytes === 'string') {
@@ -49,8 +53,9 @@ export function ttlOf(ttlMs: number | undefined): number | null {
 /** Converts `onlyIf` to the protocol's form. */
 export function conditionOf(onlyIf: OnlyIf | undefined): ConditionData | null {
   if (onlyIf === undefined) return null;
-  if (onlyIf === 'absent' || onlyIf === 'present')
+  if (onlyIf === 'absent' || onlyIf === 'present') {
     return { exists: onlyIf === 'present', partition: -1, offset: -1, topic: null };
+  }
   const { partition, offset, topic = '' } = onlyIf ?? {};
   const isVersion = Number.isSafeInteger(partition) && Number.isSafeInteger(offset) && partition >= 0 && offset >= 0;
   expect(

@@ -11,8 +11,9 @@ const callBytesMax = (64 * 1024 + 128) * 1024;
 const attemptTimeoutMsMax = 3_000;
 const checkEveryMsMax = 1_000;
 /**
- * The most times that one call resets the session's positions and is sent again, after a node did not recognize them. One reset may not be enough: a node
- * that has not yet noticed that the topic was recreated can give the client an old position again.
+ * The most times that one call resets the session's positions and is sent again, after a node did not recognize them.
+ * One reset may not be enough: a node that has not yet noticed that the topic was recreated can give the client an old
+ * position again.
  */
 const restartsMax = 5;
 
@@ -26,10 +27,10 @@ export interface CallQueueOptions {
 }
 
 /**
- * Sends calls to a node in the order in which they were made, and resolves or rejects each call once.
- * A read is retried until it times out or has been refused as many times as there are nodes. `shutting_down` does not count as a refusal.
- * A write is retried only if the node said that it did nothing, and no later write of the same key has been made.
- * A write that was sent and not answered is never sent again: its outcome is unknown.
+ * Sends calls to a node in the order in which they were made, and resolves or rejects each call once. A read is retried
+ * until it times out or has been refused as many times as there are nodes. `shutting_down` does not count as a refusal.
+ * A write is retried only if the node said that it did nothing, and no later write of the same key has been made. A
+ * write that was sent and not answered is never sent again: its outcome is unknown.
  */
 export class CallQueue {
   readonly #options: CallQueueOptions;
@@ -66,8 +67,8 @@ export class CallQueue {
   }
 
   /**
-   * Queues a call, and resolves with the node's response or rejects with a `DatabaseError`. If `signal` aborts, a read immediately rejects with the code
-   * `closed`.
+   * Queues a call, and resolves with the node's response or rejects with a `DatabaseError`. If `signal` aborts, a read
+   * immediately rejects with the code `closed`.
    */
   call(options: CallOptions, signal?: AbortSignal): Promise<unknown> {
     const refusal = this.#refusalOf(options);
@@ -150,10 +151,12 @@ export class CallQueue {
           this.#options.positions.restart(error.ends, call.topicChanges);
           this.#enqueue(call);
         } else {
-          // A failed conditional write reports the key's current version. Add it to the session, so that no later read returns an older value, on any node.
+          // A failed conditional write reports the key's current version. Add it to the session, so that no later read
+          // returns an older value, on any node.
           const { current } = error as Partial<DatabaseError>;
-          if (current !== undefined)
+          if (current !== undefined) {
             this.#options.positions.saw(current.partition, current.offset + 1, current.topic ?? null);
+          }
           this.#fail(call, error);
         }
       },

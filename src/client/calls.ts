@@ -37,8 +37,8 @@ export class Call {
   /** How often the call was sent again because the session had to be restarted. */
   restarts = 0;
   /**
-   * The value of `SessionPositions.topicChanges` when the call was last queued. If a node refuses the call's positions, the session resets them, except those
-   * that have switched to another topic since then, as in a swap.
+   * The value of `SessionPositions.topicChanges` when the call was last queued. If a node refuses the call's positions,
+   * the session resets them, except those that have switched to another topic since then, as in a swap.
    */
   topicChanges = 0;
   /** The connection on which the call was last sent, and its serial there. */
@@ -73,9 +73,9 @@ interface Place {
 }
 
 /**
- * A doubly linked list of calls. It is used instead of a Set for speed: under constant adds and deletes, V8 keeps a Set's old hash tables in memory until
- * a full garbage collection, which would be the largest cost of a call. A removed list element clears its links, so that it does not keep the later
- * elements in memory.
+ * A doubly linked list of calls. It is used instead of a Set for speed: under constant adds and deletes, V8 keeps a
+ * Set's old hash tables in memory until a full garbage collection, which would be the largest cost of a call. A removed
+ * list element clears its links, so that it does not keep the later elements in memory.
  */
 export class CallList implements Iterable<Call> {
   #first: Place | undefined;
@@ -122,9 +122,9 @@ export class CallList implements Iterable<Call> {
 }
 
 /**
- * Reports calls that have run out of time. All calls have the same timeout, so they expire in the order in which they were made,
- * and one timer is enough; a timer for each call would be a third of what a read costs the client. The timer keeps the program
- * alive while a call is in progress.
+ * Reports calls that have run out of time. All calls have the same timeout, so they expire in the order in which they
+ * were made, and one timer is enough; a timer for each call would be a third of what a read costs the client. The timer
+ * keeps the program alive while a call is in progress.
  */
 export class Deadlines {
   readonly #timeoutMs: number;
@@ -166,20 +166,25 @@ export class Deadlines {
   }
 }
 
-/** The size of the array in `PendingCalls`. It is a power of two, so that the low bits of a call's serial number are its index. */
+/**
+ * The size of the array in `PendingCalls`. It is a power of two, so that the low bits of a call's serial number are its
+ * index.
+ */
 const slots = 1_024;
 /**
- * The most unanswered calls on one connection. A node stops reading from a connection that has 1,024 calls in progress, so this limit is lower, and the node
- * still reads pings. `PendingCalls` keeps the calls in an array of fixed size, and the limit also leaves enough of that array free.
+ * The most unanswered calls on one connection. A node stops reading from a connection that has 1,024 calls in progress,
+ * so this limit is lower, and the node still reads pings. `PendingCalls` keeps the calls in an array of fixed size, and
+ * the limit also leaves enough of that array free.
  */
 export const pendingCallsMax = 1_000;
 
 /**
- * The unanswered calls of a connection, by serial number. This class assigns the serials. A serial's low bits are the call's index in an array.
+ * The unanswered calls of a connection, by serial number. This class assigns the serials. A serial's low bits are the
+ * call's index in an array.
  *
- * A Map would be simpler, but it took a fifth of the client's time (`npm run bench -- avro`). V8 replaces a Map's hash table after a number of deletions,
- * and each old table points to the next. When one of them reaches the heap's old generation, all later tables and their calls stay in memory until the
- * next full garbage collection.
+ * A Map would be simpler, but it took a fifth of the client's time (`npm run bench -- avro`). V8 replaces a Map's hash
+ * table after a number of deletions, and each old table points to the next. When one of them reaches the heap's old
+ * generation, all later tables and their calls stay in memory until the next full garbage collection.
  */
 export class PendingCalls {
   readonly #calls: (Call | undefined)[] = new Array(slots).fill(undefined);
@@ -199,8 +204,8 @@ export class PendingCalls {
   }
 
   /**
-   * Returns the serial number for the next call. A pending call is stored in an array, at the index `serial % slots`, so serials whose index is still in use
-   * are skipped. The serial wraps to 0 after 2^31 - 1.
+   * Returns the serial number for the next call. A pending call is stored in an array, at the index `serial % slots`,
+   * so serials whose index is still in use are skipped. The serial wraps to 0 after 2^31 - 1.
    */
   nextSerial(): number {
     do this.#serial = (this.#serial + 1) & 0x7fff_ffff;

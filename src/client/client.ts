@@ -79,8 +79,8 @@ export type * from './types.ts';
 export type { Change, MatchChange, WatchOptions } from './watches.ts';
 
 /**
- * Maps the name of each relation that a query may `include` to the type of its rows. It is the user's type argument `Related`. If the user has given none, it
- * is `AnyRelated`, which allows any relation name.
+ * Maps the name of each relation that a query may `include` to the type of its rows. It is the user's type argument
+ * `Related`. If the user has given none, it is `AnyRelated`, which allows any relation name.
  */
 type Declared<Related> = unknown extends Related ? AnyRelated : Related;
 
@@ -118,16 +118,17 @@ export async function connect<Row = unknown, Related = unknown>(
 }
 
 /**
- * A client of a bitacora cluster. It is connected to one node at a time, and fails over to the next node when that one stops, hangs or cannot serve.
- * Its reads carry the positions that it has seen, so that no node returns older data.
- * If the topic is recreated, truncated or swapped, the client starts a new session by itself.
+ * A client of a bitacora cluster. It is connected to one node at a time, and fails over to the next node when that one
+ * stops, hangs or cannot serve. Its reads carry the positions that it has seen, so that no node returns older data. If
+ * the topic is recreated, truncated or swapped, the client starts a new session by itself.
  *
- * Calls are sent in the order in which they are made, without waiting for each other's responses. Every method rejects with a
- * `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes, but gives up after some refusals. It
- * retries a write only if a node said that it did nothing, and no later write of the same key was made. A write that was sent and
- * not answered rejects with `write_outcome_unknown`.
+ * Calls are sent in the order in which they are made, without waiting for each other's responses. Every method rejects
+ * with a `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes, but
+ * gives up after some refusals. It retries a write only if a node said that it did nothing, and no later write of the
+ * same key was made. A write that was sent and not answered rejects with `write_outcome_unknown`.
  *
- * `Row` is the type of the values that `query` returns, and `Related` has the types of included rows: `{ customer: Customer; lines: Line[] }`.
+ * `Row` is the type of the values that `query` returns, and `Related` has the types of included rows:
+ * `{ customer: Customer; lines: Line[] }`.
  */
 export class Client<Row = unknown, Related = unknown> {
   readonly #calls: CallQueue;
@@ -157,7 +158,8 @@ export class Client<Row = unknown, Related = unknown> {
 
   /** The value of the key, or undefined if there is none. */
   async get(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
-    const [bytes, level] = [bytesOf('key', key), levelOf('get', options)];
+    const bytes = bytesOf('key', key);
+    const level = levelOf('get', options);
     // The objects here and in `#entryOf` list every member, because object spread would take half of a call's time.
     const table = this.#table;
     const parameters = () => ({ table, key: bytes, consistency: level, positions: this.#positionsFor(level) });
@@ -165,7 +167,10 @@ export class Client<Row = unknown, Related = unknown> {
     return this.#entryOf(reading as ReadingData);
   }
 
-  /** Returns one outcome for each key, in order. All keys that the node has in memory are read from the same state of the table. */
+  /**
+   * Returns one outcome for each key, in order. All keys that the node has in memory are read from the same state of
+   * the table.
+   */
   async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<PromiseSettledResult<Entry | undefined>[]> {
     const list = listOf('keys', keys).map((key) => bytesOf('key', key));
     const level = levelOf('getMany', options);
@@ -182,9 +187,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Iterates over the entries of a range in byte order of their keys, and fetches them page by page. Concurrent writes may or may not be included. A
-   * key that exists during the whole scan is returned exactly once. The scan continues at another node if its node fails. With `keysOnly`, no values
-   * are sent.
+   * Iterates over the entries of a range in byte order of their keys, and fetches them page by page. Concurrent writes
+   * may or may not be included. A key that exists during the whole scan is returned exactly once. The scan continues at
+   * another node if its node fails. With `keysOnly`, no values are sent.
    */
   scan(range: ScanRange & { readonly keysOnly: true }): AsyncGenerator<ScannedKey, void>;
   scan(range?: ScanRange & { readonly keysOnly?: false }): AsyncGenerator<ScannedEntry, void>;
@@ -223,8 +228,8 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Iterates over the entries whose values match a filter, and fetches them page by page. The query continues at another node if its node fails.
-   * An entry whose sort fields change meanwhile may be returned twice, or not at all.
+   * Iterates over the entries whose values match a filter, and fetches them page by page. The query continues at
+   * another node if its node fails. An entry whose sort fields change meanwhile may be returned twice, or not at all.
    * With `include`, each entry has related rows of other tables in `included`.
    */
   query<T = Row, const I extends Include<T, Declared<Related>> = Include<T, Declared<Related>>>(
@@ -263,9 +268,11 @@ export class Client<Row = unknown, Related = unknown> {
           expiresAtMs: expiresAtMs ?? undefined,
           contentType: contentType ?? undefined,
         };
-        if (included !== null)
+        if (included !== null) {
           Object.assign(match, { included: parseExactly(included) }, cut && { cut: cut.split(',') });
-        else if (include !== undefined) throw wrongPage('query');
+        } else if (include !== undefined) {
+          throw wrongPage('query');
+        }
         yield withTopic(match, page.topic);
       }
     }
@@ -342,9 +349,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Watches one key, the keys with a prefix, or all keys. By default, it yields their current entries first. Then it yields every change.
-   * The watch does not end by itself. If the node fails, the watch continues at another node, and waits until one is available.
-   * `break` and `close` end the watch.
+   * Watches one key, the keys with a prefix, or all keys. By default, it yields their current entries first. Then it
+   * yields every change. The watch does not end by itself. If the node fails, the watch continues at another node, and
+   * waits until one is available. `break` and `close` end the watch.
    */
   watch(options: WatchOptions & { readonly where: Where }): AsyncGenerator<MatchChange, void>;
   watch(options?: WatchOptions): AsyncGenerator<Change, void>;
@@ -375,8 +382,8 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Sets the value to expire `ttlMs` from now, or never if `ttlMs` is undefined. The client does not send the value again. Rejects with `key_not_found`
-   * if the key has no value.
+   * Sets the value to expire `ttlMs` from now, or never if `ttlMs` is undefined. The client does not send the value
+   * again. Rejects with `key_not_found` if the key has no value.
    */
   expire(key: Bytes, ttlMs: number | undefined, options: WriteOptions = {}): Promise<Written> {
     return this.#change('expire', key, options, { ttlMs: ttlOf(ttlMs) });
@@ -397,8 +404,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   /**
-   * Makes several writes in one call, and returns the outcome of each, in order. Each write succeeds or fails by itself, and the client does not retry
-   * a single write that failed. With `atomic`, the node makes all writes or none, and the call rejects if it makes none.
+   * Makes several writes in one call, and returns the outcome of each, in order. Each write succeeds or fails by
+   * itself, and the client does not retry a single write that failed. With `atomic`, the node makes all writes or none,
+   * and the call rejects if it makes none.
    */
   async putMany(
     writes: readonly Write[],
@@ -420,7 +428,9 @@ export class Client<Row = unknown, Related = unknown> {
     );
   }
 
-  /** Ends all watches, accepts no more calls, waits up to `timeoutMs` for those in progress, and closes the connections. */
+  /**
+   * Ends all watches, accepts no more calls, waits up to `timeoutMs` for those in progress, and closes the connections.
+   */
   async close(): Promise<void> {
     await Promise.all([this.#watches.close(), this.#calls.close()]);
   }
@@ -451,7 +461,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 }
 
-/** Returns how far the node had read the included tables, and the table behind a view, whose positions name its topic. */
+/**
+ * Returns how far the node had read the included tables, and the table behind a view, whose positions name its topic.
+ */
 function reachedBy({ positions, tables = [] }: QueryFactsData & Partial<QueryPageData>): Reached[] {
   const viewed = positions[0]?.topic;
   return [...tables, ...(viewed ? [{ table: viewed, positions }] : [])].map((each) => ({
@@ -494,7 +506,10 @@ interface PageRequest {
   readonly keysOnly: boolean;
 }
 
-/** Throws a `DatabaseError` if a scan's page does not match the request, or if its cursor does not advance, which would make the scan loop forever. */
+/**
+ * Throws a `DatabaseError` if a scan's page does not match the request, or if its cursor does not advance, which would
+ * make the scan loop forever.
+ */
 function checkPage({ entries, after: next }: ScanPageData, { after, limit, keysOnly }: PageRequest): void {
   const last = entries.at(-1)?.key ?? after;
   const isForward = next === null || last === null || Buffer.compare(next, last) >= 0;

@@ -32,7 +32,10 @@ const pingTypes: MessageCodec = {
 /** The size limit of a response. No node sends one that is this large. */
 const responseBytesMax = 128 * 1024 * 1024;
 const pendingBytesMax = 16 * 1024 * 1024;
-/** No more calls are written while the socket buffers this many bytes. They stay in the client's queue, so they are safe to send to another node. */
+/**
+ * No more calls are written while the socket buffers this many bytes. They stay in the client's queue, so they are safe
+ * to send to another node.
+ */
 const unsentBytesMax = 256 * 1024;
 const silentChecksMax = 3;
 const closedHere = 'the client closed the connection';
@@ -44,8 +47,8 @@ interface MessageCodec {
   readonly responses: CheckedType<unknown>;
   readonly errors: CheckedType<unknown>;
   /**
-   * Whether this Avro message (an RPC method) has the parameter `table` in the protocol that the node declares. An older node serves only one table, and would
-   * silently ignore that parameter.
+   * Whether this Avro message (an RPC method) has the parameter `table` in the protocol that the node declares. An
+   * older node serves only one table, and would silently ignore that parameter.
    */
   readonly takesTable: boolean;
 }
@@ -59,11 +62,17 @@ export interface NodeAddress {
   readonly token: string | undefined;
   /** The connection uses no TLS if this is undefined. */
   readonly tls: TlsOptions | undefined;
-  /** How often to check the node while calls are unanswered. After three checks in a row without a sign of life, the event `silent` is reported. */
+  /**
+   * How often to check the node while calls are unanswered. After three checks in a row without a sign of life, the
+   * event `silent` is reported.
+   */
   readonly checkEveryMs: number;
 }
 
-/** The callbacks of a connection. Each call that was sent is reported once, by `succeeded`, `failed` or `lost`, unless it was passed to `forget`. */
+/**
+ * The callbacks of a connection. Each call that was sent is reported once, by `succeeded`, `failed` or `lost`, unless
+ * it was passed to `forget`.
+ */
 export interface ConnectionEvents {
   succeeded(node: NodeConnection, call: Call, value: unknown): void;
   /** The node returned an error, or the call could not be sent. */
@@ -72,7 +81,10 @@ export interface ConnectionEvents {
   lost(node: NodeConnection, calls: readonly Call[], error: Error): void;
   /** The node has stopped answering even pings. It may recover. */
   silent(node: NodeConnection): void;
-  /** Called after data from the node has arrived, or the socket's send buffer has drained. The connection may now have room for calls that wait to be sent. */
+  /**
+   * Called after data from the node has arrived, or the socket's send buffer has drained. The connection may now have
+   * room for calls that wait to be sent.
+   */
   room(node: NodeConnection): void;
 }
 
@@ -146,8 +158,8 @@ export class NodeConnection {
   }
 
   /**
-   * Sends calls from the list until the connection can take no more, and removes them from the list. Calls for which `isBlocked` is true stay in the
-   * list. Returns the total size of the keys and values of the removed calls.
+   * Sends calls from the list until the connection can take no more, and removes them from the list. Calls for which
+   * `isBlocked` is true stay in the list. Returns the total size of the keys and values of the removed calls.
    */
   sendFrom(calls: CallList, isBlocked: (call: Call) => boolean): number {
     let bytes = 0;
@@ -267,13 +279,15 @@ export class NodeConnection {
     if (serverProtocol !== null) this.#server = foreignProtocol(serverProtocol);
     if (match === 'NONE') {
       if (request.clientProtocol !== null) throw new MalformedError('the handshake rejects the protocol it was sent');
-      // The second handshake request has the hash of the node's protocol, so that the node does not send its protocol again.
+      // The second handshake request has the hash of the node's protocol, so that the node does not send its protocol
+      // again.
       const hash = serverProtocol === null ? own.hash : (serverHash ?? own.hash);
       this.#offer({ clientHash: own.hash, clientProtocol: own.text, serverHash: hash }, settle);
       return;
     }
     callMetadata().pass(walk);
-    // With a token, an error here may mean that the node refuses the token. Ignore it, because the first call gets the same error and reports it.
+    // With a token, an error here may mean that the node refuses the token. Ignore it, because the first call gets the
+    // same error and reports it.
     if (walk.byte() !== 0 && this.#token === undefined) throw new MalformedError('an error in the handshake');
     if (serverProtocol === null && match === 'CLIENT') throw new MalformedError('no protocol in the handshake');
     settle();
@@ -293,12 +307,16 @@ export class NodeConnection {
     else this.#events.succeeded(this, call, value);
   }
 
-  /** Returns the Avro types of a message, and caches them. Throws a `DatabaseError` if the node lacks the message or has an incompatible response type. */
+  /**
+   * Returns the Avro types of a message, and caches them. Throws a `DatabaseError` if the node lacks the message or has
+   * an incompatible response type.
+   */
   #typesOf(message: string): MessageCodec {
     if (message === '') return pingTypes;
     const known = this.#types.get(message);
     if (known !== undefined) return known;
-    const [ours, theirs] = [own.messages.get(message)!, this.#server.messages.get(message)];
+    const ours = own.messages.get(message)!;
+    const theirs = this.#server.messages.get(message);
     if (theirs === undefined) {
       const detail = `The node has no such message: ${message}. It is of an older version than this client; upgrade it.`;
       throw new DatabaseError('message_unknown', detail, 404);
@@ -308,7 +326,8 @@ export class NodeConnection {
         prefix: Buffer.concat([Buffer.from([0]), text.toBuffer(message)]),
         requestType: ours.requestType,
         responses: new CheckedType(ours.responseType, theirs.responseType),
-        // Decode errors with the node's own schema, which may have error types that this client does not know. `errorOf` can convert those too.
+        // Decode errors with the node's own schema, which may have error types that this client does not know.
+        // `errorOf` can convert those too.
         errors: new CheckedType(theirs.errorType),
         takesTable:
           'fields' in theirs.requestType &&
@@ -340,16 +359,17 @@ export class NodeConnection {
   }
 
   /**
-   * Checks whether the node has shown a sign of life, and pings it if not. A node that is busy with a long call answers the ping; a hung one does not.
-   * Silence is counted in checks and not in time. After this process was paused, its timer fires before it reads the bytes that have arrived, so a
-   * healthy node would seem to have been silent for the whole pause.
+   * Checks whether the node has shown a sign of life, and pings it if not. A node that is busy with a long call answers
+   * the ping; a hung one does not. Silence is counted in checks and not in time. After this process was paused, its
+   * timer fires before it reads the bytes that have arrived, so a healthy node would seem to have been silent for the
+   * whole pause.
    */
   #check(): void {
     const { bytesRead: read, bytesWritten, writableLength } = this.#socket;
     const flushed = bytesWritten - writableLength;
     const { read: readBefore, flushed: flushedBefore, hadBacklog } = this.#checked;
-    // The node is alive if it has sent bytes, or has made room in a send buffer that was full. Other sent bytes prove nothing, because the kernel accepts
-    // them even for a dead node.
+    // The node is alive if it has sent bytes, or has made room in a send buffer that was full. Other sent bytes prove
+    // nothing, because the kernel accepts them even for a dead node.
     const isAlive = read !== readBefore || (hadBacklog && flushed > flushedBefore);
     this.#silentChecks = isAlive ? 0 : this.#silentChecks + 1;
     this.#checked = { read, flushed, hadBacklog: writableLength > 0 };
@@ -375,7 +395,10 @@ function oneTableOnly(): DatabaseError {
   return new DatabaseError('message_unknown', 'The node is of an older version, which serves only one table.', 404);
 }
 
-/** Returns an error's message. If a host name has several addresses, Node.js throws an `AggregateError` whose own message is empty. */
+/**
+ * Returns an error's message. If a host name has several addresses, Node.js throws an `AggregateError` whose own
+ * message is empty.
+ */
 function reasonOf(error: Error): string {
   const [first] = error instanceof AggregateError ? (error.errors as Error[]) : [];
   return first?.message ?? error.message;

@@ -8,7 +8,8 @@ interface ErrorFacts {
 }
 
 /**
- * The error of a failed call. `code` is one of the error codes in docs/OPERATIONS.md, or one of the client's own, which have status 0:
+ * The error of a failed call. `code` is one of the error codes in docs/OPERATIONS.md, or one of the client's own, which
+ * have status 0:
  * - `unavailable`: no node could be reached in time, and nothing was written.
  * - `timeout`: a read was not answered in time.
  * - `closed`: the client was closed.
@@ -20,7 +21,9 @@ export class DatabaseError extends Error {
   readonly detail: string;
   /** The HTTP status of the same error: 503 when nothing was done and the call may be retried. */
   readonly status: number;
-  /** The key's current version, after `condition_failed`. It is undefined if the key has no value, and with other codes. */
+  /**
+   * The key's current version, after `condition_failed`. It is undefined if the key has no value, and with other codes.
+   */
   readonly current: { readonly partition: number; readonly offset: number; readonly topic?: string } | undefined;
 
   constructor(code: string, detail: string, status = 0, options: ErrorFacts = {}) {
@@ -33,7 +36,10 @@ export class DatabaseError extends Error {
   }
 }
 
-/** The session's positions are not in the node's topic: the topic was recreated or has lost records, or the positions belong to another topic. */
+/**
+ * The session's positions are not in the node's topic: the topic was recreated or has lost records, or the positions
+ * belong to another topic.
+ */
 export class PositionUnknownError extends DatabaseError {
   /** The current ends of the affected partitions. */
   readonly ends: readonly PositionData[];
@@ -44,12 +50,15 @@ export class PositionUnknownError extends DatabaseError {
   }
 }
 
-/** Converts a node's error response to a `DatabaseError`. The response is a string, or an Avro record of any type that has the fields of `Failure`. */
+/**
+ * Converts a node's error response to a `DatabaseError`. The response is a string, or an Avro record of any type that
+ * has the fields of `Failure`.
+ */
 export function errorOf(returned: unknown): DatabaseError {
   if (typeof returned === 'string') return errorOfText(returned);
   const record = returned as Record<string, unknown>;
-  // An Avro error is a union of `string` and the error records. If that union has several records, avsc wraps each value in an object under its type's name. An
-  // error text then arrives as `{ string: TEXT }`.
+  // An Avro error is a union of `string` and the error records. If that union has several records, avsc wraps each
+  // value in an object under its type's name. An error text then arrives as `{ string: TEXT }`.
   if (typeof record.string === 'string') return errorOfText(record.string);
   const [branch, ...others] = Object.values(record);
   const isWrapped = typeof branch === 'object' && branch !== null && others.length === 0;

@@ -4,7 +4,10 @@ import { FrameError } from './wire/frames.ts';
 
 const retryFirstMs = 50;
 const retryCapMs = 1_000;
-/** The client replaces a connection that was idle this long. A node closes it after ten idle minutes, which could interrupt a call. */
+/**
+ * The client replaces a connection that was idle this long. A node closes it after ten idle minutes, which could
+ * interrupt a call.
+ */
 const idleMsMax = 540_000;
 const returnAfterMs = 1_000;
 /** By default, a node's Avro port is this much above its HTTP port. */
@@ -53,8 +56,9 @@ export class Failover {
   }
 
   /**
-   * Whether the client may switch to another node. It may not if it has already switched away from every other node within the last `returnAfterMs`.
-   * Without this limit, the client would reconnect constantly if all nodes refuse some calls.
+   * Whether the client may switch to another node. It may not if it has already switched away from every other node
+   * within the last `returnAfterMs`. Without this limit, the client would reconnect constantly if all nodes refuse some
+   * calls.
    */
   get mayLeave(): boolean {
     const nowMs = systemClock.monotonicMs();
@@ -75,7 +79,10 @@ export class Failover {
     return this.#httpPorts.size === this.#options.nodes.length;
   }
 
-  /** Returns the connection to send calls on. If there is none, or it was idle for too long, starts to connect and returns undefined. */
+  /**
+   * Returns the connection to send calls on. If there is none, or it was idle for too long, starts to connect and
+   * returns undefined.
+   */
   use(): NodeConnection | undefined {
     const node = this.current;
     if (node !== undefined && node.idleMs <= idleMsMax) return node;
@@ -97,7 +104,10 @@ export class Failover {
     this.#backoff.reset();
   }
 
-  /** Stops using the current node, so that `use` connects to the next one. The old connection closes when its last call is answered. */
+  /**
+   * Stops using the current node, so that `use` connects to the next one. The old connection closes when its last call
+   * is answered.
+   */
   leave(why: string): void {
     this.#noteError(why);
     this.#leftAtMs[this.#current!.index] = systemClock.monotonicMs();

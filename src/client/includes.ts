@@ -4,16 +4,23 @@ const example = "such as ['customer', 'lines'] or { lines: { limit: 5 } }";
 /** Limits the nesting of includes, only to stop endless recursion on a circular object. A node allows fewer levels. */
 const levelsMax = 8;
 
-/** Encodes the parameter `include` of `queryIncluding`. Throws a `TypeError` for anything that JSON would drop or change. The node checks the rest. */
+/**
+ * Encodes the parameter `include` of `queryIncluding`. Throws a `TypeError` for anything that JSON would drop or
+ * change. The node checks the rest.
+ */
 export function includeText(include: unknown): string {
   // The node would misread a name with a comma or a brace as a list or as JSON.
   const odd = isNames(include) ? include.find((name) => /^\s*$|[,{]/.test(name)) : undefined;
-  if (odd !== undefined)
+  if (odd !== undefined) {
     throw new TypeError(`include has ${JSON.stringify(odd)}. Give one name in each item, ${example}`);
+  }
   return isNames(include) ? include.join(',') || '{}' : includeJson(include, 'include', 1);
 }
 
-/** Warns that `method` ignores the option `include`, if the caller has passed it. The caller would otherwise not learn why related rows are missing. */
+/**
+ * Warns that `method` ignores the option `include`, if the caller has passed it. The caller would otherwise not learn
+ * why related rows are missing.
+ */
 export function warnOfInclude(method: string, options: unknown): void {
   warnOfOption(method, options, 'include', 'it returns bytes. Use query, or get of the web client');
 }
@@ -25,7 +32,8 @@ function includeJson(include: unknown, path: string, level: number): string {
     objectJson(join, `${path}.${name}`, (member, value) => {
       const place = `${path}.${name}.${member}`;
       if (member === 'include') return includeJson(value, place, level + 1);
-      // `whereJson` refuses undefined members. Dropping one from `where`, `on` or `key` would match other rows than the caller meant.
+      // `whereJson` refuses undefined members. Dropping one from `where`, `on` or `key` would match other rows than the
+      // caller meant.
       if (member === 'where' || isPlainObject(value)) return whereJson(value as Where, place);
       if (typeof value === 'string' || Number.isFinite(value) || isNames(value)) return JSON.stringify(value);
       throw new TypeError(`${place} must be a name, an array of names, a number or an object`);

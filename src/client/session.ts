@@ -10,20 +10,27 @@ interface SeenPosition {
   /** The position's topic, or '' if the topic has the table's name. */
   topic: string;
   /**
-   * When `topic` last changed, as it does after a swap, given as a value of the counter `SessionPositions.topicChanges`. It is 0 if `topic` has never changed.
-   * It keeps the refusal of an earlier request from resetting a position in the new topic.
+   * When `topic` last changed, as it does after a swap, given as a value of the counter
+   * `SessionPositions.topicChanges`. It is 0 if `topic` has never changed. It keeps the refusal of an earlier request
+   * from resetting a position in the new topic.
    */
   since: number;
 }
 
-/** Tracks the highest position that this client has seen in each partition, through its reads and writes. A session read returns no older data. */
+/**
+ * Tracks the highest position that this client has seen in each partition, through its reads and writes. A session read
+ * returns no older data.
+ */
 export class SessionPositions {
   readonly #byPartition = new Map<number, SeenPosition>();
   readonly #list: SeenPosition[] = [];
   #hasOverflowed = false;
   #topicChanges = 0;
 
-  /** Counts how often the session has replaced a position with one in another topic. That happens when a table switches to a new topic, as in a swap. */
+  /**
+   * Counts how often the session has replaced a position with one in another topic. That happens when a table switches
+   * to a new topic, as in a swap.
+   */
   get topicChanges(): number {
     return this.#topicChanges;
   }
@@ -46,18 +53,20 @@ export class SessionPositions {
   }
 
   /**
-   * Resets the session after a node has refused its positions, because the topic was recreated, truncated or swapped. `ends` has the current ends of the
-   * affected partitions. Pass as `topicChanges` the value that `this.topicChanges` had before the refused call was sent.
+   * Resets the session after a node has refused its positions, because the topic was recreated, truncated or swapped.
+   * `ends` has the current ends of the affected partitions. Pass as `topicChanges` the value that `this.topicChanges`
+   * had before the refused call was sent.
    */
   restart(ends: readonly PositionData[], topicChanges: number): void {
     for (const { partition, position, topic } of ends) {
       const known = this.#byPartition.get(partition);
-      // Keep the known position if the client has seen the table switch to another topic since it sent the refused read. That position is already in the new
-      // topic, so the refusal does not concern it. It may even be newer than the end that the node reported.
+      // Keep the known position if the client has seen the table switch to another topic since it sent the refused
+      // read. That position is already in the new topic, so the refusal does not concern it. It may even be newer than
+      // the end that the node reported.
       if (known === undefined || known.since > topicChanges) continue;
-      // `position` is the partition's end, as the node reports it. If the table has switched to another topic, continue from that topic's end. Otherwise the
-      // topic was recreated or truncated, and the known position may lie beyond the end. Lower it only as far as the end, so that later reads still include the
-      // client's latest writes.
+      // `position` is the partition's end, as the node reports it. If the table has switched to another topic, continue
+      // from that topic's end. Otherwise the topic was recreated or truncated, and the known position may lie beyond
+      // the end. Lower it only as far as the end, so that later reads still include the client's latest writes.
       if (known.topic !== (topic ?? '')) this.#move(known, Math.max(0, position), topic);
       else known.position = Math.max(0, Math.min(known.position, position));
     }
@@ -71,8 +80,9 @@ export class SessionPositions {
   }
 
   /**
-   * Returns the positions to send with a read. The array is not a copy and changes later, so encode it immediately. Throws a `DatabaseError` if the
-   * client has seen more than `partitionsMax` partitions, because a read of an untracked partition could return older data.
+   * Returns the positions to send with a read. The array is not a copy and changes later, so encode it immediately.
+   * Throws a `DatabaseError` if the client has seen more than `partitionsMax` partitions, because a read of an
+   * untracked partition could return older data.
    */
   data(): readonly PositionData[] {
     if (!this.#hasOverflowed) return this.#list;
@@ -91,12 +101,15 @@ export interface Ticket {
 }
 
 /**
- * Keeps the writes of each key in order while the client moves between nodes. A refused write is retried only if it is the latest write
- * of its keys, because it would otherwise restore an older value. While a write is unanswered at a node that the client has left, later writes of
- * its keys wait, because they could overtake it at the next node.
+ * Keeps the writes of each key in order while the client moves between nodes. A refused write is retried only if it is
+ * the latest write of its keys, because it would otherwise restore an older value. While a write is unanswered at a
+ * node that the client has left, later writes of its keys wait, because they could overtake it at the next node.
  */
 export class WriteOrder {
-  /** For each key, the `Ticket.number` of its latest write that is still in progress. Writes are numbered in the order in which they are made. */
+  /**
+   * For each key, the `Ticket.number` of its latest write that is still in progress. Writes are numbered in the order
+   * in which they are made.
+   */
   readonly #latest = new Map<string, number>();
   /** For each key, how many writes are still unanswered at nodes from which the client has switched away. */
   readonly #left = new Map<string, number>();
@@ -119,8 +132,8 @@ export class WriteOrder {
   }
 
   /**
-   * Records that the client has switched to another node while this write is still unanswered. Later writes of the same keys must now wait until this write has
-   * ended, so that they cannot overtake it.
+   * Records that the client has switched to another node while this write is still unanswered. Later writes of the same
+   * keys must now wait until this write has ended, so that they cannot overtake it.
    */
   leave(ticket: Ticket): void {
     ticket.isLeft = true;
@@ -128,9 +141,9 @@ export class WriteOrder {
   }
 
   /**
-   * Stops a write from blocking later writes of its keys. A write blocks them while it is unanswered at a node from which the client has switched away. Call
-   * this when the write has ended, or when that node has refused it and it is queued again. Returns true if the write was blocking its keys, so that the caller
-   * can send the writes that waited.
+   * Stops a write from blocking later writes of its keys. A write blocks them while it is unanswered at a node from
+   * which the client has switched away. Call this when the write has ended, or when that node has refused it and it is
+   * queued again. Returns true if the write was blocking its keys, so that the caller can send the writes that waited.
    */
   rejoin(ticket: Ticket): boolean {
     if (!ticket.isLeft) return false;
@@ -143,7 +156,10 @@ export class WriteOrder {
     return true;
   }
 
-  /** Forgets a write that has succeeded or failed. Returns true if it was blocking its keys, so that the caller can send the writes that waited. */
+  /**
+   * Forgets a write that has succeeded or failed. Returns true if it was blocking its keys, so that the caller can send
+   * the writes that waited.
+   */
   end(ticket: Ticket): boolean {
     for (const name of ticket.names) if (this.#latest.get(name) === ticket.number) this.#latest.delete(name);
     return this.rejoin(ticket);

@@ -7,8 +7,8 @@ export interface ConnectOptions {
   /** `host:port` of the Avro sockets of one or more nodes. The client uses the first that it can reach. */
   readonly nodes: readonly string[];
   /**
-   * The timeout of a call, including the time to find a node. The default of 15,000 is longer than a node's default timeout for Kafka, so that the node
-   * can report the outcome of a write before the client gives up.
+   * The timeout of a call, including the time to find a node. The default of 15,000 is longer than a node's default
+   * timeout for Kafka, so that the node can report the outcome of a write before the client gives up.
    */
   readonly timeoutMs?: number;
   /** The name of a table that the nodes serve. By default, the first one that each node serves. */
@@ -24,8 +24,8 @@ export interface Version {
   readonly partition: number;
   readonly offset: number;
   /**
-   * The topic that holds the record, or absent if the topic has the table's name. A table's topic can change, so `partition` and `offset` identify a version
-   * only together with the topic.
+   * The topic that holds the record, or absent if the topic has the table's name. A table's topic can change, so
+   * `partition` and `offset` identify a version only together with the topic.
    */
   readonly topic?: string;
   readonly timestampMs: number;
@@ -91,14 +91,20 @@ export interface QueryOptions extends CountOptions {
 export interface GroupOptions<By extends string = string, Values extends Aggregates = Aggregates>
   extends CountOptions,
     GroupBy<By, Values> {
-  /** The fields of `by` and names of `values` to sort by. A leading minus, as in `-worth`, sorts descending. Ties are sorted by the fields of `by`. */
+  /**
+   * The fields of `by` and names of `values` to sort by. A leading minus, as in `-worth`, sorts descending. Ties are
+   * sorted by the fields of `by`.
+   */
   readonly sort?: readonly string[];
   /** The most groups to return. Unlimited by default. */
   readonly limit?: number;
 }
 
 export interface Match<T = unknown> extends ScannedKey {
-  /** The parsed value, which is not checked against `T`. A number that JavaScript would round is a string with all its digits. */
+  /**
+   * The parsed value, which is not checked against `T`. A number that JavaScript would round is a string with all its
+   * digits.
+   */
   readonly value: T;
   /** The value as JSON text. */
   readonly json: string;
@@ -135,8 +141,8 @@ export interface Written {
   readonly partition: number;
   readonly offset: number;
   /**
-   * The topic that holds the record, or absent if the topic has the table's name. A table's topic can change, so `partition` and `offset` identify a version
-   * only together with the topic.
+   * The topic that holds the record, or absent if the topic has the table's name. A table's topic can change, so
+   * `partition` and `offset` identify a version only together with the topic.
    */
   readonly topic?: string;
   readonly timestampMs: number;

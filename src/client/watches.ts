@@ -23,8 +23,8 @@ export interface WatchOptions {
  * - `put`: the key has this value.
  * - `delete`: the key no longer has a value. You may never have seen the key.
  * - `synced`: you have all entries that existed. Changes follow.
- * - `reset`: forget all entries. Some changes are no longer available, because the topic was recreated or the client was away for too long. The
- *   watch starts over.
+ * - `reset`: forget all entries. Some changes are no longer available, because the topic was recreated or the client
+ *   was away for too long. The watch starts over.
  */
 export type Change<Reason = 'deleted' | 'expired'> =
   | ({ readonly type: 'put' } & ScannedEntry)
@@ -40,7 +40,10 @@ export type Change<Reason = 'deleted' | 'expired'> =
   | { readonly type: 'synced' }
   | { readonly type: 'reset' };
 
-/** An event of a watch with `where`. If a value stops matching the filter, the watch reports a `delete` with the reason `unmatched`. */
+/**
+ * An event of a watch with `where`. If a value stops matching the filter, the watch reports a `delete` with the reason
+ * `unmatched`.
+ */
 export type MatchChange = Change<'deleted' | 'expired' | 'unmatched'>;
 
 const pageChanges = 1_000;
@@ -49,7 +52,10 @@ const waitMs = 10_000;
 const timeoutMs = 3 * waitMs;
 const retryFirstMs = 50;
 const retryCapMs = 1_000;
-/** The most watches on one connection. Each has one call in progress, so this must stay below a connection's limit of pending calls. */
+/**
+ * The most watches on one connection. Each has one call in progress, so this must stay below a connection's limit of
+ * pending calls.
+ */
 const connectionWatchesMax = 900;
 const noBytes = Buffer.alloc(0);
 
@@ -75,7 +81,8 @@ export class Watches {
     const watch = new AbortController();
     const changes = this.#changes(options, watch);
     const end = changes.return.bind(changes);
-    // Make `return`, which `break` calls, abort the pending request. Otherwise the generator would not end until the next change arrives.
+    // Make `return`, which `break` calls, abort the pending request. Otherwise the generator would not end until the
+    // next change arrives.
     changes.return = (value) => {
       watch.abort();
       return end(value);
@@ -111,7 +118,8 @@ export class Watches {
     signal: AbortSignal,
   ): AsyncGenerator<MatchChange, void> {
     const bytes = request.prefix.length + (request.key?.length ?? 0) + (request.where?.length ?? 0);
-    // A watch with a filter uses a separate Avro message, so that older nodes refuse it. They would silently ignore a filter passed to `watch`.
+    // A watch with a filter uses a separate Avro message, so that older nodes refuse it. They would silently ignore a
+    // filter passed to `watch`.
     const message = request.where === undefined ? 'watch' : 'watchMatches';
     const backoff = new Backoff(retryFirstMs, retryCapMs);
     let position: string | null = null;
@@ -169,12 +177,13 @@ function changeOf({
   contentType,
   ...version
 }: ChangePageData['changes'][number]): MatchChange {
-  if (value === null)
+  if (value === null) {
     return {
       type: 'delete',
       ...version,
       reason: reason === null ? 'unmatched' : reason === 'EXPIRED' ? 'expired' : 'deleted',
     };
+  }
   return {
     type: 'put',
     ...version,

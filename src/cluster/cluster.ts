@@ -34,7 +34,10 @@ export interface ClusterOptions {
 export interface Member {
   readonly id: string;
   readonly url: string;
-  /** The state that the node last reported. If the node is not known to be reachable, this is `unreachable`, `misaddressed` or `unknown` instead. */
+  /**
+   * The state that the node last reported. If the node is not known to be reachable, this is `unreachable`,
+   * `misaddressed` or `unknown` instead.
+   */
   readonly state: string;
   readonly ready: boolean;
   readonly partitions: readonly PartitionStatus[];
@@ -56,8 +59,9 @@ export interface Standing {
   /** The topic that the node is going to switch to. */
   readonly next: string | undefined;
   /**
-   * Whether the node is reachable and accepts writes to the table. A swap waits until such nodes have stopped writing to the old topic. It is false for a node
-   * of an old release that knows no swaps, because a swap would wait for that node forever.
+   * Whether the node is reachable and accepts writes to the table. A swap waits until such nodes have stopped writing
+   * to the old topic. It is false for a node of an old release that knows no swaps, because a swap would wait for that
+   * node forever.
    */
   readonly takesWrites: boolean;
 }
@@ -67,7 +71,10 @@ const askedMax = 8;
 
 const noticeMarginMs = 500;
 
-/** How long a starting node waits for the first list of members from the heartbeat topic or ZooKeeper, before it goes on without the other nodes. */
+/**
+ * How long a starting node waits for the first list of members from the heartbeat topic or ZooKeeper, before it goes on
+ * without the other nodes.
+ */
 const listedWithinMs = 3_000;
 const listedLookEveryMs = 10;
 
@@ -75,7 +82,10 @@ const clocksDifferMsMax = 60_000;
 
 const registries = { topic: 'a topic of heartbeats', zookeeper: 'ZooKeeper', list: 'the list in PEERS' } as const;
 
-/** Tracks the other nodes. Their ids come from the heartbeat topic, ZooKeeper or PEERS, and this node checks their health itself over HTTP. */
+/**
+ * Tracks the other nodes. Their ids come from the heartbeat topic, ZooKeeper or PEERS, and this node checks their
+ * health itself over HTTP.
+ */
 export class Cluster implements Service, Peers {
   readonly name = 'cluster';
   readonly timeoutMs: number;
@@ -97,8 +107,8 @@ export class Cluster implements Service, Peers {
   readonly #holders = new Map<string, readonly Peer[]>();
   #isRunning = false;
   /**
-   * Whether `askAll` has already waited for the first list of members from the heartbeat topic or ZooKeeper. It waits only once, so that an outage of that
-   * service does not delay every later call, and the writes that depend on it.
+   * Whether `askAll` has already waited for the first list of members from the heartbeat topic or ZooKeeper. It waits
+   * only once, so that an outage of that service does not delay every later call, and the writes that depend on it.
    */
   #hasWaitedForList = false;
   #saidFull = false;
@@ -127,14 +137,17 @@ export class Cluster implements Service, Peers {
     await membership.join(self);
   }
 
-  /** Removes this node from the list of members, so that peers stop asking this node before it stops responding. This node can still ask them. */
+  /**
+   * Removes this node from the list of members, so that peers stop asking this node before it stops responding. This
+   * node can still ask them.
+   */
   async drain(): Promise<void> {
     await this.#options.membership.withdraw();
   }
 
   /**
-   * Waits long enough for the other nodes' health checks to show that this node is stopping. Otherwise, this node might close an idle connection just as a
-   * peer forwards a write on it, and the outcome of that write would be unknown.
+   * Waits long enough for the other nodes' health checks to show that this node is stopping. Otherwise, this node might
+   * close an idle connection just as a peer forwards a write on it, and the outcome of that write would be unknown.
    */
   async awaitNoticed(): Promise<void> {
     const isHeard = [...this.#peers.values()].some(
@@ -149,14 +162,16 @@ export class Cluster implements Service, Peers {
   }
 
   /**
-   * Checks that this node's advertised address leads to this node. Rejects with a `FatalError` if another node responds there. Call it once this node
-   * listens, and before anything that would disturb another node with the same id, such as joining its consumer group.
+   * Checks that this node's advertised address leads to this node. Rejects with a `FatalError` if another node responds
+   * there. Call it once this node listens, and before anything that would disturb another node with the same id, such
+   * as joining its consumer group.
    */
   async checkOwnAddress(): Promise<void> {
     const { self, clock, logger } = this.#options;
     try {
       const { node, instance, state } = await askHealth(singleRequests(this.ownUrl, clock));
-      // All is well if this process has answered. A node that is shutting down is no conflict either, because this node may be its replacement.
+      // All is well if this process has answered. A node that is shutting down is no conflict either, because this node
+      // may be its replacement.
       if (instance === self.instance || state === 'draining') return;
       if (node === self.id) throw new FatalError(takenMessage(self.id));
       throw new FatalError(
@@ -193,8 +208,8 @@ export class Cluster implements Service, Peers {
       (peer) => peer.canWrite(topic, partition) && this.#hasSameShardTotal(peer),
     );
     const ready = serving.filter(({ health }) => health?.ready);
-    // Prefer ready peers as owners, but fall back to lagging ones if none is ready. Without the fallback, when all nodes lag, each would see itself as the
-    // only candidate and take the partition from the others.
+    // Prefer ready peers as owners, but fall back to lagging ones if none is ready. Without the fallback, when all
+    // nodes lag, each would see itself as the only candidate and take the partition from the others.
     const able = ready.length > 0 ? ready : serving;
     const own = (this.#options.shard?.holds(partition) ?? true) ? (['self'] as const) : [];
     if (able.length === 0) return own;
@@ -221,7 +236,10 @@ export class Cluster implements Service, Peers {
     return false;
   }
 
-  /** Returns the peers that have the topic. They are sorted by shard, starting at this node's shard, so that not all nodes ask the same peer first. */
+  /**
+   * Returns the peers that have the topic. They are sorted by shard, starting at this node's shard, so that not all
+   * nodes ask the same peer first.
+   */
   holders(topic: string): readonly Holder[] {
     let holders = this.#holders.get(topic);
     if (holders === undefined) {
@@ -240,7 +258,8 @@ export class Cluster implements Service, Peers {
     const standings: Standing[] = [];
     for (const peer of this.#peers.values()) {
       const { id, health, reach } = peer;
-      // With PEERS, treat an unreachable node as gone. That list is fixed, so it still names nodes that will never return.
+      // With PEERS, treat an unreachable node as gone. That list is fixed, so it still names nodes that will never
+      // return.
       const isGone = reach !== 'reachable' && this.#options.membership.registry === 'list';
       if (health === undefined || isGone || !this.#hasSameShardTotal(peer)) continue;
       const table = health.named?.get(name);
@@ -269,20 +288,27 @@ export class Cluster implements Service, Peers {
   async askAll(): Promise<void> {
     const { membership, clock } = this.#options;
     const isListed = (): boolean => membership.members.isListed || membership.refusal !== undefined;
-    for (let leftMs = listedWithinMs; leftMs > 0 && !this.#hasWaitedForList && !isListed(); leftMs -= listedLookEveryMs)
+    for (
+      let leftMs = listedWithinMs;
+      leftMs > 0 && !this.#hasWaitedForList && !isListed();
+      leftMs -= listedLookEveryMs
+    ) {
       await pause(clock, listedLookEveryMs);
+    }
     this.#hasWaitedForList = true;
     await Promise.all([...this.#peers.values()].map((peer) => peer.checkAnew()));
   }
 
-  /** Whether the membership service, such as the heartbeat topic, refuses this node, so that other nodes do not find it. */
+  /**
+   * Whether the membership service, such as the heartbeat topic, refuses this node, so that other nodes do not find it.
+   */
   get isUnlisted(): boolean {
     return this.#options.membership.refusal !== undefined;
   }
 
   /**
-   * The ids of the registered nodes for which this node has no current state of tables. Such a node either does not respond, or is ignored because its
-   * SHARD divides the tables into a different number of shards.
+   * The ids of the registered nodes for which this node has no current state of tables. Such a node either does not
+   * respond, or is ignored because its SHARD divides the tables into a different number of shards.
    */
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
@@ -311,8 +337,8 @@ export class Cluster implements Service, Peers {
   }
 
   /**
-   * A message for users that says that a peer is ignored, because its SHARD divides the tables into a different number of shards. It is undefined if
-   * there is no such peer.
+   * A message for users that says that a peer is ignored, because its SHARD divides the tables into a different number
+   * of shards. It is undefined if there is no such peer.
    */
   get objection(): string | undefined {
     const stranger = [...this.#peers.values()].find((peer) => !this.#hasSameShardTotal(peer));

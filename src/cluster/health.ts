@@ -19,11 +19,14 @@ export interface Health {
   readonly splitKeys: number;
   /** Whether the node accepts no writes (`READ_ONLY`). */
   readonly readOnly: boolean;
-  /** The names of the topics that the node reads for its tables. Peers send the node look-ups and forwarded writes only for these topics. */
+  /**
+   * The names of the topics that the node reads for its tables. Peers send the node look-ups and forwarded writes only
+   * for these topics.
+   */
   readonly tables: ReadonlySet<string>;
   /**
-   * Maps the name of each of the node's tables to its topic and state. Nodes of older releases do not report this map. Their tables always have the name of
-   * their topic, so the set of topics in `tables` lists them.
+   * Maps the name of each of the node's tables to its topic and state. Nodes of older releases do not report this map.
+   * Their tables always have the name of their topic, so the set of topics in `tables` lists them.
    */
   readonly named?: ReadonlyMap<string, NamedTable> | undefined;
   /** The partitions that the node keeps, or undefined if it keeps whole tables. */
@@ -47,15 +50,19 @@ export interface NamedTable {
 const nameLengthMax = 300;
 const reasonLengthMax = 1_000;
 
-/** Parses a node's health report. Returns undefined for any other text, because another program may have responded at the address. */
+/**
+ * Parses a node's health report. Returns undefined for any other text, because another program may have responded at
+ * the address.
+ */
 export function parseHealth(text: string): Health | undefined {
   try {
     const fields = (JSON.parse(text) ?? {}) as Record<string, unknown>;
     const { node, instance, state, status, reason, lagMs, partitions, splitKeys, readOnly } = fields;
     const { shard, replicas, keysAtHome, logAnswers } = fields;
     if (!isName(node) || !isName(instance)) return undefined;
-    if (typeof state !== 'string' || !/^[a-z-]{1,32}$/.test(state) || !isCount(lagMs) || !isCount(splitKeys))
+    if (typeof state !== 'string' || !/^[a-z-]{1,32}$/.test(state) || !isCount(lagMs) || !isCount(splitKeys)) {
       return undefined;
+    }
     if (!Array.isArray(partitions)) return undefined;
     const tables = new Set<string>();
     const parsed = partitions.map((fields) => {
@@ -65,7 +72,11 @@ export function parseHealth(text: string): Health | undefined {
       return { partition, position, end, lag };
     });
     return {
-      ...{ node, instance, state, lagMs, splitKeys },
+      node,
+      instance,
+      state,
+      lagMs,
+      splitKeys,
       ready: status === 'ready',
       reason: typeof reason === 'string' ? reason.slice(0, reasonLengthMax).replaceAll(/\p{Cc}/gu, ' ') : undefined,
       logAnswers: logAnswers !== false,

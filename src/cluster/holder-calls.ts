@@ -3,8 +3,8 @@ import type { Consistency } from '../table/consistency.ts';
 import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
 import { partitionsMax, type RawAnswer } from './peer-answer.ts';
 
-// Encodes and parses the messages of `POST /rpc/cluster/keys`, by which a node reads from partitions that only other nodes keep. The request is JSON. The
-// response is one line of JSON, followed by the bytes of all values.
+// Encodes and parses the messages of `POST /rpc/cluster/keys`, by which a node reads from partitions that only other
+// nodes keep. The request is JSON. The response is one line of JSON, followed by the bytes of all values.
 
 type Fields = Readonly<Record<string, unknown>>;
 type Copy = HolderAnswer['copies'][number][number];
@@ -13,8 +13,8 @@ const lineEnd = 0x0a;
 const rangeBounds = ['prefix', 'from', 'to', 'after'] as const;
 const pageEntriesMax = 500;
 /**
- * The most keys that a holder looks up for one request. It ignores the rest, which is safe because a response may always omit the last keys. Nodes
- * normally ask for fewer.
+ * The most keys that a holder looks up for one request. It ignores the rest, which is safe because a response may
+ * always omit the last keys. Nodes normally ask for fewer.
  */
 const answeredKeysMax = 5_000;
 
@@ -25,7 +25,12 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
   const positions = level === 'session' ? [...consistency.positions] : undefined;
   const bounds = range && Object.fromEntries(rangeBounds.map((name) => [name, range[name]?.toString('base64')]));
   const text = JSON.stringify({
-    ...{ topic, partitions, level, positions, withValues, timeoutMs: timeoutMs && Math.ceil(timeoutMs) },
+    topic,
+    partitions,
+    level,
+    positions,
+    withValues,
+    timeoutMs: timeoutMs && Math.ceil(timeoutMs),
     keys: keys.map(base64Of),
     range: range && { ...bounds, limit: range.limit, byValue: range.byValue || undefined },
     meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
@@ -127,15 +132,16 @@ export function encodeHeld({
 }
 
 /**
- * Parses a holder's response into its answer or its error. Returns undefined if the response is malformed, does not match the request, or says that the
- * holder cannot serve requests from this node now.
+ * Parses a holder's response into its answer or its error. Returns undefined if the response is malformed, does not
+ * match the request, or says that the holder cannot serve requests from this node now.
  */
 export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswer | BitacoraError | undefined {
   const { status, body } = raw;
   const end = body.indexOf(lineEnd);
   try {
     const head = (JSON.parse(body.toString('utf8', 0, end < 0 ? undefined : end)) ?? {}) as Fields;
-    // This node has already validated the query. So if the holder finds it invalid, the holder is too old for one of its features.
+    // This node has already validated the query. So if the holder finds it invalid, the holder is too old for one of
+    // its features.
     if (question.query !== undefined && status === 400 && head.code === 'parameter_invalid') {
       const detail = `A node with a part of the table is too old for this query. Upgrade it. It says: ${head.detail}`;
       return new BitacoraError('partition_unavailable', detail.slice(0, 1_000));
@@ -146,7 +152,10 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
   }
 }
 
-/** Returns the holder's error if it concerns the read itself. Returns undefined for other errors, such as a refused signature. */
+/**
+ * Returns the holder's error if it concerns the read itself. Returns undefined for other errors, such as a refused
+ * signature.
+ */
 function errorOf({ code, detail }: Fields, { status, headers }: RawAnswer): BitacoraError | undefined {
   if (![409, 422, 501, 503].includes(status)) return undefined;
   if (!isText(code) || !Object.hasOwn(errorTable, code) || !isText(detail)) return undefined;
@@ -210,7 +219,10 @@ function copyOf(row: unknown, values: Buffer, at: number): Copy | undefined {
   if (contentType !== null && !isText(contentType)) return undefined;
   const latin1 = values.toString('latin1', at, at + length);
   const found = {
-    ...{ partition, offset, timestampMs: copy.timestampMs, latin1 },
+    partition,
+    offset,
+    timestampMs: copy.timestampMs,
+    latin1,
     expiresAtMs: expiresAtMs ?? undefined,
     contentType: contentType ?? undefined,
     // Nodes of version 0.1.0 do not send `hasHeaders`.

@@ -17,15 +17,19 @@ export interface NodeFacts {
   /** How the node chooses the partition of a key, by topic. */
   readonly tables: Readonly<Record<string, Partitioning>>;
   /**
-   * For each topic, even one with a single partition: the number of partitions that owners write keys to, and whether they write old records. Nodes of release
-   * 0.1.0 do not report this.
+   * For each topic, even one with a single partition: the number of partitions that owners write keys to, and whether
+   * they write old records. Nodes of release 0.1.0 do not report this.
    */
   readonly ownership?: Readonly<Record<string, Partial<Ownership>>> | undefined;
-  /** The format settings to recommend, such as `VALUE_FORMAT=debezium`, for each topic whose records come from Kafka Connect or Debezium. */
+  /**
+   * The format settings to recommend, such as `VALUE_FORMAT=debezium`, for each topic whose records come from Kafka
+   * Connect or Debezium.
+   */
   readonly betterFormats?: Readonly<Record<string, string>> | undefined;
   /**
-   * For each topic whose values wrap their data in an envelope, such as a Debezium change event: how many times larger the values are than the data alone. A
-   * topic is listed only if the setting `keep: rows`, which stores just the data, would save memory.
+   * For each topic whose values wrap their data in an envelope, such as a Debezium change event: how many times larger
+   * the values are than the data alone. A topic is listed only if the setting `keep: rows`, which stores just the data,
+   * would save memory.
    */
   readonly envelopeRatios?: Readonly<Record<string, number>> | undefined;
   /** The partitions and offsets of some split keys, by topic. */
@@ -34,12 +38,15 @@ export interface NodeFacts {
 
 const factsBytesMax = 1024 * 1024;
 const textLengthMax = 1_000;
-/** The length limit of `whyOldRecords`. It is higher than for other texts, because the reason may name the topic several times. */
+/**
+ * The length limit of `whyOldRecords`. It is higher than for other texts, because the reason may name the topic several
+ * times.
+ */
 const reasonLengthMax = 4_000;
 
 /**
- * Fetches a node's facts, and estimates how far its clock is ahead of this machine's. Rejects with a `PeerRequestError`, also if the node is too old to
- * have `/health/node`.
+ * Fetches a node's facts, and estimates how far its clock is ahead of this machine's. Rejects with a
+ * `PeerRequestError`, also if the node is too old to have `/health/node`.
  */
 export async function askFacts(
   http: PeerHttp,
@@ -86,11 +93,13 @@ export function parseFacts(text: string): NodeFacts | undefined {
     if (!reasons.every((each) => typeof each === 'string' && each.length <= reasonLengthMax)) return undefined;
     if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return undefined;
     if (!texts.every((each) => typeof each === 'string' && each.length <= textLengthMax)) return undefined;
-    // Check the type of the settings, but not their length, because a single setting may list all tables. The size limit of the response is enough.
+    // Check the type of the settings, but not their length, because a single setting may list all tables. The size
+    // limit of the response is enough.
     if (!Object.values(settings).every((each) => typeof each === 'string')) return undefined;
     // Control characters are refused, because these texts are printed on a terminal.
-    if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.entries(settings).flat(), ...Object.keys(tables)].join('')))
+    if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.entries(settings).flat(), ...Object.keys(tables)].join(''))) {
       return undefined;
+    }
     return {
       version,
       settings,

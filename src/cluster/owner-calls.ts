@@ -23,8 +23,9 @@ import {
 import type { RawAnswer } from './peer-answer.ts';
 import { fromJson, toJson } from './plain-data.ts';
 
-// Encodes and parses the messages of `POST /rpc/cluster`, by which a node forwards operations to the owner of a partition. Writes and their outcomes are
-// JSON arrays, as in release 0.1.0. Other operations and their outcomes are JSON objects.
+// Encodes and parses the messages of `POST /rpc/cluster`, by which a node forwards operations to the owner of a
+// partition. Writes and their outcomes are JSON arrays, as in release 0.1.0. Other operations and their outcomes are
+// JSON objects.
 
 /** The value of `writeProtocol` in `/health/ready`. Release 0.1.0 reports none, and owners take row terms from 3 on. */
 export const writeProtocol = 3;
@@ -96,8 +97,14 @@ function encodeWrite(write: OwnedWrite): Fields {
   const { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs } = write;
   const condition = typeof onlyIf === 'object' ? { partition: onlyIf.partition, offset: onlyIf.offset } : onlyIf;
   return {
-    ...{ key: key.toString('base64'), value: value?.toString('base64'), expiresAtMs, contentType, onlyIf: condition },
-    ...{ headers: headers && toJson(headers), keepsHeaders, beatsMs },
+    key: key.toString('base64'),
+    value: value?.toString('base64'),
+    expiresAtMs,
+    contentType,
+    onlyIf: condition,
+    headers: headers && toJson(headers),
+    keepsHeaders,
+    beatsMs,
   };
 }
 
@@ -156,12 +163,18 @@ function parseWrite(write: unknown): OwnedWrite | undefined {
   if (expiresAtMs !== undefined && !isCount(expiresAtMs)) return undefined;
   const condition = conditionOf(onlyIf);
   const headers = fromJson(given);
-  if ((onlyIf !== undefined && condition === undefined) || (headers !== undefined && !isHeaderList(headers)))
+  if ((onlyIf !== undefined && condition === undefined) || (headers !== undefined && !isHeaderList(headers))) {
     return undefined;
+  }
   const bytes = value === undefined ? null : Buffer.from(value, 'base64');
   return {
-    ...{ key: Buffer.from(key, 'base64'), value: bytes, expiresAtMs, contentType, onlyIf: condition },
-    ...{ headers, keepsHeaders: keepsHeaders === true },
+    key: Buffer.from(key, 'base64'),
+    value: bytes,
+    expiresAtMs,
+    contentType,
+    onlyIf: condition,
+    headers,
+    keepsHeaders: keepsHeaders === true,
     ...(isCount(beatsMs) && { beatsMs }),
   };
 }
@@ -202,8 +215,8 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
 }
 
 /**
- * Returns the size limit of the owner's response to a request of `requestBytes` bytes. The response may repeat every key of the request, and the result
- * of each operation may contain a value.
+ * Returns the size limit of the owner's response to a request of `requestBytes` bytes. The response may repeat every
+ * key of the request, and the result of each operation may contain a value.
  */
 export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, valueBytesMax: number): number {
   // A call with row terms may be answered with other spellings, which can be much longer than those of the request.
@@ -217,15 +230,15 @@ export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, val
 }
 
 /**
- * Parses the owner's response into an outcome for each call. A call counts as failed only if the owner says so. If the response is unusable, the outcome
- * is unknown. Returns `unsent` if the node has refused the whole request.
+ * Parses the owner's response into an outcome for each call. A call counts as failed only if the owner says so. If the
+ * response is unusable, the outcome is unknown. Returns `unsent` if the node has refused the whole request.
  */
 export function parseOutcomes(raw: RawAnswer, request: OwnerCall): readonly CallOutcome[] | 'unsent' {
   const { partition, calls } = request;
   const { status, headers, body } = raw;
   if (status !== 200) {
-    // A node's error response other than 500 and 504 means that it has written nothing: it has another secret, does not serve the table, or is shutting down.
-    // After any other failure, the outcome is unknown.
+    // A node's error response other than 500 and 504 means that it has written nothing: it has another secret, does not
+    // serve the table, or is shutting down. After any other failure, the outcome is unknown.
     const isRefusal = headers['content-type'] === 'application/problem+json' && status !== 500 && status !== 504;
     return isRefusal ? 'unsent' : noOutcomes(request);
   }

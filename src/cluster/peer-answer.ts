@@ -11,8 +11,8 @@ import {
 } from '../table/peers.ts';
 
 /**
- * The length limit of a row's note, in which a table with `keep: rows` records how queries compare the row's fields. The note is sent as a header, and must
- * leave room for the other headers.
+ * The length limit of a row's note, in which a table with `keep: rows` records how queries compare the row's fields.
+ * The note is sent as a header, and must leave room for the other headers.
  */
 const noteLengthMax = 32 * 1024;
 
@@ -28,8 +28,8 @@ export function readingFields({ partition, position, found }: Reading, positions
 }
 
 /**
- * Returns the headers of a response to `GET /rpc/cluster?key=`. They include the positions in all partitions, so that the peer can tell how current the
- * answer is.
+ * Returns the headers of a response to `GET /rpc/cluster?key=`. They include the positions in all partitions, so that
+ * the peer can tell how current the answer is.
  */
 export function answerFields(peeked: Peeked): string {
   const { positions, caughtUp, topic } = peeked;
@@ -38,14 +38,15 @@ export function answerFields(peeked: Peeked): string {
 }
 
 /**
- * Returns the header line with a row's note, or an empty string if the row has none. A table with `keep: rows` stores such a note to record which fields
- * queries compare as numbers or times, or why the record could not be decoded. Throws if the note is too long, because a truncated note would make the peer's
- * queries compare the row wrongly.
+ * Returns the header line with a row's note, or an empty string if the row has none. A table with `keep: rows` stores
+ * such a note to record which fields queries compare as numbers or times, or why the record could not be decoded.
+ * Throws if the note is too long, because a truncated note would make the peer's queries compare the row wrongly.
  */
 function noteField(stored: string | undefined): string {
   if (!isNote(stored)) return '';
-  if (stored.length <= noteLengthMax)
+  if (stored.length <= noteLengthMax) {
     return `Bitacora-Row-Note: ${Buffer.from(stored, 'latin1').toString('base64')}\r\n`;
+  }
   throw new BitacoraError(
     'not_caught_up',
     'This row is too complex for an answer to a peer, which has to read it from Kafka.',
@@ -70,7 +71,10 @@ export interface RawAnswer {
 
 /** Why an answer cannot be used. */
 export type Refusal =
-  /** The peer cannot answer: it returned a server error such as 503, does not serve this table, or stores the topic's records in a different form. */
+  /**
+   * The peer cannot answer: it returned a server error such as 503, does not serve this table, or stores the topic's
+   * records in a different form.
+   */
   | 'unavailable'
   /** The peer does not accept this node's signature, or got none. */
   | 'unauthorized'
@@ -79,7 +83,10 @@ export type Refusal =
   /** The response is not one that a node would send. */
   | 'malformed';
 
-/** Parses a response to `GET /rpc/cluster?key=`, or returns why it is unusable. It validates every field, because the server may not be a node at all. */
+/**
+ * Parses a response to `GET /rpc/cluster?key=`, or returns why it is unusable. It validates every field, because the
+ * server may not be a node at all.
+ */
 export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'key'>): PeerAnswer | Refusal {
   const { status, headers, body } = raw;
   if (status >= 500 || isUnknownTable(raw)) return 'unavailable';

@@ -48,7 +48,10 @@ export interface PeerRequest {
   /** The time limit for the whole request: queue, connection, headers and body. */
   readonly timeoutMs: number;
   readonly bodyBytesMax: number;
-  /** Extra time for the response after `timeoutMs`. A request that is still in the queue at `timeoutMs` fails without this extra time. */
+  /**
+   * Extra time for the response after `timeoutMs`. A request that is still in the queue at `timeoutMs` fails without
+   * this extra time.
+   */
   readonly graceMs?: number;
   /** Rewrites a request that has waited for a connection, so that it can tell the peer how much time is left. */
   readonly afterWait?: (leftMs: number) => Pick<PeerRequest, 'path' | 'body' | 'authorization'>;
@@ -59,7 +62,10 @@ export interface PeerRequest {
 const waitingMax = 2_048;
 /** The size limit of a response's headers. It is large because a node lists its position in each partition there. */
 const headerBytesMax = 128 * 1024;
-/** Idle connections are closed after this time. A node's server keeps them longer, so the client is the side that closes. */
+/**
+ * Idle connections are closed after this time. A node's server keeps them longer, so the client is the side that
+ * closes.
+ */
 const idleTimeoutMs = 30_000;
 
 /** Returns the URL at which a node serves HTTP. `id` is its `host:port`. */
@@ -67,7 +73,10 @@ export function urlOf(id: string, tls = false): string {
   return `${tls ? 'https' : 'http'}://${id}`;
 }
 
-/** Returns a simple client that opens a new connection for each GET. A node without peers only calls itself, and this saves it from loading undici. */
+/**
+ * Returns a simple client that opens a new connection for each GET. A node without peers only calls itself, and this
+ * saves it from loading undici.
+ */
 export function singleRequests(url: string, clock: Clock): Pick<PeerHttp, 'send'> {
   return {
     async send({ path, accept, timeoutMs, bodyBytesMax }) {
@@ -82,7 +91,10 @@ export function singleRequests(url: string, clock: Clock): Pick<PeerHttp, 'send'
 // Load only the class `Pool`, because all of undici takes much longer to load.
 const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 
-/** A pool of keep-alive connections to one peer. It follows no redirects, and leaves it to the caller to validate responses. */
+/**
+ * A pool of keep-alive connections to one peer. It follows no redirects, and leaves it to the caller to validate
+ * responses.
+ */
 export class PeerHttp {
   /** The limit on concurrent requests. Further requests wait in a queue. */
   readonly #connections = peerConnectionsMax();
@@ -137,7 +149,8 @@ export class PeerHttp {
         const expire = (): void => {
           const at = this.#waiting.indexOf(exchange);
           if (at >= 0) this.#waiting.splice(at, 1);
-          // If the request timed out while it was still in this node's queue, report `overloaded`, so that the peer is not blamed.
+          // If the request timed out while it was still in this node's queue, report `overloaded`, so that the peer is
+          // not blamed.
           const fault = at >= 0 ? 'overloaded' : 'timeout';
           exchange.fail(new PeerRequestError(fault, `no response within ${timeoutMs} ms`, { isSent: exchange.isSent }));
         };
@@ -192,8 +205,9 @@ const stalledMs = 100;
 const afterStallMsMax = 1_000;
 
 /**
- * Sets a timer, and extends it once if this process was stalled. Returns a function that cancels it. Node.js runs timers before it reads sockets. Without
- * the extension, a node would report a timeout after a stall, although the response has arrived or the request was never sent.
+ * Sets a timer, and extends it once if this process was stalled. Returns a function that cancels it. Node.js runs
+ * timers before it reads sockets. Without the extension, a node would report a timeout after a stall, although the
+ * response has arrived or the request was never sent.
  */
 function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): () => void {
   const dueMs = clock.monotonicMs() + timeoutMs;
@@ -206,7 +220,10 @@ function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): ()
 
 const closedMessage = 'the connections to the peer are closed';
 
-/** One request and its response. It counts toward the limit of concurrent requests until undici has finished it, even if it has already timed out. */
+/**
+ * One request and its response. It counts toward the limit of concurrent requests until undici has finished it, even if
+ * it has already timed out.
+ */
 class Exchange implements Dispatcher.DispatchHandler {
   readonly request: PeerRequest;
   /** The request's deadline on the monotonic clock. It is set only if the request had to wait for a free connection. */
@@ -269,8 +286,9 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
     this.#end();
-    if (this.#settle())
+    if (this.#settle()) {
       this.#reject(new PeerRequestError('failed', error.message, { cause: error, isSent: this.isSent }));
+    }
   }
 
   #settle(): boolean {

@@ -21,17 +21,26 @@ import { parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
 import { PeerHttp, PeerRequestError, type RequestFault, urlOf } from './peer-http.ts';
 import { signatureOf, signatureScheme } from './signature.ts';
 
-/** A health report with the time on the peer's clock. `dateMs` is in milliseconds since the epoch, or NaN if the response has no date. */
+/**
+ * A health report with the time on the peer's clock. `dateMs` is in milliseconds since the epoch, or NaN if the
+ * response has no date.
+ */
 type TimedHealth = Health & { readonly dateMs: number };
 
-/** Whether a peer responds. It is `misaddressed` if another node responds at its address, and `unknown` until the first check has ended. */
+/**
+ * Whether a peer responds. It is `misaddressed` if another node responds at its address, and `unknown` until the first
+ * check has ended.
+ */
 export type Reach = 'unknown' | 'reachable' | 'unreachable' | 'misaddressed';
 
 /** The outcome of a request for a key. `breaker_open` means that the request was not sent. */
 export type RequestOutcome = 'answered' | Refusal | RequestFault | 'breaker_open';
 
 export interface PeerOptions {
-  /** The time limit of each request for a key, including its wait in the queue. Health checks have the same limit, but at least one second. */
+  /**
+   * The time limit of each request for a key, including its wait in the queue. Health checks have the same limit, but
+   * at least one second.
+   */
   readonly timeoutMs: number;
   readonly valueBytesMax: number;
   /** Whether nodes speak TLS. */
@@ -46,28 +55,37 @@ export interface PeerOptions {
   readonly onReachChange: (trouble: string | undefined) => void;
 }
 
-/** Each kind of request has its own connections to a peer and its own queue, so that it never waits behind a slower kind. */
+/**
+ * Each kind of request has its own connections to a peer and its own queue, so that it never waits behind a slower
+ * kind.
+ */
 type Lane = 'health' | 'lookups' | 'batches' | 'writes' | 'scans' | 'queries';
 
-/** A request for more keys than this uses the connections for batches, so that it does not delay small look-ups. Queries and scans send such requests. */
+/**
+ * A request for more keys than this uses the connections for batches, so that it does not delay small look-ups. Queries
+ * and scans send such requests.
+ */
 const lookupKeysMax = 8;
 export const healthEveryMs = 2_000;
 const healthTimeoutMsMin = 1_000;
 /**
- * The shortest pause after a health check before `checkEarly` starts another. Requests that wait for a peer call `checkEarly`, and many of them would otherwise
- * flood the peer with checks.
+ * The shortest pause after a health check before `checkEarly` starts another. Requests that wait for a peer call
+ * `checkEarly`, and many of them would otherwise flood the peer with checks.
  */
 const healthPauseMsMin = 100;
-/** Extra time to receive an error that the peer sends at the deadline, such as `write_outcome_unknown` or `query_too_slow`. */
+/**
+ * Extra time to receive an error that the peer sends at the deadline, such as `write_outcome_unknown` or
+ * `query_too_slow`.
+ */
 const answerGraceMs = 1_000;
 /**
- * The room for a JSON error, such as that for a missing key, in the response to a look-up. The response's size limit is the larger of this and the size limit
- * of a value.
+ * The room for a JSON error, such as that for a missing key, in the response to a look-up. The response's size limit is
+ * the larger of this and the size limit of a value.
  */
 const problemBytesMax = 16 * 1024;
 /**
- * The bytes allowed for the values and metadata in a holder's response. A node asks a holder for up to 1,000 keys in one request. The size limit of the
- * response is this plus the size of the largest allowed value.
+ * The bytes allowed for the values and metadata in a holder's response. A node asks a holder for up to 1,000 keys in
+ * one request. The size limit of the response is this plus the size of the largest allowed value.
  */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
@@ -87,7 +105,10 @@ export class Peer implements AskedPeer, Holder {
   readonly #lanes: Readonly<Record<Lane, PeerHttp>>;
   readonly #healthTimeoutMs: number;
   readonly #breaker = new Breaker();
-  /** The forwarded requests in progress. Each key of the map is a function that stops waiting for that request's response. */
+  /**
+   * The forwarded requests in progress. Each key of the map is a function that stops waiting for that request's
+   * response.
+   */
   readonly #writes = new Map<() => void, Promise<unknown>>();
   #cancelCheck: () => void = () => {};
   /** When the last check ended; undefined while one is in progress, and before the first. */
@@ -105,21 +126,27 @@ export class Peer implements AskedPeer, Holder {
   }
 
   /**
-   * Whether look-ups skip this peer, because its circuit breaker is open or it fails its health checks. Asking 200 dead peers would add 200 ms to each
-   * read of a missing key.
+   * Whether look-ups skip this peer, because its circuit breaker is open or it fails its health checks. Asking 200 dead
+   * peers would add 200 ms to each read of a missing key.
    */
   get isLeftAlone(): boolean {
     if (this.reach === 'unreachable' || this.reach === 'misaddressed') return true;
     return !this.#breaker.allows(this.#options.clock.monotonicMs());
   }
 
-  /** Ranks how likely the peer is to know a key: 3 if it is ready, 2 if it responds, 1 if it has not been checked yet, and otherwise 0. */
+  /**
+   * Ranks how likely the peer is to know a key: 3 if it is ready, 2 if it responds, 1 if it has not been checked yet,
+   * and otherwise 0.
+   */
   get chance(): number {
     if (this.reach === 'reachable') return this.health?.ready ? 3 : 2;
     return this.reach === 'unknown' ? 1 : 0;
   }
 
-  /** Whether the peer can own this partition of the topic. The peer need not be ready: one that lags behind Kafka counts too. */
+  /**
+   * Whether the peer can own this partition of the topic. The peer need not be ready: one that lags behind Kafka counts
+   * too.
+   */
   canWrite(topic: string, partition: number): boolean {
     const { health } = this;
     const isServing = this.reach === 'reachable' && health?.state === 'serving' && health.tables.has(topic);
@@ -169,18 +196,23 @@ export class Peer implements AskedPeer, Holder {
     } catch (error) {
       const { fault = 'failed', head } = error instanceof PeerRequestError ? error : {};
       onOutcome(fault);
-      // If the response was too large, `head` has its status and headers. Parse them with an empty body. If they are those of a node's answer, the peer works
-      // and only its value is too large, so the peer's circuit breaker counts a success.
+      // If the response was too large, `head` has its status and headers. Parse them with an empty body. If they are
+      // those of a node's answer, the peer works and only its value is too large, so the peer's circuit breaker counts
+      // a success.
       const isNode = head !== undefined && typeof parseAnswer({ ...head, body: empty }, { topic }) === 'object';
       if (isNode) breaker.succeeded();
-      // `overloaded` means that this node's own queue is full, which does not count as a failure of the peer. But if the circuit breaker is open, this was its
-      // one trial request. The breaker allows no further request until it gets the trial's outcome, so report a failure then.
+      // `overloaded` means that this node's own queue is full, which does not count as a failure of the peer. But if
+      // the circuit breaker is open, this was its one trial request. The breaker allows no further request until it
+      // gets the trial's outcome, so report a failure then.
       else if (fault !== 'overloaded' || breaker.isOpen) breaker.failed(clock.monotonicMs(), sentAtMs);
       return undefined;
     }
   }
 
-  /** Forwards operations to the peer. If the peer fails its health checks meanwhile, this stops waiting and reports the outcomes as unknown. */
+  /**
+   * Forwards operations to the peer. If the peer fails its health checks meanwhile, this stops waiting and reports the
+   * outcomes as unknown.
+   */
   async write(call: OwnerCall): Promise<readonly CallOutcome[] | 'unsent'> {
     const { topic, timeoutMs } = call;
     const body = encodeCalls(call);
@@ -229,7 +261,10 @@ export class Peer implements AskedPeer, Holder {
     }
   }
 
-  /** Returns `query_too_slow` if a query to a reachable peer timed out or never left the queue. Returns undefined after any other fault. */
+  /**
+   * Returns `query_too_slow` if a query to a reachable peer timed out or never left the queue. Returns undefined after
+   * any other fault.
+   */
   #tooSlow({ fault, isSent }: PeerRequestError, timeoutMs: number): BitacoraError | undefined {
     if (this.reach !== 'reachable') return undefined;
     if (fault !== 'overloaded' && !(fault === 'timeout' && isSent)) return undefined;
@@ -267,7 +302,9 @@ export class Peer implements AskedPeer, Holder {
     await (this.#checkedAtMs === undefined && this.#checking !== undefined ? this.#checking : this.#check());
   }
 
-  /** Resolves when the forwarded requests in progress have ended. A peer that shuts down gracefully still answers them. */
+  /**
+   * Resolves when the forwarded requests in progress have ended. A peer that shuts down gracefully still answers them.
+   */
   async answered(): Promise<void> {
     await Promise.allSettled(this.#writes.values());
   }
@@ -310,8 +347,8 @@ export class Peer implements AskedPeer, Holder {
   }
 
   /**
-   * Fetches the peer's health, and retries once unless the peer is already unreachable. A single request may fail just because a machine is busy, or
-   * because an idle connection was closed.
+   * Fetches the peer's health, and retries once unless the peer is already unreachable. A single request may fail just
+   * because a machine is busy, or because an idle connection was closed.
    */
   async #askTwice(): Promise<TimedHealth> {
     try {
@@ -360,7 +397,8 @@ export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = health
     bodyBytesMax: healthBytesMax,
   });
   const health = status === 200 || status === 503 ? parseHealth(body.toString('utf8')) : undefined;
-  if (health === undefined)
+  if (health === undefined) {
     throw new PeerRequestError('failed', `what responds there (status ${status}) is not a node`);
+  }
   return { ...health, dateMs: Date.parse(String(headers.date)) };
 }

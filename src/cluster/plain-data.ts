@@ -1,5 +1,6 @@
-// This file converts the arguments and results of operations to JSON and back. JSON lacks buffers, bigints and undefined, so they become objects such as
-// `{"$integer":"12"}`. `depthMax` limits the nesting of the JSON that is converted back.
+// This file converts the arguments and results of operations to JSON and back. JSON lacks buffers, bigints and
+// undefined, so they become objects such as `{"$integer":"12"}`. `depthMax` limits the nesting of the JSON that is
+// converted back.
 
 const depthMax = 16;
 

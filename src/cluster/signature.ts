@@ -1,12 +1,18 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
-/** A signature is valid if its time is within this distance of the receiver's clock. That allows for clock skew, and limits replays of a request. */
+/**
+ * A signature is valid if its time is within this distance of the receiver's clock. That allows for clock skew, and
+ * limits replays of a request.
+ */
 const ageMsMax = 5 * 60_000;
 
 /** The scheme of the header `Authorization` in which one node sends its signature to another. */
 export const signatureScheme = 'Bitacora-Node';
 
-/** The signed parts of a request. The recipient is one of them, so that a recipient cannot replay the request to other nodes. */
+/**
+ * The signed parts of a request. The recipient is one of them, so that a recipient cannot replay the request to other
+ * nodes.
+ */
 export interface SignedRequest {
   /** The `host:port` of the node that is asked. */
   readonly to: string;
@@ -19,8 +25,8 @@ export function signatureOf({ to, path }: SignedRequest, secret: string, atMs: n
 }
 
 /**
- * Signs the text by which a node lists itself as a member: a heartbeat, or a znode in ZooKeeper. The signed text begins with "entry", so the result can never
- * pass as the signature of a request.
+ * Signs the text by which a node lists itself as a member: a heartbeat, or a znode in ZooKeeper. The signed text begins
+ * with "entry", so the result can never pass as the signature of a request.
  */
 export function entrySignature(entry: string, secret: string): string {
   return digestOf(`entry ${entry}`, secret);
@@ -33,7 +39,8 @@ export function isSigned(signature: string, secret: string, request: SignedReque
 
 /** Compares two signatures in constant time, so that nobody can guess one byte by byte. */
 export function isSame(signature: string, expected: string): boolean {
-  const [a, b] = [Buffer.from(signature), Buffer.from(expected)];
+  const a = Buffer.from(signature);
+  const b = Buffer.from(expected);
   return a.length === b.length && timingSafeEqual(a, b);
 }
 

@@ -1,13 +1,19 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Condition, Table } from '../table/table.ts';
 
-// A swap gives a table another topic, in which the same offsets stand for other records. Therefore versions and positions carry the name of their
-// topic, unless the topic has the same name as the table.
+// A swap gives a table another topic, in which the same offsets stand for other records. Therefore versions and
+// positions carry the name of their topic, unless the topic has the same name as the table.
 
-/** The names of a table or view. For a view, `tableName` names the underlying table, whose versions and positions the view shares. */
+/**
+ * The names of a table or view. For a view, `tableName` names the underlying table, whose versions and positions the
+ * view shares.
+ */
 export type TableNames = Pick<Table, 'name' | 'topic'> & { readonly tableName?: string };
 
-/** Returns the topic that the table's versions and positions carry, or undefined if the topic has the same name as the table. */
+/**
+ * Returns the topic that the table's versions and positions carry, or undefined if the topic has the same name as the
+ * table.
+ */
 export function namedTopic({ name, tableName = name, topic }: TableNames): string | undefined {
   return tableName === topic ? undefined : topic;
 }
@@ -17,23 +23,30 @@ export function viewedTopic({ name, tableName = name, topic }: TableNames): stri
   return name === tableName ? undefined : topic;
 }
 
-/** Whether a client's version or position belongs to another topic than the table's. `named` is the topic that it carries, if any. */
+/**
+ * Whether a client's version or position belongs to another topic than the table's. `named` is the topic that it
+ * carries, if any.
+ */
 export function isOtherTopic(named: string | undefined, { name, tableName = name, topic }: TableNames): boolean {
   return (named ?? tableName) !== topic;
 }
 
 /**
- * The position that is used in place of one that a client got from another topic. It is past the end of every partition, so the read fails and reports the
- * real end.
+ * The position that is used in place of one that a client got from another topic. It is past the end of every
+ * partition, so the read fails and reports the real end.
  */
 export const foreignPosition = Number.MAX_SAFE_INTEGER;
 
-/** The version that is used in place of one that a client got from another topic. No key has it, so the write fails and reports the key's real version. */
+/**
+ * The version that is used in place of one that a client got from another topic. No key has it, so the write fails and
+ * reports the key's real version.
+ */
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 
 /**
- * Rewrites a `condition_failed` error to say that the client's version is from another topic than the table's, as happens after a swap. Call it only in that
- * case: such a version is replaced with one that no key has, so the write fails with a misleading error. Returns other errors unchanged.
+ * Rewrites a `condition_failed` error to say that the client's version is from another topic than the table's, as
+ * happens after a swap. Call it only in that case: such a version is replaced with one that no key has, so the write
+ * fails with a misleading error. Returns other errors unchanged.
  */
 export function explainVersion<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'condition_failed') return error;
@@ -44,8 +57,9 @@ export function explainVersion<E>(error: E, { topic }: TableNames): E | Bitacora
 }
 
 /**
- * Rewrites a `position_unknown` error to say that the client's position is from another topic than the table's, as happens after a swap. Call it only in that
- * case: such a position is replaced with one beyond every end, so the read fails with a misleading error. Returns other errors unchanged.
+ * Rewrites a `position_unknown` error to say that the client's position is from another topic than the table's, as
+ * happens after a swap. Call it only in that case: such a position is replaced with one beyond every end, so the read
+ * fails with a misleading error. Returns other errors unchanged.
  */
 export function explainPosition<E>(error: E, { topic }: TableNames): E | BitacoraError {
   if (!(error instanceof BitacoraError) || error.code !== 'position_unknown') return error;

@@ -10,7 +10,8 @@ interface ResettableSocket {
 
 /**
  * Decides whether destroying the socket resets its TCP connection, whoever destroys it. The client then gets an error
- * in place of an orderly end. Do not call `end` on the socket meanwhile: a socket that is shutting down cannot be reset.
+ * in place of an orderly end. Do not call `end` on the socket meanwhile: a socket that is shutting down cannot be
+ * reset.
  */
 export function resetOnDestroy(socket: Socket, isOn: boolean): void {
   const outer = socket as ResettableSocket;

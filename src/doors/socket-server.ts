@@ -29,7 +29,10 @@ export interface SocketServerOptions {
 }
 
 export interface ServedConnection {
-  /** Closes the connection if the client has been idle for too long, or has taken too long to finish sending a request. Called about once a second. */
+  /**
+   * Closes the connection if the client has been idle for too long, or has taken too long to finish sending a request.
+   * Called about once a second.
+   */
   check(nowMs: number): void;
   /** Takes no further requests, answers those in progress, and closes. */
   drain(): void;
@@ -110,7 +113,8 @@ export abstract class SocketServer<Connection extends ServedConnection> implemen
       this.connections.add(connection);
       socket.once('close', () => this.connections.delete(connection));
     } catch (error) {
-      // `open` can fail, because serving the first connection may require reading files. Drop only this connection, and keep the server running.
+      // `open` can fail, because serving the first connection may require reading files. Drop only this connection, and
+      // keep the server running.
       this.#options.logger.error({ err: error }, `the ${this.name} cannot serve a connection`);
       socket.destroy();
     }

@@ -71,7 +71,10 @@ export class ServerTls implements Service {
     this.#files.stop();
   }
 
-  /** Calls `create` with the TLS options and returns its server. The server's certificate is replaced whenever the files change. */
+  /**
+   * Calls `create` with the TLS options and returns its server. The server's certificate is replaced whenever the files
+   * change.
+   */
   serve<S extends Server>(create: (options: TlsOptions) => S): S {
     const requestCert = this.#options.clientCaFile !== undefined;
     // A client without a valid certificate is not rejected, because it can still log in with a token.
@@ -94,17 +97,24 @@ export class ServerTls implements Service {
 
 const known = new WeakMap<Socket, Credentials>();
 
-/** Records a client's certificate for a socket that is not the TLS socket itself, but relays the client's bytes from another thread. */
+/**
+ * Records a client's certificate for a socket that is not the TLS socket itself, but relays the client's bytes from
+ * another thread.
+ */
 export function rememberCertificate(socket: Socket, credentials: Credentials): void {
   known.set(socket, credentials);
 }
 
-/** Returns the credentials of the client's certificate. Returns undefined if there is no certificate, it is not trusted, or it has no common name. */
+/**
+ * Returns the credentials of the client's certificate. Returns undefined if there is no certificate, it is not trusted,
+ * or it has no common name.
+ */
 export function certificateOf(socket: Socket): Credentials | undefined {
   let credentials = known.get(socket);
   if (credentials === undefined) {
     if ((socket as Partial<TLSSocket>).authorized !== true) return undefined;
-    // The certificate may be missing: Node.js also sets `authorized` when a client resumes a session in which it showed no certificate.
+    // The certificate may be missing: Node.js also sets `authorized` when a client resumes a session in which it showed
+    // no certificate.
     const name: unknown = (socket as TLSSocket).getPeerCertificate().subject?.CN;
     if (typeof name !== 'string') return undefined;
     credentials = { key: certificateKey(name) };

@@ -3,9 +3,9 @@ import { depthMax } from '../formats/json/depth.ts';
 import { timeTextJson } from '../formats/times/time.ts';
 
 /**
- * Converts a value that a user's format has decoded into the JSON that queries compare. Unlike in `JSON.stringify`, a `bigint` is a number, a `Date`
- * is a time, a `Set` is an array and a `Map` is an object. In the view `shown`, a `Date` is its ISO text. Returns undefined if the value has no
- * JSON, and throws if it is nested too deeply.
+ * Converts a value that a user's format has decoded into the JSON that queries compare. Unlike in `JSON.stringify`, a
+ * `bigint` is a number, a `Date` is a time, a `Set` is an array and a `Map` is an object. In the view `shown`, a `Date`
+ * is its ISO text. Returns undefined if the value has no JSON, and throws if it is nested too deeply.
  */
 export function decodedJson(value: unknown, view: 'shown' | 'queried', depth = 0): string | undefined {
   if (depth > depthMax) throw new RangeError(`the value is nested deeper than ${depthMax} levels`);

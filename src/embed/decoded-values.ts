@@ -15,7 +15,10 @@ const entriesMax = 4_000_000;
 
 /** Caches decoded values, so that each version is decoded once. A new record of a key evicts its value. */
 export class DecodedValues<V> implements Listener {
-  /** The cached entries. A text key is used as it is. Any other key is looked up by its bytes, because equal keys may be different objects. */
+  /**
+   * The cached entries. A text key is used as it is. Any other key is looked up by its bytes, because equal keys may be
+   * different objects.
+   */
   readonly #entries = new Map<string, Entry<V>>();
   readonly areKeysText: boolean;
 

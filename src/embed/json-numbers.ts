@@ -25,8 +25,9 @@ export class JsonNumber {
   readonly text: string;
 
   constructor(text: string) {
-    if (typeof text !== 'string' || !numberText.test(text))
+    if (typeof text !== 'string' || !numberText.test(text)) {
       throw new TypeError("a JsonNumber takes the text of a JSON number, such as '12.50'");
+    }
     this.text = text;
   }
 
@@ -40,7 +41,9 @@ export class JsonNumber {
   }
 }
 
-/** Works like `structuredClone`, but keeps each `JsonNumber` in arrays and objects, which would become a plain object. */
+/**
+ * Works like `structuredClone`, but keeps each `JsonNumber` in arrays and objects, which would become a plain object.
+ */
 export function cloneOf(value: unknown): unknown {
   const seen = new Set<unknown>();
   const withNumbers = (original: unknown, copy: unknown): unknown => {

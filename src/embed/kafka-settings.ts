@@ -8,9 +8,9 @@ import type { KafkaOptions, LogLines } from './kafka.ts';
 const kafkaPort = 9092;
 
 /**
- * Reads the options to connect to Kafka from the environment variables that a node uses, such as `KAFKA_CONFIG_FILE`, `BROKER_LIST` and
- * `KAFKA_SSL_KEYSTORE_FILE`. Certificates and passwords are read again when their files change. `logger` gets any warnings, and is included in the result.
- * Throws if a variable or a file cannot be used.
+ * Reads the options to connect to Kafka from the environment variables that a node uses, such as `KAFKA_CONFIG_FILE`,
+ * `BROKER_LIST` and `KAFKA_SSL_KEYSTORE_FILE`. Certificates and passwords are read again when their files change.
+ * `logger` gets any warnings, and is included in the result. Throws if a variable or a file cannot be used.
  */
 export function kafkaSettings(
   variables: Readonly<Record<string, string | undefined>> = process.env,

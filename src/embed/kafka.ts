@@ -90,7 +90,10 @@ export class Kafka {
 /** Opening fails if Kafka has not described the topic within this time. Reading the topic may take longer. */
 const connectWithinMs = 30_000;
 
-/** Keeps the process alive, even while Kafka is down, until the returned function is called. Calls `check` once, after `connectWithinMs`. */
+/**
+ * Keeps the process alive, even while Kafka is down, until the returned function is called. Calls `check` once, after
+ * `connectWithinMs`.
+ */
 export function whileOpen(check: () => void): () => void {
   const keeper = setInterval(() => {}, 2 ** 30);
   const cancel = systemClock.after(connectWithinMs, check);

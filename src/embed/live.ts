@@ -55,15 +55,23 @@ export interface LiveParts<Entry> {
   readonly closing: AbortSignal;
   /** Calls `attempt`, and retries while the table is still reading its topic or sorting its keys. */
   whenReady(attempt: () => Promise<void>): Promise<void>;
-  /** Decodes a matching row. Returns undefined if the table skips the row, because its key or value cannot be decoded. */
+  /**
+   * Decodes a matching row. Returns undefined if the table skips the row, because its key or value cannot be decoded.
+   */
   entryOf(match: QueryPage['entries'][number]): Entry | undefined;
 }
 
 const pageOptions = { lengthMax: Number.POSITIVE_INFINITY, showsKeys: false };
-/** Computes the live results of all tables in this thread, so they share one time budget. It logs nothing, because errors are thrown to the caller. */
+/**
+ * Computes the live results of all tables in this thread, so they share one time budget. It logs nothing, because
+ * errors are thrown to the caller.
+ */
 let results: LiveResults | undefined;
 
-/** Yields the result of a query, and then each result that differs from the previous one. A slow consumer gets only the latest. */
+/**
+ * Yields the result of a query, and then each result that differs from the previous one. A slow consumer gets only the
+ * latest.
+ */
 export async function* liveResults<Entry>(
   parts: LiveParts<Entry>,
   options: LiveOptions,
@@ -81,7 +89,8 @@ export async function* liveResults<Entry>(
   let latest: LiveOutcome | undefined;
   const take = async (): Promise<void> => {
     if (hasEnded()) return;
-    // The cast is safe. Only lost rights or a removed table end a subscription early, and neither happens in the library.
+    // The cast is safe. Only lost rights or a removed table end a subscription early, and neither happens in the
+    // library.
     latest = (subscription.take() as LiveOutcome | undefined) ?? latest;
     if (latest?.error !== undefined) throw latest.error;
   };
@@ -118,8 +127,9 @@ function queryOf(options: LiveOptions): Query {
   return checked(() => {
     checkOptions('live', options, ['where', 'sort', 'limit', 'prefix', 'count', 'by', 'values', 'signal']);
     const { signal, count, ...rest } = options as Partial<GroupOptions & LiveCountOptions>;
-    if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+    if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw new TypeError('signal must be an AbortSignal');
+    }
     if (count === true) return parseQuery(countTexts(rest));
     if (count !== undefined) throw new TypeError('count must be true, or left out');
     const texts = 'by' in rest || 'values' in rest ? groupTexts(rest) : findTexts(rest);

@@ -1,4 +1,7 @@
-/** The base class of objects that open asynchronously. `close` or `await using` closes the object, and further calls do nothing more. */
+/**
+ * The base class of objects that open asynchronously. `close` or `await using` closes the object, and further calls do
+ * nothing more.
+ */
 export abstract class Openable {
   /** Resolves when the object is ready for use. */
   abstract readonly opened: Promise<void>;

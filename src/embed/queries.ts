@@ -35,7 +35,10 @@ export interface FindOptions extends CountOptions {
 export interface GroupOptions<By extends string = string, Values extends Aggregates = Aggregates>
   extends CountOptions,
     GroupBy<By, Values> {
-  /** The fields of `by` and names of `values` to sort by. A minus, as in `-worth`, sorts in descending order. The fields of `by` break ties. */
+  /**
+   * The fields of `by` and names of `values` to sort by. A minus, as in `-worth`, sorts in descending order. The fields
+   * of `by` break ties.
+   */
   readonly sort?: readonly string[];
   /** The most groups to return. Unlimited by default. */
   readonly limit?: number;
@@ -49,7 +52,10 @@ export interface ChangesOptions extends CountOptions {
 /** A list of indexes, each given by its field or fields. */
 export type Indexes = readonly (string | readonly string[])[];
 
-/** Validates the options of `find`, and converts them for `parseQuery`. Throws `parameter_invalid`. The returned limit is the total for all pages. */
+/**
+ * Validates the options of `find`, and converts them for `parseQuery`. Throws `parameter_invalid`. The returned limit
+ * is the total for all pages.
+ */
 export function findTexts(options: FindOptions): QueryTexts & { readonly limit: number } {
   refuseIncludes(options);
   return checked(() => {
@@ -58,7 +64,10 @@ export function findTexts(options: FindOptions): QueryTexts & { readonly limit: 
   });
 }
 
-/** Validates the options of `groups`, and converts them for `parseQuery`. Throws `parameter_invalid`. The returned limit is the total for all pages. */
+/**
+ * Validates the options of `groups`, and converts them for `parseQuery`. Throws `parameter_invalid`. The returned limit
+ * is the total for all pages.
+ */
 export function groupTexts(options: GroupOptions): QueryTexts & { readonly limit: number } {
   refuseIncludes(options);
   return checked(() => {
@@ -77,8 +86,8 @@ export function countTexts(options: CountOptions): QueryTexts {
 }
 
 /**
- * Validates the options of a table's method `changes`, and converts them for `parseQuery`. An invalid value throws `parameter_invalid`. An unknown option only
- * causes a warning.
+ * Validates the options of a table's method `changes`, and converts them for `parseQuery`. An invalid value throws
+ * `parameter_invalid`. An unknown option only causes a warning.
  */
 export function changesTexts(options: ChangesOptions): QueryTexts {
   warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
@@ -88,8 +97,9 @@ export function changesTexts(options: ChangesOptions): QueryTexts {
 /** Validates the option `indexes`, and returns each index as a list of fields. Throws `parameter_invalid`. */
 export function indexListOf(indexes: Indexes): IndexList {
   return checked(() => {
-    if (!Array.isArray(indexes))
+    if (!Array.isArray(indexes)) {
       throw new TypeError("indexes must be an array, such as ['ean', ['category', 'price']]");
+    }
     const list = Array.from(indexes, (index) => fieldNames('an index', typeof index === 'string' ? [index] : index));
     const problem = indexesProblem(list);
     if (problem !== undefined) throw new TypeError(`indexes: ${problem.replace(/\.$/, '')}`);
@@ -110,8 +120,9 @@ export function columnListOf(columns: readonly string[]): readonly string[] {
 /** Validates and returns the option `types`. Throws `parameter_invalid`. */
 export function checkedTypes(types: TypeList): TypeList {
   return checked(() => {
-    if (typeof types !== 'object' || Symbol.iterator in types)
+    if (typeof types !== 'object' || Symbol.iterator in types) {
       throw new TypeError("types must be an object, such as { ts: 'time', price: 'number' }");
+    }
     const problem = typesProblem(types);
     if (problem !== undefined) throw new TypeError(`types: ${problem}`);
     return types;
@@ -124,7 +135,10 @@ export function refuseIncludes(options: object): void {
   throw new BitacoraError('parameter_invalid', `Leave out include: ${standsAlone}.`);
 }
 
-/** Warns that `method` does not support the option `include` and ignores it. It does not throw, because its callers have always accepted unknown options. */
+/**
+ * Warns that `method` does not support the option `include` and ignores it. It does not throw, because its callers have
+ * always accepted unknown options.
+ */
 export function warnOfInclude(method: string, options: unknown): void {
   warnOfOption(method, options, 'include', standsAlone);
 }

@@ -14,8 +14,8 @@ import { asBuffer, type Format, json } from './value-formats.ts';
 /** State that changes only by commands. The same commands in the same order must lead to the same state everywhere. */
 export interface StateMachine<C, R> {
   /**
-   * Applies a command to the state. `propose` resolves with the result, or rejects with the error that this throws. If it throws, it must leave the state
-   * unchanged.
+   * Applies a command to the state. `propose` resolves with the result, or rejects with the error that this throws. If
+   * it throws, it must leave the state unchanged.
    */
   apply(command: C, record: { readonly offset: number; readonly timestampMs: number }): R;
   /** Returns the whole state, for `restore`. It is needed only with `snapshotPath`. */
@@ -56,17 +56,21 @@ interface SnapshotHeader {
 
 const commandBytesMax = 1024 * 1024;
 const snapshotEveryMs = 60_000;
-const [memberIdBytes, idBytes] = [12, 16];
+const memberIdBytes = 12;
+const idBytes = 16;
 
 /**
- * Starts one member of a replicated state machine. All members apply the topic's commands in the same order, and so reach the same state. Resolves when
- * this member has applied all existing commands.
+ * Starts one member of a replicated state machine. All members apply the topic's commands in the same order, and so
+ * reach the same state. Resolves when this member has applied all existing commands.
  */
 export async function replicate<M extends Machine>(options: ReplicateOptions<M>): Promise<Replicated<M>> {
   return whenOpen(new Replicated(options));
 }
 
-/** One member of a replicated state machine. All errors except those that the machine throws are of the class `BitacoraError`. */
+/**
+ * One member of a replicated state machine. All errors except those that the machine throws are of the class
+ * `BitacoraError`.
+ */
 export class Replicated<M extends Machine> extends Openable {
   readonly #options: ReplicateOptions<M>;
   readonly #kafka: Kafka;
@@ -93,9 +97,11 @@ export class Replicated<M extends Machine> extends Openable {
     this.#machine = options.machine();
     const { client, logger } = this.#kafka;
     this.#log = client.topic(options.topic);
-    let [succeed, fail] = [(): void => {}, (_error: BitacoraError): void => {}];
+    let succeed = (): void => {};
+    let fail = (_error: BitacoraError): void => {};
     this.opened = new Promise((resolve, reject) => {
-      [succeed, fail] = [resolve, reject];
+      succeed = resolve;
+      fail = reject;
     });
     this.opened.catch(() => {});
     this.#follower = new Follower({
@@ -133,8 +139,9 @@ export class Replicated<M extends Machine> extends Openable {
   }
 
   /**
-   * Writes the command to the topic, and waits until this member has applied it. Resolves with the result of the machine's `apply`, or rejects with its
-   * error. After `write_outcome_unknown`, the command may have been applied, or may be later. After any other error, it changes nothing.
+   * Writes the command to the topic, and waits until this member has applied it. Resolves with the result of the
+   * machine's `apply`, or rejects with its error. After `write_outcome_unknown`, the command may have been applied, or
+   * may be later. After any other error, it changes nothing.
    */
   async propose(command: CommandOf<M>): Promise<ResultOf<M>> {
     if (this.isClosed) throw new BitacoraError('shutting_down', 'This member was closed.');
@@ -200,10 +207,11 @@ export class Replicated<M extends Machine> extends Openable {
         });
         proposal?.resolve(result);
       } catch (error) {
-        // The command has failed. It fails the same way in every member, so all of them skip it and keep the same state. If no caller in this process waits for
-        // the command, only log the error.
-        if (proposal === undefined)
+        // The command has failed. It fails the same way in every member, so all of them skip it and keep the same
+        // state. If no caller in this process waits for the command, only log the error.
+        if (proposal === undefined) {
           this.#kafka.logger.debug(`the command at offset ${offset} failed: ${rootMessage(error)}`);
+        }
         proposal?.reject(error);
       }
     }
@@ -262,10 +270,13 @@ export class Replicated<M extends Machine> extends Openable {
   }
 }
 
-/** Throws unless the topic has one partition and all its commands. Without the first commands, the state would be wrong. */
+/**
+ * Throws unless the topic has one partition and all its commands. Without the first commands, the state would be wrong.
+ */
 function checkComplete({ topic, ends }: Opening): void {
-  if (ends.length !== 1)
+  if (ends.length !== 1) {
     throw new FatalError(`topic "${topic.topic}" has ${ends.length} partitions, but commands need one order`);
+  }
   if (ends[0]!.earliest === 0) return;
   throw new FatalError(
     `topic "${topic.topic}" begins at offset ${ends[0]!.earliest}: its first commands were removed (retention.ms)`,

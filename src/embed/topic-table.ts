@@ -74,17 +74,29 @@ interface TableOptions<V, K> {
   readonly value?: Format<V> | FormatOf<V>;
   /** By default, keys are text. */
   readonly key?: Format<K> | FormatOf<K>;
-  /** Called for a value that cannot be decoded. It returns a substitute, or undefined to treat the key as missing. Without this callback, such reads throw. */
+  /**
+   * Called for a value that cannot be decoded. It returns a substitute, or undefined to treat the key as missing.
+   * Without this callback, such reads throw.
+   */
   readonly onUndecodable?: (error: UndecodableError) => V | undefined;
   /** Creates the topic with this many partitions if it does not exist. */
   readonly createWithPartitions?: number;
   /** Open the topic although Kafka deletes its old records. A value vanishes when Kafka deletes its record. */
   readonly allowRetention?: boolean;
-  /** Makes queries compare fields as times or numbers, such as `{ ts: 'time', created: 'epoch_ms', price: 'number' }`. Values stay as they are. */
+  /**
+   * Makes queries compare fields as times or numbers, such as `{ ts: 'time', created: 'epoch_ms', price: 'number' }`.
+   * Values stay as they are.
+   */
   readonly types?: TypeList;
-  /** The fields to index, such as `['ean', ['category', 'price']]`. Indexes make `find` and `count` fast, and never change results. */
+  /**
+   * The fields to index, such as `['ean', ['category', 'price']]`. Indexes make `find` and `count` fast, and never
+   * change results.
+   */
   readonly indexes?: Indexes;
-  /** The fields to decode and cache for queries before the table opens. Any other field is cached by the first query that scans it. */
+  /**
+   * The fields to decode and cache for queries before the table opens. Any other field is cached by the first query
+   * that scans it.
+   */
   readonly columns?: readonly string[];
   /** Keeps a snapshot in this file, so that the next start need not read the whole topic. */
   readonly snapshotPath?: string;
@@ -108,7 +120,10 @@ export type TableChange<V, K, Reason = 'deleted' | 'expired'> =
   | { readonly type: 'synced' }
   | { readonly type: 'reset' };
 
-/** An event of `changes` with `where`. A key whose value stops matching gets a `delete` event with the reason `unmatched`. */
+/**
+ * An event of `changes` with `where`. A key whose value stops matching gets a `delete` event with the reason
+ * `unmatched`.
+ */
 type MatchChange<V, K> = TableChange<V, K, 'deleted' | 'expired' | 'unmatched'>;
 
 /** The error for a stored value that the table's format cannot decode. */
@@ -142,12 +157,18 @@ const noBytes = Buffer.alloc(0);
 const local = { level: 'local' } as const;
 const anyKey = Buffer.from('any');
 
-/** Reads a topic into memory. Resolves when the table has everything that the topic held. Rejects with a `BitacoraError`. */
+/**
+ * Reads a topic into memory. Resolves when the table has everything that the topic held. Rejects with a
+ * `BitacoraError`.
+ */
 export async function openTable<V = Buffer, K = string>(options: OpenTableOptions<V, K>): Promise<TopicTable<V, K>> {
   return whenOpen(new TopicTable(options));
 }
 
-/** A topic as a map in this process. All errors are of the class `BitacoraError`, with a `code` that docs/OPERATIONS.md explains. */
+/**
+ * A topic as a map in this process. All errors are of the class `BitacoraError`, with a `code` that docs/OPERATIONS.md
+ * explains.
+ */
 export class TopicTable<V, K = string> extends Openable {
   readonly #options: OpenTableOptions<V, K>;
   readonly #kafka: Kafka;
@@ -236,13 +257,19 @@ export class TopicTable<V, K = string> extends Openable {
     return this.#table.rowCount;
   }
 
-  /** Tells whether the table is current, and if not, why, as text for people. While Kafka is down, reads continue from memory. */
+  /**
+   * Tells whether the table is current, and if not, why, as text for people. While Kafka is down, reads continue from
+   * memory.
+   */
   get status(): { readonly isReady: boolean; readonly lagMs: number; readonly reason: string | undefined } {
     const { ready, lagMs, reason } = this.#table.status();
     return { isReady: ready && !this.isClosed, lagMs, reason };
   }
 
-  /** Returns the key's entry from memory, without waiting. Throws `not_caught_up` while the topic has to be read again, because somebody recreated it. */
+  /**
+   * Returns the key's entry from memory, without waiting. Throws `not_caught_up` while the topic has to be read again,
+   * because somebody recreated it.
+   */
   get(key: K): Entry<V> | undefined;
   get(key: K, options?: unknown): Entry<V> | undefined {
     if (options !== undefined) warnOfInclude('get', options);
@@ -258,7 +285,10 @@ export class TopicTable<V, K = string> extends Openable {
     return this.get(key) !== undefined;
   }
 
-  /** All entries whose keys begin with the prefix, in the order of the keys' bytes. Entries that are written during the loop may be included. */
+  /**
+   * All entries whose keys begin with the prefix, in the order of the keys' bytes. Entries that are written during the
+   * loop may be included.
+   */
   async *entries(options: Pick<ChangesOptions, 'prefix'> = {}): AsyncGenerator<[K, Entry<V>], void> {
     warnOfInclude('entries', options);
     const { prefix = noBytes } = options;
@@ -278,8 +308,8 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /**
-   * Yields the entries whose values match a filter. They are read in pages, and each page shows the table at one moment. An entry whose sort fields change
-   * between two pages may be yielded twice, or not at all.
+   * Yields the entries whose values match a filter. They are read in pages, and each page shows the table at one
+   * moment. An entry whose sort fields change between two pages may be yielded twice, or not at all.
    */
   async *find(options: FindOptions = {}): AsyncGenerator<[K, Entry<V>], void> {
     const texts = findTexts(options);
@@ -304,7 +334,10 @@ export class TopicTable<V, K = string> extends Openable {
     return (await this.#query(parseQuery(countTexts(options)))).count!;
   }
 
-  /** Groups the values that match a filter, and yields the groups. They are read in pages, and the table may change between two pages. */
+  /**
+   * Groups the values that match a filter, and yields the groups. They are read in pages, and the table may change
+   * between two pages.
+   */
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: GroupOptions<By, Values> & CheckedBy<By>,
   ): AsyncGenerator<Group<By, Values>, void> {
@@ -321,14 +354,15 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /**
-   * Yields the result of a query, and each later one that differs. A slow loop gets only the latest. Ends with `break`, `signal`, or when the table
-   * is closed.
+   * Yields the result of a query, and each later one that differs. A slow loop gets only the latest. Ends with `break`,
+   * `signal`, or when the table is closed.
    */
   live(options: LiveCountOptions): AsyncGenerator<{ readonly count: number }, void>;
   live<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: LiveGroupOptions<By, Values> & CheckedBy<By>,
   ): AsyncGenerator<LiveGroups<By, Values>, void>;
-  // Options that are declared as `LiveGroupOptions` need this overload. The compiler would prefer the last to the one above.
+  // Options that are declared as `LiveGroupOptions` need this overload. The compiler would prefer the last to the one
+  // above.
   live<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: LiveGroupOptions<By, Values>,
   ): AsyncGenerator<LiveGroups<By, Values>, void>;
@@ -347,7 +381,9 @@ export class TopicTable<V, K = string> extends Openable {
     return this.#whenReady(() => this.#api.queries.result(query, local));
   }
 
-  /** Yields the entries that exist, then `synced`, then every change. Ends with `break`, or when the table is closed. */
+  /**
+   * Yields the entries that exist, then `synced`, then every change. Ends with `break`, or when the table is closed.
+   */
   changes(options: ChangesOptions & { readonly where: Where }): AsyncGenerator<MatchChange<V, K>, void>;
   changes(options?: ChangesOptions): AsyncGenerator<TableChange<V, K>, void>;
   async *changes(options: ChangesOptions = {}): AsyncGenerator<MatchChange<V, K>, void> {
@@ -392,11 +428,12 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /**
-   * Writes a value. Resolves when all in-sync replicas have it and `get` returns it. After the error `write_outcome_unknown`, Kafka may or may not have
-   * it.
+   * Writes a value. Resolves when all in-sync replicas have it and `get` returns it. After the error
+   * `write_outcome_unknown`, Kafka may or may not have it.
    */
   async put(key: K, value: V, { ttlMs, ...others }: { readonly ttlMs?: number } = {}): Promise<Written> {
-    // Refuse unknown options. The HTTP client's `put` takes conditions, and silently ignoring one here could overwrite a value.
+    // Refuse unknown options. The HTTP client's `put` takes conditions, and silently ignoring one here could overwrite
+    // a value.
     const unknown = Object.entries(others).find(([, option]) => option !== undefined)?.[0];
     if (unknown !== undefined) {
       throw new BitacoraError('parameter_unknown', `A table's put has no option "${unknown}"; it takes only ttlMs.`);
@@ -415,14 +452,18 @@ export class TopicTable<V, K = string> extends Openable {
     const text = this.#byValue?.textOf(key);
     const given = text === undefined ? asBuffer(await this.#key.encode(key)) : { text };
     this.#checkOpen();
-    // Unlike a node's APIs, this accepts any finite time to live. It may be negative, for example if it was computed from a deadline that has passed.
+    // Unlike a node's APIs, this accepts any finite time to live. It may be negative, for example if it was computed
+    // from a deadline that has passed.
     const expiresAtMs =
       ttlMs === undefined ? undefined : Math.max(1, Date.now() + Math.min(Math.ceil(ttlMs), ttlMsMax));
     const { key: _, ...written } = await this.#api.writes.one({ key: given, value, expiresAtMs }, 'applied');
     return written;
   }
 
-  /** Not part of the public interface. Resolves when the table has applied all records that the partition had at the time of the call. */
+  /**
+   * Not part of the public interface. Resolves when the table has applied all records that the partition had at the
+   * time of the call.
+   */
   async reach(partition: number): Promise<void> {
     // Use the high watermarks, because the last stable offset lags a few milliseconds behind a commit.
     const ends = await this.#log.highWatermarks();
@@ -457,7 +498,8 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   async #prepareStored(): Promise<void> {
-    const [key, value] = [this.#key, this.#value];
+    const key = this.#key;
+    const value = this.#value;
     if (key.prepare === undefined && value.prepare === undefined) return;
     const scan = await this.#whenReady(() => this.#api.scans.bytes({}, local));
     for await (const entries of scan.all()) {
@@ -497,8 +539,8 @@ export class TopicTable<V, K = string> extends Openable {
   }
 
   /**
-   * Returns the bytes under which the key is stored. If the table compares keys in decoded form, this needs a look-up, and returns undefined if the row does
-   * not exist.
+   * Returns the bytes under which the key is stored. If the table compares keys in decoded form, this needs a look-up,
+   * and returns undefined if the row does not exist.
    */
   #bytesOf(key: K): Buffer | undefined {
     this.#checkOpen();
@@ -510,12 +552,14 @@ export class TopicTable<V, K = string> extends Openable {
 
   /** Lets the formats fetch what they need to decode these records, such as schemas. */
   #prepare({ count, buffer, headers, ...at }: RecordSlices): Promise<unknown> | undefined {
-    const [key, value] = [this.#key, this.#value];
+    const key = this.#key;
+    const value = this.#value;
     if (key.prepare === undefined && value.prepare === undefined) return undefined;
     const waits: Promise<unknown>[] = [];
     const wait = (needed: Promise<unknown> | undefined) => needed && waits.push(needed.catch(() => {}));
     for (let i = 0; i < count; i += 1) {
-      const [keyStart, valueStart] = [at.keyStarts[i]!, at.valueStarts[i]!];
+      const keyStart = at.keyStarts[i]!;
+      const valueStart = at.valueStarts[i]!;
       if (at.keyLengths[i]! > 0) wait(key.prepare?.(buffer.subarray(keyStart, keyStart + at.keyLengths[i]!)));
       if (at.valueLengths[i]! < 0) continue;
       const own = headers?.get(i);

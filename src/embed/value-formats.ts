@@ -26,7 +26,10 @@ export interface Format<T> {
   encode(value: T): Uint8Array | Promise<Uint8Array>;
   /** Throws if the bytes are not in this format. `contentType` is the record's content type. */
   decode(bytes: Buffer, contentType?: string): T;
-  /** Fetches anything that `decode` needs for these bytes, such as a schema. It is called for each record before `decode`, and may be called again. */
+  /**
+   * Fetches anything that `decode` needs for these bytes, such as a schema. It is called for each record before
+   * `decode`, and may be called again.
+   */
   prepare?(bytes: Buffer, contentType?: string): Promise<unknown> | undefined;
 }
 
@@ -46,8 +49,8 @@ export function keysByValue<T>(format: Format<T>): KeysByValue<T> | undefined {
 const encodedByTable = new WeakMap<object, JsonText['stringify']>();
 
 /**
- * Encodes a value for a write. With a schema registry, it returns JSON for the table to encode, because the table chooses the record's type and headers
- * from its existing values.
+ * Encodes a value for a write. With a schema registry, it returns JSON for the table to encode, because the table
+ * chooses the record's type and headers from its existing values.
  */
 export async function givenValue<T>(format: Format<T>, value: T): Promise<Write['value']> {
   const text = encodedByTable.get(format)?.(value);
@@ -57,9 +60,9 @@ export async function givenValue<T>(format: Format<T>, value: T): Promise<Write[
 const queried = new WeakMap<object, StoredFormat>();
 
 /**
- * Returns the format with which queries read a table's values. `buildsAtStart` says that the table has `indexes` or `columns`. In that case, it throws
- * `parameter_invalid` for a user's own format that has the method `prepare`. Indexes and columns could be built before that method has fetched what decoding
- * needs, and would then miss values.
+ * Returns the format with which queries read a table's values. `buildsAtStart` says that the table has `indexes` or
+ * `columns`. In that case, it throws `parameter_invalid` for a user's own format that has the method `prepare`. Indexes
+ * and columns could be built before that method has fetched what decoding needs, and would then miss values.
  */
 export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredFormat {
   const known = queried.get(format);
@@ -73,7 +76,10 @@ export function queriedAs<T>(format: Format<T>, buildsAtStart: boolean): StoredF
   return decodedBy((buffer, view, contentType) => decodedJson(format.decode(buffer, contentType), view));
 }
 
-/** Builds a stored format from a decoder. `read` returns a value's JSON, either for responses (`shown`) or for queries (`queried`). It may throw. */
+/**
+ * Builds a stored format from a decoder. `read` returns a value's JSON, either for responses (`shown`) or for queries
+ * (`queried`). It may throw.
+ */
 function decodedBy(
   read: (buffer: Buffer, view: 'shown' | 'queried', contentType: string | undefined) => string | undefined,
 ): StoredFormat {
@@ -85,7 +91,10 @@ function decodedBy(
   };
 }
 
-/** Returns the key format for a table that looks up keys by their bytes. With it, `$search` sees each key as `format` decodes it. */
+/**
+ * Returns the key format for a table that looks up keys by their bytes. With it, `$search` sees each key as `format`
+ * decodes it.
+ */
 export function searchedAs<T>(format: Format<T>): StoredFormat {
   if (format === bytes || format === string) return plain.key;
   const members = (latin1: string): string => {
@@ -151,7 +160,10 @@ export function json<T>(options?: NumberOptions): Format<T> {
   return format;
 }
 
-/** Avro's binary encoding, without a registry: every value was written with this schema. docs/FORMATS.md says how its types look in JSON. */
+/**
+ * Avro's binary encoding, without a registry: every value was written with this schema. docs/FORMATS.md says how its
+ * types look in JSON.
+ */
 export function avro<T>(schema: object | string): Format<T> {
   const codec = avroCodec(typeof schema === 'string' ? schema : JSON.stringify(schema), []);
   const format: Format<T> = {
@@ -169,7 +181,9 @@ type Members = Partial<Record<FormatPlace['part'], unknown>> & { readonly decode
 
 export type RegistryOptions = RegistryConnection & NumberOptions;
 
-/** Avro, Protobuf or JSON with schemas of a schema registry. docs/FORMATS.md says with which schema a value is written. */
+/**
+ * Avro, Protobuf or JSON with schemas of a schema registry. docs/FORMATS.md says with which schema a value is written.
+ */
 export function registry<T>(connection: RegistryOptions): FormatOf<T> {
   const fault = faultOf(connection, (setting) => `\`${setting}\``);
   if (fault !== undefined) throw new TypeError(`registry(): ${fault}`);
@@ -200,8 +214,9 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
 }
 
 /**
- * Returns a format by its name in docs/FORMATS.md, such as `msgpack`. These formats need no registry. Values are given and returned in their JSON form,
- * and keys as text. `avro/NAME` and `protobuf/NAME` name a type in the file or folder `schemaPath`.
+ * Returns a format by its name in docs/FORMATS.md, such as `msgpack`. These formats need no registry. Values are given
+ * and returned in their JSON form, and keys as text. `avro/NAME` and `protobuf/NAME` name a type in the file or folder
+ * `schemaPath`.
  */
 export function formatNamed<T>(
   name: EncodingName | FileFormatName,
@@ -239,7 +254,10 @@ function keyText(key: unknown): Buffer {
   return asBuffer(string.encode(typeof key === 'string' ? key : jsonOf(key)) as Buffer);
 }
 
-/** Turns the result of a format's `encode` into a `Buffer`. It checks the type, because users write formats of their own. */
+/**
+ * Turns the result of a format's `encode` into a `Buffer`. It checks the type, because users write formats of their
+ * own.
+ */
 export function asBuffer(bytes: Uint8Array): Buffer {
   if (Buffer.isBuffer(bytes)) return bytes;
   if (!ArrayBuffer.isView(bytes)) {

@@ -8,8 +8,8 @@ import { attempt, type Codec } from './codec.ts';
 export const apicurioFramingBytes = 9;
 
 /**
- * Returns the schema id in Apicurio's framing, or undefined if there is none. Ids of 2^32 or more are not supported, because their framing cannot be
- * told from Confluent's.
+ * Returns the schema id in Apicurio's framing, or undefined if there is none. Ids of 2^32 or more are not supported,
+ * because their framing cannot be told from Confluent's.
  */
 export function apicurioIdIn(bytes: Buffer): number | undefined {
   if (bytes.length < apicurioFramingBytes || bytes[0] !== 0 || bytes.readInt32BE(1) !== 0) return undefined;
@@ -18,7 +18,10 @@ export function apicurioIdIn(bytes: Buffer): number | undefined {
 
 /** Describes how Apicurio's serializer wrote a value. */
 export interface ApicurioManner {
-  /** The Protobuf message's short name, if the record gave it in a header. Without such a header, the name precedes the message in the value's bytes. */
+  /**
+   * The Protobuf message's short name, if the record gave it in a header. Without such a header, the name precedes the
+   * message in the value's bytes.
+   */
   readonly message?: string | undefined;
   /** Avro's encoding, `BINARY` or `JSON`. */
   readonly encoding?: string | undefined;
@@ -38,8 +41,8 @@ export function apicurioCodec(codec: Codec, type: string, { message, encoding }:
 }
 
 /**
- * Adapts a Protobuf codec to Apicurio, which identifies a message by its short name instead of by its indexes in the file. Nested messages are not
- * supported.
+ * Adapts a Protobuf codec to Apicurio, which identifies a message by its short name instead of by its indexes in the
+ * file. Nested messages are not supported.
  */
 function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   const all = codec.names ?? [];
@@ -48,8 +51,9 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   const indexesOf = (name: string): Buffer => {
     const index = names.indexOf(name);
     if (index < 0) throw new MalformedError('the schema has no such message');
-    // Confluent's framing identifies a Protobuf message type by a list of indexes into the schema file. The list's length comes first, and all numbers are in
-    // zigzag encoding, so `varint(2)` is the length 1. A single 0 is short for the file's first message type.
+    // Confluent's framing identifies a Protobuf message type by a list of indexes into the schema file. The list's
+    // length comes first, and all numbers are in zigzag encoding, so `varint(2)` is the length 1. A single 0 is short
+    // for the file's first message type.
     return index === 0 ? varint(0) : Buffer.concat([varint(2), varint(2 * index)]);
   };
   const open = (bytes: Buffer): readonly [name: string, data: Buffer] => {
@@ -80,10 +84,16 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
   };
 }
 
-/** Apicurio puts a small Protobuf message before the data, whose field 1 is the name of the data's type. This is the tag of that field. */
+/**
+ * Apicurio puts a small Protobuf message before the data, whose field 1 is the name of the data's type. This is the tag
+ * of that field.
+ */
 const nameTag = 0x0a;
 
-/** Splits the bytes into the message's name and its data. Apicurio puts the name first, as the only field of a length-prefixed message. */
+/**
+ * Splits the bytes into the message's name and its data. Apicurio puts the name first, as the only field of a
+ * length-prefixed message.
+ */
 function openNamed(bytes: Buffer): readonly [name: string, data: Buffer] {
   const found = attempt(() => {
     const [first, data] = openDelimited(bytes);

@@ -9,73 +9,106 @@ import { fitsFloat, shortFloat } from './numbers.ts';
 
 /** Converts values between bytes and JSON according to one schema. */
 export interface Codec {
-  /** Returns the value in `bytes`, which have no framing, as JSON text. Throws a `MalformedError` if the bytes do not fit the schema. */
+  /**
+   * Returns the value in `bytes`, which have no framing, as JSON text. Throws a `MalformedError` if the bytes do not
+   * fit the schema.
+   */
   read(bytes: Buffer): string;
   /**
-   * Returns the value as JSON for comparing keys. In this JSON, equal values look the same and sort correctly, whichever version of the schema wrote them.
-   * Every integer and decimal is a number, and a time has its `comparableText`. If a codec lacks this method, callers use `read`.
+   * Returns the value as JSON for comparing keys. In this JSON, equal values look the same and sort correctly,
+   * whichever version of the schema wrote them. Every integer and decimal is a number, and a time has its
+   * `comparableText`. If a codec lacks this method, callers use `read`.
    */
   comparable?(bytes: Buffer): string;
   /**
-   * Decodes the value to the JSON that queries see. As in the JSON for comparing keys, integers and decimals are numbers. In addition, a time begins with a
-   * control byte for its kind, such as date or time of day (see `timeForms`). A Protobuf field that is absent from the bytes has its default value. If a codec
-   * lacks this method, callers use `read`.
+   * Decodes the value to the JSON that queries see. As in the JSON for comparing keys, integers and decimals are
+   * numbers. In addition, a time begins with a control byte for its kind, such as date or time of day (see
+   * `timeForms`). A Protobuf field that is absent from the bytes has its default value. If a codec lacks this method,
+   * callers use `read`.
    */
   queried?(bytes: Buffer): string;
   /**
-   * Returns a reader that extracts the fields under `root` from stored values, in the form that queries see. A value may begin with bytes that name its type,
-   * such as Protobuf's message indexes. The reader works only for values of the same type as the example value `bytes`. The caller must remove those leading
-   * bytes (`headLength`) from each value first. Throws a `MalformedError`.
+   * Returns a reader that extracts the fields under `root` from stored values, in the form that queries see. A value
+   * may begin with bytes that name its type, such as Protobuf's message indexes. The reader works only for values of
+   * the same type as the example value `bytes`. The caller must remove those leading bytes (`headLength`) from each
+   * value first. Throws a `MalformedError`.
    */
   fieldReader?(root: Field, bytes: Buffer): FieldReader | undefined;
-  /** Returns the length of the value's head: the leading bytes that name its type. Without this method, there is no head. Throws a `MalformedError`. */
+  /**
+   * Returns the length of the value's head: the leading bytes that name its type. Without this method, there is no
+   * head. Throws a `MalformedError`.
+   */
   headLength?(bytes: Buffer): number;
   /** Encodes a value that is given as JSON text. Throws a `MismatchError` if the value does not fit the schema. */
   write(json: string, as?: WriteAs): Buffer;
-  /** The full names of the records or messages that `write` can encode. The first is the default, which applies if `WriteAs.name` is not given. */
+  /**
+   * The full names of the records or messages that `write` can encode. The first is the default, which applies if
+   * `WriteAs.name` is not given.
+   */
   readonly names?: readonly string[];
-  /** Returns which of `names` is the type of the value. Without this method, the type is the first name. Throws a `MalformedError`. */
+  /**
+   * Returns which of `names` is the type of the value. Without this method, the type is the first name. Throws a
+   * `MalformedError`.
+   */
   nameOf?(bytes: Buffer): string;
   /**
-   * Returns the full name of the value's type, or undefined for a type without a name, such as an array. It exists for Avro, where a schema may be a union of
-   * several types. If this method is absent, the name is the result of `nameOf`, or else `names[0]`. Throws a `MalformedError`.
+   * Returns the full name of the value's type, or undefined for a type without a name, such as an array. It exists for
+   * Avro, where a schema may be a union of several types. If this method is absent, the name is the result of `nameOf`,
+   * or else `names[0]`. Throws a `MalformedError`.
    */
   typeOf?(bytes: Buffer): string | undefined;
-  /** Returns the types of the value's fields. With `hasEvents`, it returns the fields of the row in a change event. Throws a `MalformedError`. */
+  /**
+   * Returns the types of the value's fields. With `hasEvents`, it returns the fields of the row in a change event.
+   * Throws a `MalformedError`.
+   */
   fieldsOf?(bytes: Buffer, hasEvents: boolean): DeclaredFields | undefined;
-  /** If the schema's default record or message has exactly one field, this is that field's name. It lets a client write the key `{"id":42}` as `42`. */
+  /**
+   * If the schema's default record or message has exactly one field, this is that field's name. It lets a client write
+   * the key `{"id":42}` as `42`.
+   */
   readonly onlyField?: string | undefined;
-  /** Returns a variant of the codec that also applies the logical types of Kafka Connect and Debezium. A codec that needs no such variant lacks this method. */
+  /**
+   * Returns a variant of the codec that also applies the logical types of Kafka Connect and Debezium. A codec that
+   * needs no such variant lacks this method.
+   */
   forConnect?(): Codec;
 }
 
-/** Returns the length limit for the JSON of a value of this many bytes. JSON repeats the schema's names, so a few bytes could otherwise become megabytes. */
+/**
+ * Returns the length limit for the JSON of a value of this many bytes. JSON repeats the schema's names, so a few bytes
+ * could otherwise become megabytes.
+ */
 export const jsonLengthMaxOf = (bytes: number): number => 64 * 1024 + 64 * bytes;
 
 /** Selects a value's JSON form: `shown` for responses, `comparable` for comparing keys, or `queried` for queries. */
-export type View = 'shown' | 'comparable' | 'queried';
+export type JsonForm = 'shown' | 'comparable' | 'queried';
 
 /**
- * Selects how the times in a key are encoded. `loose` may keep the client's spelling of a time. `strict` normalizes it, so that equal times get
- * equal bytes.
+ * Selects how the times in a key are encoded. `loose` may keep the client's spelling of a time. `strict` normalizes it,
+ * so that equal times get equal bytes.
  */
 export type KeyManner = 'loose' | 'strict';
 
 /** Options for writing a value, which supply what its JSON does not say. */
 export interface WriteAs {
   /**
-   * Set when encoding a record's key instead of its value. It says whether the times in the key are normalized (`strict`), or may stay as the client wrote them
-   * (`loose`).
+   * Set when encoding a record's key instead of its value. It says whether the times in the key are normalized
+   * (`strict`), or may stay as the client wrote them (`loose`).
    */
   readonly key?: KeyManner | undefined;
   /** The name of the record or message to encode. It must be one of `Codec.names`. */
   readonly name?: string | undefined;
-  /** The key's current value. If the new JSON fits several branches of a union, the branch that this value has is chosen. */
+  /**
+   * The key's current value. If the new JSON fits several branches of a union, the branch that this value has is
+   * chosen.
+   */
   readonly like?: { readonly codec: Codec; readonly bytes: Buffer } | undefined;
   /**
-   * Whether the JSON is a patched copy of the stored value in the option `like`, which must have this codec's schema. Encoding then differs in two ways:
+   * Whether the JSON is a patched copy of the stored value in the option `like`, which must have this codec's schema.
+   * Encoding then differs in two ways:
    * - Protobuf throws if the stored value has fields that the schema lacks, because the patch would lose them.
-   * - Avro writes null for a missing nullable field without a default, because a merge patch removes a field that it sets to null.
+   * - Avro writes null for a missing nullable field without a default, because a merge patch removes a field that it
+   *   sets to null.
    */
   readonly isEdit?: boolean | undefined;
 }
@@ -89,8 +122,8 @@ export class MismatchError extends Error {
 export const plainText = /^[ !#-[\]-~]*$/;
 
 /**
- * Validates the bytes as JSON, and returns their text. `levelsAbove` is the number of levels that will enclose this JSON, which count toward the
- * depth limit. Throws a `MalformedError`.
+ * Validates the bytes as JSON, and returns their text. `levelsAbove` is the number of levels that will enclose this
+ * JSON, which count toward the depth limit. Throws a `MalformedError`.
  */
 export function jsonText(bytes: Buffer, levelsAbove = 0): string {
   // `isValid` is used because `JSON.parse` takes ten times as long on JSON with many small objects.
@@ -100,8 +133,8 @@ export function jsonText(bytes: Buffer, levelsAbove = 0): string {
 }
 
 /**
- * Parses JSON, and turns each integer beyond 2^53 into a string. Throws a `MismatchError` if the JSON is invalid, is nested too deeply, or has any
- * other number that would be rounded.
+ * Parses JSON, and turns each integer beyond 2^53 into a string. Throws a `MismatchError` if the JSON is invalid, is
+ * nested too deeply, or has any other number that would be rounded.
  */
 export function parseJson(json: string): unknown {
   if (nestsTooDeep(json)) throw new MismatchError(`it is nested deeper than ${depthMax} levels`);
@@ -124,7 +157,10 @@ export function roundingError(number: string, bits: 32 | 64, field?: string): Mi
   return new MismatchError(`${shown} ${fate} as a float of ${bits} bits`);
 }
 
-/** Encodes a string as UTF-8. Throws a `MismatchError` for a lone surrogate, which `Buffer.from` would silently replace with U+FFFD. */
+/**
+ * Encodes a string as UTF-8. Throws a `MismatchError` for a lone surrogate, which `Buffer.from` would silently replace
+ * with U+FFFD.
+ */
 export function utf8Of(text: string): Buffer {
   if (/\p{Surrogate}/u.test(text)) throw new MismatchError('a text has half of a surrogate pair');
   return Buffer.from(text);
@@ -141,8 +177,8 @@ export function integerJson(value: bigint): string {
 }
 
 /**
- * Converts a parsed JSON value to a bigint. The value must be a safe integer, or a string with an integer beyond 2^53. Returns undefined for any
- * other value, or if the integer needs more than `bits` bits.
+ * Converts a parsed JSON value to a bigint. The value must be a safe integer, or a string with an integer beyond 2^53.
+ * Returns undefined for any other value, or if the integer needs more than `bits` bits.
  */
 export function integerOf(value: unknown, bits: 32 | 64): bigint | undefined {
   const isInteger = typeof value === 'number' ? Number.isSafeInteger(value) : isLongInteger(value);

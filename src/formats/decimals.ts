@@ -3,7 +3,10 @@ import { partsOf } from './numbers.ts';
 /** The size limit for a decimal. Longer ones are slow to convert to text, and no schema needs more than 300 digits. */
 export const decimalBytesMax = 128;
 
-/** Returns the text of the big-endian integer in `bytes`, with `scale` digits after the point. Returns undefined if it would be too long. */
+/**
+ * Returns the text of the big-endian integer in `bytes`, with `scale` digits after the point. Returns undefined if it
+ * would be too long.
+ */
 export function decimalText(bytes: Buffer, scale: number): string | undefined {
   if (bytes.length > decimalBytesMax) return undefined;
   return scaledText(BigInt.asIntN(bytes.length * 8, BigInt(`0x${bytes.toString('hex') || '0'}`)), scale);
@@ -11,14 +14,15 @@ export function decimalText(bytes: Buffer, scale: number): string | undefined {
 
 const byteRanges = Array.from({ length: 7 }, (_, bytes) => 256 ** bytes);
 const base64Digits = new Int8Array(256).fill(-1);
-for (const [digit, code] of Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/').entries())
+for (const [digit, code] of Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/').entries()) {
   base64Digits[code] = digit;
+}
 
 const shortText = Buffer.alloc(8);
 
 /**
- * Formats a big-endian integer in base64 as a decimal with `scale` digits after the point. Returns undefined if it would be too long. Most decimals
- * have up to six bytes, and take a fast path without a new buffer or a bigint.
+ * Formats a big-endian integer in base64 as a decimal with `scale` digits after the point. Returns undefined if it
+ * would be too long. Most decimals have up to six bytes, and take a fast path without a new buffer or a bigint.
  */
 export function base64DecimalText(base64: string, scale: number): string | undefined {
   const { length } = base64;
@@ -43,8 +47,8 @@ export function base64Integer(text: Buffer, start: number, end: number): number 
 }
 
 /**
- * Formats `value` as a decimal with `scale` digits after the point: 1250 with scale 2 is `12.50`. Returns undefined unless the scale is an integer
- * from -1,000 to 1,000.
+ * Formats `value` as a decimal with `scale` digits after the point: 1250 with scale 2 is `12.50`. Returns undefined
+ * unless the scale is an integer from -1,000 to 1,000.
  */
 export function scaledText(value: number | bigint, scale: number): string | undefined {
   if (!Number.isInteger(scale) || Math.abs(scale) > 1_000) return undefined;
@@ -54,8 +58,8 @@ export function scaledText(value: number | bigint, scale: number): string | unde
 }
 
 /**
- * Encodes a decimal text, which may have an exponent, as a big-endian integer: the number times 10^scale. Returns undefined if the text is
- * malformed, too long, or more precise than the scale.
+ * Encodes a decimal text, which may have an exponent, as a big-endian integer: the number times 10^scale. Returns
+ * undefined if the text is malformed, too long, or more precise than the scale.
  */
 export function scaledBytes(text: string, scale: number): Buffer | undefined {
   if (!/^-?\d+(\.\d+)?(e[+-]?\d{1,4})?$/i.test(text) || !(Math.abs(scale) <= 1_000)) return undefined;
@@ -65,7 +69,10 @@ export function scaledBytes(text: string, scale: number): Buffer | undefined {
   return Decimals.of({ precision: 300 })!.bytesOf((isNegative ? '-' : '') + digits.padEnd(length, '0'));
 }
 
-/** Converts the values of a schema's `decimal` type. `of` returns undefined for an invalid precision or scale; such values count as bytes. */
+/**
+ * Converts the values of a schema's `decimal` type. `of` returns undefined for an invalid precision or scale; such
+ * values count as bytes.
+ */
 export class Decimals {
   readonly scale: number;
   readonly #limit: bigint;
@@ -85,7 +92,10 @@ export class Decimals {
     return decimalText(bytes, this.scale);
   }
 
-  /** Encodes a decimal in `size` bytes, or by default in as few as possible. Returns undefined if the text is malformed or has too many digits. */
+  /**
+   * Encodes a decimal in `size` bytes, or by default in as few as possible. Returns undefined if the text is malformed
+   * or has too many digits.
+   */
   bytesOf(text: string, size?: number): Buffer | undefined {
     const [, sign = '', whole, fraction = ''] = /^(-)?(\d{1,300})(?:\.(\d{1,300}))?$/.exec(text) ?? [];
     if (whole === undefined || /[1-9]/.test(fraction.slice(this.scale))) return undefined;

@@ -1,4 +1,7 @@
-/** The type that a schema gives a value, which the JSON alone does not tell. `jsonText` is a text that holds JSON. A time has its `TimeForm`. */
+/**
+ * The type that a schema gives a value, which the JSON alone does not tell. `jsonText` is a text that holds JSON. A
+ * time has its `TimeForm`.
+ */
 export type DeclaredType =
   | ('boolean' | 'int' | 'long' | 'double' | 'number' | 'text' | 'uuid' | 'bytes' | 'nested' | 'jsonText')
   | ('date' | 'local' | 'zoned' | 'clock' | 'zonedClock')

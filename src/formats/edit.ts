@@ -27,7 +27,10 @@ export function editJson({ latin1 }: Bytes, change: Change): Buffer {
   return editWith(() => jsonText(Buffer.from(latin1, 'latin1')), change, Buffer.from);
 }
 
-/** Edits a value: decodes it with `read`, applies `change`, and encodes the result with `write`. The messages of their errors are shown to the user. */
+/**
+ * Edits a value: decodes it with `read`, applies `change`, and encodes the result with `write`. The messages of their
+ * errors are shown to the user.
+ */
 export function editWith(read: () => string, change: Change, write: (json: string) => Buffer): Buffer {
   let json: string;
   try {

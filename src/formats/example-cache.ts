@@ -3,8 +3,9 @@ const longBytes = 256;
 const examplesMax = 4;
 
 /**
- * Caches the parsed form of the last few long example keys. An example is a stored key whose layout, such as its order of fields, is copied when a new key is
- * encoded. Without the cache, each new key would cause its example to be parsed again.
+ * Caches the parsed form of the last few long example keys. An example is a stored key whose layout, such as its order
+ * of fields, is copied when a new key is encoded. Without the cache, each new key would cause its example to be parsed
+ * again.
  */
 export class ExampleCache<Parsed> {
   #known: { readonly example: Buffer; readonly parsed: Parsed }[] = [];

@@ -14,32 +14,41 @@ import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 
 /**
- * Says how to interpret a key or value in a request. With `json`, the data must be JSON, as for the content type `application/json`. With `text`, it may also
- * be a string without quotes. Keys are always `text`.
+ * Says how to interpret a key or value in a request. With `json`, the data must be JSON, as for the content type
+ * `application/json`. With `text`, it may also be a string without quotes. Keys are always `text`.
  */
 export type Form = 'text' | 'json';
 
-/** Converts the keys, or the values, of a table from bytes to JSON, and from text to bytes. docs/FORMATS.md describes each format. */
+/**
+ * Converts the keys, or the values, of a table from bytes to JSON, and from text to bytes. docs/FORMATS.md describes
+ * each format.
+ */
 export interface Format {
   /**
-   * Returns the JSON members that show the bytes in a response: `"key":…` or `"value":…`, and extras such as the encoding. `latin1` has one
-   * character for each byte. `contentType` is that of the stored value.
+   * Returns the JSON members that show the bytes in a response: `"key":…` or `"value":…`, and extras such as the
+   * encoding. `latin1` has one character for each byte. `contentType` is that of the stored value.
    */
   members(latin1: string, contentType?: string): string;
   /**
-   * Fetches the schema that is needed to decode a key or value. `latin1` has one character for each of its bytes. Returns undefined if there is nothing to wait
-   * for. Never rejects.
+   * Fetches the schema that is needed to decode a key or value. `latin1` has one character for each of its bytes.
+   * Returns undefined if there is nothing to wait for. Never rejects.
    */
   prepare?(latin1: string, contentType?: string): Promise<unknown> | undefined;
   /** Returns the JSON of bytes whose schema has been fetched, or undefined if they cannot be decoded. */
   jsonOf?(latin1: string, contentType: string | undefined): string | undefined;
-  /** Returns the name of the value's type in its schema, such as that of an Avro record. The value must be one that `documents` can decode. */
+  /**
+   * Returns the name of the value's type in its schema, such as that of an Avro record. The value must be one that
+   * `documents` can decode.
+   */
   typeOf?(value: Buffer, contentType: string | undefined): string | undefined;
   /** Returns the types that the value's schema gives its fields. Values of one schema get the same object. */
   fieldsOf?(value: Buffer, contentType: string | undefined): DeclaredFields | undefined;
   /** Returns the field types of the latest schema, for use when the table has no values yet. Never rejects. */
   latestFields?(): Promise<DeclaredFields | undefined>;
-  /** Whether the bytes need a schema that the registry has not returned yet. If so, `members` cannot decode them now, but may be able to later. */
+  /**
+   * Whether the bytes need a schema that the registry has not returned yet. If so, `members` cannot decode them now,
+   * but may be able to later.
+   */
   lacksSchema?(latin1: string, contentType?: string): boolean;
   /** Returns the columns that hold JSON as text, according to the value's schema. */
   jsonColumns?(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined;
@@ -49,29 +58,42 @@ export interface Format {
   readonly fingerprint?: string;
   /** Encodes the text of a request. Throws or rejects with a `BitacoraError` if the text cannot be encoded. */
   bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
-  /** Encodes a value with the type and framing of the stored values in `likeness`. If those name their schema in headers, the result includes headers. */
+  /**
+   * Encodes a value with the type and framing of the stored values in `likeness`. If those name their schema in
+   * headers, the result includes headers.
+   */
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   /**
-   * Applies a change to the JSON of a stored value, and returns the new bytes in the same schema and framing. Call `prepare` first. Throws a `BitacoraError`. A
-   * format that stores plain JSON lacks this method, and the caller then edits the stored bytes directly.
+   * Applies a change to the JSON of a stored value, and returns the new bytes in the same schema and framing. Call
+   * `prepare` first. Throws a `BitacoraError`. A format that stores plain JSON lacks this method, and the caller then
+   * edits the stored bytes directly.
    */
   edit?(stored: Bytes, change: (json: string) => string): Buffer;
   /** Throws `read_only` if the format only reads values. */
   checkWritable?(): void;
   /**
-   * Returns the record headers that name the schema of a key that is being written. Only tables with keys that have no schema id in their bytes need such
-   * headers. For other tables, it returns undefined.
+   * Returns the record headers that name the schema of a key that is being written. Only tables with keys that have no
+   * schema id in their bytes need such headers. For other tables, it returns undefined.
    */
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` needs examples of stored values (a `Likeness`) to choose the type and framing of a new value. */
   readonly followsStored?: boolean;
   /** Decodes values for queries. If it is absent, queries read each stored value as JSON. */
   readonly documents?: Documents | undefined;
-  /** Returns the parts of a stored value that `$search` reads. Without this method, a search reads the row's key and its whole value. */
+  /**
+   * Returns the parts of a stored value that `$search` reads. Without this method, a search reads the row's key and its
+   * whole value.
+   */
   searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
-  /** Returns true if the stored bytes alone show that the row does not contain the search text. A format with `searchedParts` must implement this too. */
+  /**
+   * Returns true if the stored bytes alone show that the row does not contain the search text. A format with
+   * `searchedParts` must implement this too.
+   */
   surelyLacks?(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean;
-  /** Whether a schema may make the field a time. Without this method, any field may be a time if the format has `documents`. */
+  /**
+   * Whether a schema may make the field a time. Without this method, any field may be a time if the format has
+   * `documents`.
+   */
   mayHaveTimes?(path: Path): boolean;
   /** The table's setting `types`. It is absent if the setting is empty. */
   readonly types?: ReadonlyMap<string, FieldType> | undefined;
@@ -81,11 +103,13 @@ export interface Format {
   readonly spellings?: Spellings | undefined;
 }
 
-/** A part of a row that a search reads: its key, its value or its headers. The part is stored in `bytes[start, end)`. */
+/**
+ * A part of a row that a search reads: its key, its value or its headers. The part is stored in `bytes[start, end)`.
+ */
 export interface ShownPart extends Omit<Document, 'isTyped'> {
   /**
-   * Whether the stored bytes of this key, value or header list literally contain the text that responses show. If so, a search can rule out a match without
-   * decoding the bytes.
+   * Whether the stored bytes of this key, value or header list literally contain the text that responses show. If so, a
+   * search can rule out a match without decoding the bytes.
    */
   readonly isVerbatim: boolean;
   /** Returns the JSON that reads show, or undefined if the bytes cannot be decoded. */
@@ -94,23 +118,31 @@ export interface ShownPart extends Omit<Document, 'isTyped'> {
 
 /** Decodes values for queries, in formats whose stored bytes may differ from the JSON that they stand for. */
 export interface Documents {
-  /** Whether this value's stored bytes already are the JSON that queries see. `firstByte` is -1 or NaN for an empty value. */
+  /**
+   * Whether this value's stored bytes already are the JSON that queries see. `firstByte` is -1 or NaN for an empty
+   * value.
+   */
   isAsStored(firstByte: number, contentType: string | undefined): boolean;
   /**
-   * Whether responses contain this value's stored bytes unchanged. Queries may still see a converted form. If a format lacks this method, callers assume that
-   * responses show the stored bytes exactly when queries see them unconverted (`isAsStored`).
+   * Whether responses contain this value's stored bytes unchanged. Queries may still see a converted form. If a format
+   * lacks this method, callers assume that responses show the stored bytes exactly when queries see them unconverted
+   * (`isAsStored`).
    */
   showsStored?(firstByte: number, contentType: string | undefined): boolean;
-  /** Returns the JSON that a read shows, or undefined if the value cannot be decoded, or its schema has not been fetched yet. */
+  /**
+   * Returns the JSON that a read shows, or undefined if the value cannot be decoded, or its schema has not been fetched
+   * yet.
+   */
   shown(latin1: string, contentType: string | undefined): string | undefined;
   /**
-   * Returns the JSON that queries compare. In it, integers and decimals are numbers. A time is a string that begins with a control byte for its kind, such as
-   * date or time of day (see `timeForms`). Returns undefined if the value cannot be decoded, or its schema has not been fetched yet.
+   * Returns the JSON that queries compare. In it, integers and decimals are numbers. A time is a string that begins
+   * with a control byte for its kind, such as date or time of day (see `timeForms`). Returns undefined if the value
+   * cannot be decoded, or its schema has not been fetched yet.
    */
   comparable(latin1: string, contentType: string | undefined): string | undefined;
   /**
-   * Returns the JSON that queries compare for the value in `bytes[start, end)`, without copying it if possible. `parts` is a bit mask of `rowParts`;
-   * the result may omit the other parts.
+   * Returns the JSON that queries compare for the value in `bytes[start, end)`, without copying it if possible. `parts`
+   * is a bit mask of `rowParts`; the result may omit the other parts.
    */
   comparableAt?(
     bytes: Buffer,
@@ -120,8 +152,9 @@ export interface Documents {
     parts: number,
   ): Document | undefined;
   /**
-   * Returns a fast reader that decodes only the fields under `root`, or undefined if the format has none. The reader is only for values that need decoding. Do
-   * not use it for a value whose stored bytes already are the JSON that queries see (`isAsStored`). See docs/adr/0049-field-readers.md.
+   * Returns a fast reader that decodes only the fields under `root`, or undefined if the format has none. The reader is
+   * only for values that need decoding. Do not use it for a value whose stored bytes already are the JSON that queries
+   * see (`isAsStored`). See docs/adr/0049-field-readers.md.
    */
   fieldReader?(root: Field): FieldReader | undefined;
 }
@@ -129,7 +162,10 @@ export interface Documents {
 /** The result of encoding a value: its bytes, together with headers if the record must name its schema in headers. */
 export type Encoded = Buffer | { readonly bytes: Buffer; readonly headers: IdHeaders };
 
-/** Hints for choosing the record type and framing of a value that is being written, since its JSON may fit several types. */
+/**
+ * Hints for choosing the record type and framing of a value that is being written, since its JSON may fit several
+ * types.
+ */
 export interface Likeness {
   /** The full name of a record or message, if the client has given one. */
   readonly name?: string | undefined;
@@ -137,7 +173,10 @@ export interface Likeness {
   readonly key?: Buffer | undefined;
   /** The key's current value. */
   readonly stored: Bytes | undefined;
-  /** A sample of the table's stored values. A write can copy their record type and framing, for example if its key has no value yet. */
+  /**
+   * A sample of the table's stored values. A write can copy their record type and framing, for example if its key has
+   * no value yet.
+   */
   readonly others: readonly Bytes[];
 }
 
@@ -154,24 +193,32 @@ export type RecordKind = 'row' | 'deletion' | 'other';
 export interface Deletions {
   readonly format: Format;
   /**
-   * Says whether a value is a row, a delete event, or another record of Debezium, such as its heartbeat. The table treats every record that is not a row like a
-   * tombstone. If the value names a schema, call the format's `prepare` first.
+   * Says whether a value is a row, a delete event, or another record of Debezium, such as its heartbeat. The table
+   * treats every record that is not a row like a tombstone. If the value names a schema, call the format's `prepare`
+   * first.
    */
   kindOf(value: Buffer, contentType: string | undefined): RecordKind;
 }
 
 /** The data that a table with `keep: rows` stores for a record. */
 export interface KeptRow {
-  /** The JSON of the row. For a record that cannot be decoded, it is the record's bytes, or empty if the table has `keepFields`. */
+  /**
+   * The JSON of the row. For a record that cannot be decoded, it is the record's bytes, or empty if the table has
+   * `keepFields`.
+   */
   readonly value: string | Buffer;
   /**
-   * Internal data that the table stores in place of the row's content type. For a row that was decoded with a schema, it lists the edits that turn `value` into
-   * the JSON that queries compare, such as removing a decimal's quotes. For a record that cannot be decoded, it has the reason. It is undefined for plain JSON.
+   * Internal data that the table stores in place of the row's content type. For a row that was decoded with a schema,
+   * it lists the edits that turn `value` into the JSON that queries compare, such as removing a decimal's quotes. For a
+   * record that cannot be decoded, it has the reason. It is undefined for plain JSON.
    */
   readonly note: string | undefined;
 }
 
-/** The options of a table with the setting `keep: rows`. Such a table stores each row as decoded JSON, instead of its record's bytes. */
+/**
+ * The options of a table with the setting `keep: rows`. Such a table stores each row as decoded JSON, instead of its
+ * record's bytes.
+ */
 export interface Keep {
   /** The setting `keepFields`, or undefined if rows are kept whole. */
   readonly fields?: readonly string[] | undefined;
@@ -179,11 +226,20 @@ export interface Keep {
 
 /** Turns records into rows, for a table with `keep: rows`. */
 export interface Keeper extends Keep {
-  /** The format that decodes the values of Kafka's records. In contrast, `TableFormat.value` reads the rows that are stored in memory. */
+  /**
+   * The format that decodes the values of Kafka's records. In contrast, `TableFormat.value` reads the rows that are
+   * stored in memory.
+   */
   readonly source: Format;
-  /** A readable summary of the settings. It is equal for tables that store the same data for each record, and is also shown to users. */
+  /**
+   * A readable summary of the settings. It is equal for tables that store the same data for each record, and is also
+   * shown to users.
+   */
   readonly settings: string;
-  /** Returns the row to store for a record, or the record's kind if it is not a row. If the value names a schema, call `source.prepare` first. */
+  /**
+   * Returns the row to store for a record, or the record's kind if it is not a row. If the value names a schema, call
+   * `source.prepare` first.
+   */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'>;
 }
 
@@ -193,16 +249,23 @@ export interface TableFormat {
   readonly key: Format;
   readonly value: Format;
   /**
-   * Recognizes the delete events among the values. It is set only if the values are a database's change events, which only the database's connector may write.
+   * Recognizes the delete events among the values. It is set only if the values are a database's change events, which
+   * only the database's connector may write.
    */
   readonly deletions?: Deletions | undefined;
-  /** Set if the table has `keep: rows`. Such a table stores decoded rows instead of the records' bytes, and so refuses writes. */
+  /**
+   * Set if the table has `keep: rows`. Such a table stores decoded rows instead of the records' bytes, and so refuses
+   * writes.
+   */
   readonly keep?: Keeper | undefined;
   /** How often a key or value was shown as bytes because it could not be decoded. */
   readonly counts?: { readonly undecodable: number };
   /** Finds and compares keys by their values. It is undefined if keys are compared only as bytes. */
   readonly keyValues?: KeyValues | undefined;
-  /** Whether the JSON of keys and values depends only on the stored bytes, and not on this node's options or the registry. */
+  /**
+   * Whether the JSON of keys and values depends only on the stored bytes, and not on this node's options or the
+   * registry.
+   */
   readonly isPlain: boolean;
   /** Set if this is the format of a named view, whose values have only the fields that the view shows. */
   readonly isOfView?: true;
@@ -210,14 +273,20 @@ export interface TableFormat {
   readonly hasRecords?: boolean;
 }
 
-/** Returns an identifier of how the table decodes values: the format's name, and the hash of its schema file if it has one. Snapshots and peers compare it. */
+/**
+ * Returns an identifier of how the table decodes values: the format's name, and the hash of its schema file if it has
+ * one. Snapshots and peers compare it.
+ */
 export function valueReading({ names, value: { fingerprint } }: TableFormat): string {
   return fingerprint === undefined ? names.value : `${names.value} ${fingerprint}`;
 }
 
 const encodings = { key: 'keyEncoding', value: 'encoding', after: 'afterEncoding' } as const;
 
-/** Returns a JSON member with the bytes as text if they are UTF-8. Otherwise the member has base64, and a second member names that encoding. */
+/**
+ * Returns a JSON member with the bytes as text if they are UTF-8. Otherwise the member has base64, and a second member
+ * names that encoding.
+ */
 export function bytesMember(name: keyof typeof encodings, latin1: string): string {
   if (plainText.test(latin1)) return `"${name}":"${latin1}"`;
   // ASCII is the same in Latin-1 and UTF-8, so the two copies below are not needed.
@@ -231,8 +300,8 @@ export function base64Member(name: keyof typeof encodings, bytes: Buffer): strin
 }
 
 /**
- * Returns the JSON members for bytes that do not fit the format. A value gets a `decodeError`. A key is shown in base64, so that it is not mistaken
- * for a valid key.
+ * Returns the JSON members for bytes that do not fit the format. A value gets a `decodeError`. A key is shown in
+ * base64, so that it is not mistaken for a valid key.
  */
 export function misfit(part: Part, latin1: string, reason: string): string {
   if (part === 'key') return base64Member(part, Buffer.from(latin1, 'latin1'));
@@ -241,7 +310,10 @@ export function misfit(part: Part, latin1: string, reason: string): string {
 
 export type Misfit = typeof misfit;
 
-/** Returns the JSON member for a decoded key or value. A key is always shown as a string, so that a client can send it back as `?key=`. */
+/**
+ * Returns the JSON member for a decoded key or value. A key is always shown as a string, so that a client can send it
+ * back as `?key=`.
+ */
 export function jsonMember(part: Part, json: string): string {
   return `"${part}":${part === 'value' || json.startsWith('"') ? json : JSON.stringify(json)}`;
 }
@@ -249,7 +321,8 @@ export function jsonMember(part: Part, json: string): string {
 /** Converts a value to UTF-8 without a byte order mark, before a format encodes it. Throws a `TextError`. */
 export function asUtf8(value: Buffer, form: Form): Buffer {
   const { encoding, markBytes } = encodingOf(value);
-  // Zero bytes indicate UTF-16 only in JSON. Other text may really contain them, so it is converted only if it has a byte order mark.
+  // Zero bytes indicate UTF-16 only in JSON. Other text may really contain them, so it is converted only if it has a
+  // byte order mark.
   return form === 'text' && markBytes === 0 && encoding !== 'utf-8' ? value : toUtf8(value);
 }
 

@@ -61,12 +61,18 @@ export const formatNames = [
 export const valueFormatNames = [...formatNames, 'debezium'] as const;
 export type FormatName = (typeof valueFormatNames)[number] | FileFormatName;
 
-/** Converts between bytes and JSON text for a format without a schema. Its methods throw a `MalformedError` or a `MismatchError`. */
+/**
+ * Converts between bytes and JSON text for a format without a schema. Its methods throw a `MalformedError` or a
+ * `MismatchError`.
+ */
 interface Fixed {
   read(bytes: Buffer): string;
   write(text: Buffer, form: Form): Buffer;
   readonly spellings?: Spellings;
-  /** Whether the bytes are a binary integer. Patches and queries must then call `read`, because the stored bytes are not JSON. */
+  /**
+   * Whether the bytes are a binary integer. Patches and queries must then call `read`, because the stored bytes are not
+   * JSON.
+   */
   readonly isInteger?: boolean;
 }
 
@@ -104,7 +110,10 @@ const jsonKey: Fixed = {
 
 const noOrders = new FieldOrders();
 
-/** Returns a normalized text that is the same for all spellings of a JSON key, such as `1` and `1.0`. Any other key is returned unchanged. */
+/**
+ * Returns a normalized text that is the same for all spellings of a JSON key, such as `1` and `1.0`. Any other key is
+ * returned unchanged.
+ */
 export function jsonKeyValue(json: string): string {
   if (!isJson(json)) return json;
   return attempt(() => keySortText(sortedValue(json, noOrders, false))) ?? json;
@@ -169,7 +178,10 @@ function fixedFormat(part: Part, { read, write, spellings, isInteger }: Fixed, m
   };
 }
 
-/** Converts a value's JSON, as responses show it, to the text that a write takes. A string loses its quotes if the format stores plain text or bytes. */
+/**
+ * Converts a value's JSON, as responses show it, to the text that a write takes. A string loses its quotes if the
+ * format stores plain text or bytes.
+ */
 export function textOfJson(json: string, format: string): string {
   const isText = json.startsWith('"') && ['auto', 'string', 'bytes', 'gzip'].includes(format);
   return isText ? (JSON.parse(json) as string) : json;
@@ -181,7 +193,10 @@ export interface TableFormatOptions {
   readonly value: FormatName;
   readonly registry: SchemaRegistry | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
-  /** Set to `key` if the value format is used to decode the topic's keys, as in a table of records. Schemas then come from the subject `TOPIC-key`. */
+  /**
+   * Set to `key` if the value format is used to decode the topic's keys, as in a table of records. Schemas then come
+   * from the subject `TOPIC-key`.
+   */
   readonly valuesAre?: Part;
   readonly keep?: Keep | undefined;
   readonly types?: TypeList | undefined;
@@ -206,14 +221,16 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
       const framed = registry && new RegistryFormat({ part, subject, registry, isAuto: true, dialect: name, misfit });
       return new ConnectFormat({ part, isDebezium: name === 'debezium', framed, misfit });
     }
-    if (name !== 'auto' && name !== 'registry')
+    if (name !== 'auto' && name !== 'registry') {
       return fixedFormat(part, part === 'key' && name === 'json' ? jsonKey : fixedFormats[name], misfit);
+    }
     // Only `auto` gets here without a registry, because the configuration refuses the format `registry` then.
     if (registry === undefined) return plain[part];
     const hasKeys = (valuesAre ?? part) === 'key';
     return new RegistryFormat({ part, hasKeys, subject, registry, isAuto: name === 'auto', misfit });
   };
-  const [keyFormat, valueFormat] = [formatOf('key', key), formatOf('value', value)];
+  const keyFormat = formatOf('key', key);
+  const valueFormat = formatOf('value', value);
   const isDebezium = value === 'debezium';
   const keyValues = keyFormat.spellings && new KeyValues(keyFormat, keyFormat.spellings, isDebezium);
   const format: TableFormat = {

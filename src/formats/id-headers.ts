@@ -2,9 +2,9 @@ import { apicurioIdIn } from './apicurio.ts';
 import type { Part } from './codec.ts';
 
 /*
- * Handles the headers that name a schema: Apicurio's, and Confluent's for a key. The store keeps only the content type beside a value, so the
- * headers become parameters of the content type:
- * `;apicurio-value="globalId=7,encoding=BINARY"`, `;apicurio-key="globalId=6"` and `;key-schema-id=BASE64URL`.
+ * Handles the headers that name a schema: Apicurio's, and Confluent's for a key. The store keeps only the content type
+ * beside a value, so the headers become parameters of the content type: `;apicurio-value="globalId=7,encoding=BINARY"`,
+ * `;apicurio-key="globalId=6"` and `;key-schema-id=BASE64URL`.
  */
 
 export type IdHeaders = readonly (readonly [name: string, value: Buffer])[];
@@ -13,12 +13,18 @@ export type ApicurioId = 'globalId' | 'contentId';
 
 /** The headers that hold text. `msgType` names a Java class. */
 const textFields = ['encoding', 'msgType'] as const;
-/** The header with the short name of a Protobuf message. Keys and values use the same header name. If both have one, the value's comes last. */
+/**
+ * The header with the short name of a Protobuf message. Keys and values use the same header name. If both have one, the
+ * value's comes last.
+ */
 const messageField = 'protobuf.type';
 /** The headers that hold a schema id. The content id comes first, because Apicurio's deserializers prefer it. */
 const idFields = ['contentId', 'globalId'] as const;
 
-/** The values of Apicurio's headers for a key or a value, by the end of the header's name. For example, `globalId` is for `apicurio.value.globalId`. */
+/**
+ * The values of Apicurio's headers for a key or a value, by the end of the header's name. For example, `globalId` is
+ * for `apicurio.value.globalId`.
+ */
 export type ApicurioFields = Readonly<
   Partial<Record<ApicurioId | (typeof textFields)[number] | typeof messageField, string>>
 >;
@@ -39,7 +45,10 @@ const headerNames = {
   value: { ids: namesOf('value', idFields), texts: namesOf('value', [...textFields, messageField]) },
 };
 
-/** Encodes a record's schema headers as parameters for its content type. The result is empty for most records, which have no such headers. */
+/**
+ * Encodes a record's schema headers as parameters for its content type. The result is empty for most records, which
+ * have no such headers.
+ */
 export function idParameters(headers: ReadonlyMap<string, Buffer>): string {
   const key = headers.get(keyHeader);
   const confluent =
@@ -67,7 +76,8 @@ export function withoutIdParameters(contentType: string): string {
 }
 
 /**
- * Returns a record's Apicurio headers, or undefined if it had none. The store keeps no headers, so `idParameters` has packed them into the stored content type.
+ * Returns a record's Apicurio headers, or undefined if it had none. The store keeps no headers, so `idParameters` has
+ * packed them into the stored content type.
  */
 export function apicurioFields(contentType: string | undefined, part: Part): ApicurioFields | undefined {
   const fields = contentType === undefined ? undefined : patterns[part].exec(contentType)?.[1];
@@ -79,8 +89,8 @@ export function apicurioName({ contentId, globalId }: ApicurioFields): { id: num
 }
 
 /**
- * Returns a record's header `__key_schema_id`, or undefined if it had none. The store keeps no headers, so `idParameters` has packed this header into the
- * stored content type.
+ * Returns a record's header `__key_schema_id`, or undefined if it had none. The store keeps no headers, so
+ * `idParameters` has packed this header into the stored content type.
  */
 export function keySchemaIdIn(contentType: string | undefined): Buffer | undefined {
   const text = /;key-schema-id=([\w-]+)/.exec(contentType ?? '')?.[1];

@@ -1,5 +1,5 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
-import { attempt, type Codec, isJson, jsonText, MismatchError, type View } from './codec.ts';
+import { attempt, type Codec, isJson, type JsonForm, jsonText, MismatchError } from './codec.ts';
 import { type Convert, type Converter, converterOf, typeOfConverter } from './connect/in-json-schema.ts';
 import { conversionOf, type JsonType } from './connect/typed-fields.ts';
 import type { Field, FieldReader } from './fields/field.ts';
@@ -8,14 +8,19 @@ import { declaring } from './schema-fields.ts';
 import { type ConvertTime, type Resolve, typeWithTimes, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';
 
-// JSON Schema does not define the format `url`, and the library's regular expression for it can hang on forty characters.
+// JSON Schema does not define the format `url`, and the library's regular expression for it can hang on forty
+// characters.
 format.url = format.uri!;
 
-/** Limits arrays for `uniqueItems`. The library compares all pairs of items, so a value of one megabyte would block the node for many minutes. */
+/**
+ * Limits arrays for `uniqueItems`. The library compares all pairs of items, so a value of one megabyte would block the
+ * node for many minutes.
+ */
 const uniqueItemsMax = 1_000;
 /**
- * Matches a schema that has a decimal with a scale of three or more digits. Such decimals can make a row's JSON so long that the plain decoder refuses the row.
- * A field reader must never accept such a row, so these schemas get no field reader.
+ * Matches a schema that has a decimal with a scale of three or more digits. Such decimals can make a row's JSON so long
+ * that the plain decoder refuses the row. A field reader must never accept such a row, so these schemas get no field
+ * reader.
  */
 const unusualScale = /"scale"\s*:(?!\s*(\{|"?-?\d\d?["\s,}]))/;
 
@@ -26,8 +31,8 @@ export interface Reference {
 }
 
 /**
- * Returns the codec for a JSON Schema. Only writes are validated against the schema. Reads accept any JSON, as Confluent's own deserializer does.
- * Throws if the schema is invalid.
+ * Returns the codec for a JSON Schema. Only writes are validated against the schema. Reads accept any JSON, as
+ * Confluent's own deserializer does. Throws if the schema is invalid.
  */
 export function jsonSchemaCodec(schema: string, references: readonly Reference[]): Codec {
   const parsed = JSON.parse(schema) as Schema | boolean;
@@ -37,7 +42,7 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   const { root, resolve } = schemaWithTimes(schema, references) ?? {};
   const times: Times = (json, convert) => (resolve === undefined ? json : withTimes(json, [root], resolve, convert));
   const timesType = resolve && typeWithTimes([root], resolve);
-  const viewed = (json: string, view: View): string => times(json, (time) => timeTextJson(time, view));
+  const viewed = (json: string, view: JsonForm): string => times(json, (time) => timeTextJson(time, view));
   const declared = (isConnect: boolean): Pick<Codec, 'fieldsOf'> => {
     const fields = declaring(parsed, () => [], isConnect);
     return { fieldsOf: (_, hasEvents) => fields(hasEvents) };
@@ -76,7 +81,8 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
 
 function readerOf(root: Field, times: JsonType | undefined, connectTypes?: JsonType): FieldReader {
   const read = jsonReader(root);
-  const [convertTimes, convertOthers] = [conversionOf(root, times), conversionOf(root, connectTypes)];
+  const convertTimes = conversionOf(root, times);
+  const convertOthers = conversionOf(root, connectTypes);
   return (bytes, start, end, contentType) => read(bytes, start, end, contentType) && convertTimes() && convertOthers();
 }
 
@@ -89,7 +95,10 @@ function withKeyTimes(json: string, times: Times, convert: ConvertTime): string 
   return converted === times(text, (time) => time) ? json : converted;
 }
 
-/** Returns the parsed schema and a function that resolves its `$ref`s. Returns undefined if neither the schema nor a referenced one has a time type. */
+/**
+ * Returns the parsed schema and a function that resolves its `$ref`s. Returns undefined if neither the schema nor a
+ * referenced one has a time type.
+ */
 function schemaWithTimes(
   schema: string,
   references: readonly Reference[],
@@ -103,16 +112,16 @@ function schemaWithTimes(
 }
 
 /**
- * Wraps a codec so that it converts Connect's logical types, such as decimals and dates. It writes decimals in the form that the schema declares. If
- * the value being replaced has them in base64, it writes base64 instead.
+ * Wraps a codec so that it converts Connect's logical types, such as decimals and dates. It writes decimals in the form
+ * that the schema declares. If the value being replaced has them in base64, it writes base64 instead.
  */
 function withConnectTypes(
   codec: Codec,
   converter: Converter | undefined,
-  viewed: (json: string, view: View) => string,
+  viewed: (json: string, view: JsonForm) => string,
 ): Codec {
   if (converter === undefined) return codec;
-  const reader = (view: View) => (bytes: Buffer) => {
+  const reader = (view: JsonForm) => (bytes: Buffer) => {
     const text = jsonText(bytes).trim();
     return converter(view === 'shown' ? text : viewed(text, view), (type, json) => type.show(json, view), '');
   };
@@ -134,8 +143,9 @@ function withConnectTypes(
       const text = jsonText(Buffer.from(json)).trim();
       const stored = (isNumeric: boolean): string =>
         converter(text, (type, each, path) => type.store(each, path, { isNumeric, key }), '');
-      // Validate the value with its decimals in base64, and if that fails, with its decimals as numbers. Older converters declare decimals as base64 in the
-      // schema. Newer converters declare them as numbers, even if their records have base64.
+      // Validate the value with its decimals in base64, and if that fails, with its decimals as numbers. Older
+      // converters declare decimals as base64 in the schema. Newer converters declare them as numbers, even if their
+      // records have base64.
       const checked = attempt(() => codec.write(stored(false), { key })) ?? codec.write(stored(true), { key });
       return like !== undefined && attempt(() => hasBase64(like.bytes)) ? Buffer.from(stored(false)) : checked;
     },

@@ -11,8 +11,8 @@ interface Style {
 }
 
 /**
- * A JSON value inside a stored key that serves as a template. A new key is written with its fields in the same order as the template. The value's members and
- * items are parsed on first use.
+ * A JSON value inside a stored key that serves as a template. A new key is written with its fields in the same order as
+ * the template. The value's members and items are parsed on first use.
  */
 class Example {
   readonly json: string;
@@ -48,8 +48,8 @@ const examples = new ExampleCache<readonly [Example, Style]>();
 /** The spelling of keys that are JSON without a schema. */
 export const jsonSpelling: Spelling = {
   takesAnything: true,
-  // Returns whether encoding this JSON as a key and decoding it again is certain to give the same JSON. A look-up can then skip both steps. They fail only for
-  // JSON that is nested too deeply, which takes more than 200 characters.
+  // Returns whether encoding this JSON as a key and decoding it again is certain to give the same JSON. A look-up can
+  // then skip both steps. They fail only for JSON that is nested too deeply, which takes more than 200 characters.
   keeps: (json) => json.length <= 200,
   read: (key) => {
     const text = key.toString('latin1');
@@ -62,8 +62,8 @@ export const jsonSpelling: Spelling = {
 };
 
 /**
- * Rewrites valid JSON with the field order and the spacing of `like`. Unless `isStrict` is set, numbers and escapes stay unchanged, and so does an
- * object whose fields differ from those in `like`.
+ * Rewrites valid JSON with the field order and the spacing of `like`. Unless `isStrict` is set, numbers and escapes
+ * stay unchanged, and so does an object whose fields differ from those in `like`.
  */
 function respelled(json: string, like: Buffer, isStrict: boolean): string {
   const [example, style] = examples.get(like, () => {
@@ -81,7 +81,8 @@ function styleOf(like: string): Style {
 
 function inStyle(json: string, like: Example, style: Style, isStrict: boolean): string {
   if (json.startsWith('{')) {
-    const [members, others] = [membersOf(json), like.members];
+    const members = membersOf(json);
+    const others = like.members;
     if (!isStrict && (members.length !== others.size || !members.every(([name]) => others.has(name)))) return json;
     const place = (name: string): number => others.get(name)?.place ?? others.size;
     members.sort(([a], [b]) => place(a) - place(b) || (a < b ? -1 : 1));

@@ -19,8 +19,8 @@ interface Seen {
   hasRecords: boolean;
   hasOthers: boolean;
   /**
-   * Covers the keys that are objects with a single field, such as `{"id":42}`. It maps the name of that field to whether its values were strings, non-strings,
-   * or both.
+   * Covers the keys that are objects with a single field, such as `{"id":42}`. It maps the name of that field to
+   * whether its values were strings, non-strings, or both.
    */
   readonly onlyFields: Map<string, FieldKinds>;
 }
@@ -28,24 +28,30 @@ interface Seen {
 type FieldKinds = 'strings' | 'others' | 'both';
 
 /**
- * The keys that a client may mean by the text that it sends as a key. One text can mean several keys: `42` may be the number, the string, or `{"id":42}`. Each
- * list has the most literal interpretation first, and is ranked the same way on every node.
+ * The keys that a client may mean by the text that it sends as a key. One text can mean several keys: `42` may be the
+ * number, the string, or `{"id":42}`. Each list has the most literal interpretation first, and is ranked the same way
+ * on every node.
  *
  * Each key is given as its *sort text*: a string that encodes the decoded key, and sorts as the key does.
  */
 export interface Meanings {
   /**
-   * The keys that the client's text may mean if it stands for the key itself, such as `{"id":42}`, and not just for the value of one field. The key exactly as
-   * written comes first. After it come variants in which a schema has added defaults for fields that the client omitted.
+   * The keys that the client's text may mean if it stands for the key itself, such as `{"id":42}`, and not just for the
+   * value of one field. The key exactly as written comes first. After it come variants in which a schema has added
+   * defaults for fields that the client omitted.
    */
   readonly exact: readonly string[];
-  /** The keys that the client's text may mean when it is read as the value of a key's only field. For example, `42` may mean `{"id":42}`. */
+  /**
+   * The keys that the client's text may mean when it is read as the value of a key's only field. For example, `42` may
+   * mean `{"id":42}`.
+   */
   readonly short: readonly string[];
 }
 
 /**
- * One way to interpret a client's text as a key. `json` is the interpreted key, such as `{"id":42}` for the text `42`. `values` has that key in sortable form,
- * once for each of the table's key encodings (such as schemas) that accepts it. The items of `values` may differ, because each schema may add its own defaults.
+ * One way to interpret a client's text as a key. `json` is the interpreted key, such as `{"id":42}` for the text `42`.
+ * `values` has that key in sortable form, once for each of the table's key encodings (such as schemas) that accepts it.
+ * The items of `values` may differ, because each schema may add its own defaults.
  */
 interface Reading {
   readonly json: string;
@@ -57,29 +63,31 @@ interface Reading {
 const jsonEndings = ['', '}', '"}', '0}', '":0}', ':0}', '"":0}'].flatMap((ending) => [ending, `${ending}}`]);
 
 /**
- * A quick test for JSON keys that may be impossible to compare by value. It matches an escape that may be half of a surrogate pair, or an exponent of
- * five or more digits.
+ * A quick test for JSON keys that may be impossible to compare by value. It matches an escape that may be half of a
+ * surrogate pair, or an exponent of five or more digits.
  */
 const signsOfNoValue = /\\ud|\d[eE][-+]?\d{5,}[",}\]]/;
 
 /**
- * Limits on what a table learns from its stored keys, because a look-up tries the client's text with everything learned. `spellingsMax` limits the key
- * encodings, such as schemas. `onlyFieldsMax` limits the field names, for each encoding, of keys that have a single field, such as `id` in `{"id":42}`.
+ * Limits on what a table learns from its stored keys, because a look-up tries the client's text with everything
+ * learned. `spellingsMax` limits the key encodings, such as schemas. `onlyFieldsMax` limits the field names, for each
+ * encoding, of keys that have a single field, such as `id` in `{"id":42}`.
  */
-const [spellingsMax, onlyFieldsMax] = [256, 8];
+const spellingsMax = 256;
+const onlyFieldsMax = 8;
 
 /** These orders never learn from a key, so they always take its fields in the order of their names. */
 const byFieldName = new FieldOrders();
 
 /**
- * Finds and compares a table's keys by their decoded values, instead of by their bytes. It learns from the stored keys how producers spell them. See
- * docs/adr/0025-keys-by-value.md.
+ * Finds and compares a table's keys by their decoded values, instead of by their bytes. It learns from the stored keys
+ * how producers spell them. See docs/adr/0025-keys-by-value.md.
  */
 export class KeyValues {
   readonly orders = new FieldOrders();
   /**
-   * Counts the times that a stored key revealed a new key encoding, such as a schema, or new fields. After each, a client's text may match more keys than
-   * before.
+   * Counts the times that a stored key revealed a new key encoding, such as a schema, or new fields. After each, a
+   * client's text may match more keys than before.
    */
   lessons = 0;
   /** Called when a schema has arrived or changed, so that keys may now decode differently. */
@@ -89,23 +97,25 @@ export class KeyValues {
   readonly #mayBeMongo: boolean;
   readonly #seen = new Map<Spelling, Seen>();
   /**
-   * Caches the decoded form of the stored keys that `spell` uses as templates for new keys. `spell` needs to know only whether a template has a single field,
-   * and that field's name and type. None of that depends on the order of fields, so the cache stays valid when the table learns another order.
+   * Caches the decoded form of the stored keys that `spell` uses as templates for new keys. `spell` needs to know only
+   * whether a template has a single field, and that field's name and type. None of that depends on the order of fields,
+   * so the cache stays valid when the table learns another order.
    */
   readonly #examples = new ExampleCache<SortedValue | undefined>();
   #hasStrings = false;
   #hasOthers = false;
 
   /**
-   * Set `mayBeMongo` if Debezium writes the keys. Its MongoDB connector writes a document's `_id` as the key `{"id":TEXT}`, so look-ups then also try a
-   * client's text as such an id.
+   * Set `mayBeMongo` if Debezium writes the keys. Its MongoDB connector writes a document's `_id` as the key
+   * `{"id":TEXT}`, so look-ups then also try a client's text as such an id.
    */
   constructor(format: KeyDisplay, spellings: Spellings, mayBeMongo = false) {
     this.#mayBeMongo = mayBeMongo;
     this.#format = format;
     this.#spellings = spellings;
     spellings.onChange = () => {
-      // Forget the key encodings and field orders learned from stored keys, because they may come from a schema that has changed.
+      // Forget the key encodings and field orders learned from stored keys, because they may come from a schema that
+      // has changed.
       this.clear();
       this.onChange?.();
     };
@@ -117,8 +127,9 @@ export class KeyValues {
   }
 
   /**
-   * The field names that the key format allows, with one inner list for each combination. If the outer list is empty, any names are allowed. Only formats that
-   * write each key in exactly one way declare the names. The result is undefined for other formats, and if keys have no fields.
+   * The field names that the key format allows, with one inner list for each combination. If the outer list is empty,
+   * any names are allowed. Only formats that write each key in exactly one way declare the names. The result is
+   * undefined for other formats, and if keys have no fields.
    */
   get shapes(): Spellings['shapes'] {
     return this.#spellings.shapes;
@@ -130,16 +141,16 @@ export class KeyValues {
   }
 
   /**
-   * A number that changes whenever keys may sort or compare differently, for example because another order of their fields was learned. Results of `valueOf`
-   * from before the change are then invalid.
+   * A number that changes whenever keys may sort or compare differently, for example because another order of their
+   * fields was learned. Results of `valueOf` from before the change are then invalid.
    */
   get version(): number {
     return 2 * this.orders.version + Number(this.#hasOthers && this.takesText);
   }
 
   /**
-   * A stored key that serves as an example of the table's keys. If the keys have several encodings, such as schemas, it is in the encoding that this node found
-   * last.
+   * A stored key that serves as an example of the table's keys. If the keys have several encodings, such as schemas, it
+   * is in the encoding that this node found last.
    */
   get example(): Buffer | undefined {
     return [...this.#seen.values()].at(-1)?.example;
@@ -150,7 +161,10 @@ export class KeyValues {
     return this.#spellings.takesText ?? false;
   }
 
-  /** Whether the key's bytes may be decodable to a JSON value, now or once the key's schema has been fetched. This does not ask the registry. */
+  /**
+   * Whether the key's bytes may be decodable to a JSON value, now or once the key's schema has been fetched. This does
+   * not ask the registry.
+   */
   mayHaveValue(key: Buffer): boolean {
     return this.#spellings.of(key) !== undefined;
   }
@@ -159,14 +173,17 @@ export class KeyValues {
     return this.#spellings.of(key) === 'unknown';
   }
 
-  /** Fetches the key's schema. Returns undefined if there is nothing to fetch. Rejects with `schema_unavailable` while the registry is down. */
+  /**
+   * Fetches the key's schema. Returns undefined if there is nothing to fetch. Rejects with `schema_unavailable` while
+   * the registry is down.
+   */
   prepare(key: Buffer): Promise<void> | undefined {
     return this.lacksSchema(key) ? this.#spellings.prepare!(key) : undefined;
   }
 
   /**
-   * Returns a stored key's *sort text*: an encoding of the decoded key whose string order is the order of keys. Returns undefined if the key cannot be decoded,
-   * and null if `prepare` must fetch its schema first.
+   * Returns a stored key's *sort text*: an encoding of the decoded key whose string order is the order of keys. Returns
+   * undefined if the key cannot be decoded, and null if `prepare` must fetch its schema first.
    */
   valueOf(key: Buffer, learns = true): string | undefined | null {
     const spelling = this.#spellings.of(key);
@@ -175,8 +192,8 @@ export class KeyValues {
     try {
       const { shapeCount } = this.orders;
       const value = sortedValue(spelling.read(key), this.orders, learns);
-      // The first stored key with a new set of fields defines the order in which those fields are compared. A client's text may then match more keys than
-      // before, which callers detect by the counter `lessons`.
+      // The first stored key with a new set of fields defines the order in which those fields are compared. A client's
+      // text may then match more keys than before, which callers detect by the counter `lessons`.
       if (this.orders.shapeCount > shapeCount) this.lessons += 1;
       if (learns) this.#learn(spelling, key, value);
       return keySortText(value);
@@ -213,12 +230,13 @@ export class KeyValues {
   }
 
   /**
-   * Returns the JSON members that show a key in a response. Normally the number 42 and the string "42" both appear as `"key":"42"`. If the table mixes string
-   * keys with other keys, a string that looks like JSON gets inner quotes, as in `"key":"\"42\""`.
+   * Returns the JSON members that show a key in a response. Normally the number 42 and the string "42" both appear as
+   * `"key":"42"`. If the table mixes string keys with other keys, a string that looks like JSON gets inner quotes, as
+   * in `"key":"\"42\""`.
    */
   members(latin1: string): string {
-    // A key that begins with byte 0 or 1 names a schema. Such a key always goes to `#spellings.of` below, even if the result is unused, because that call
-    // registers a newly fetched schema.
+    // A key that begins with byte 0 or 1 names a schema. Such a key always goes to `#spellings.of` below, even if the
+    // result is unused, because that call registers a newly fetched schema.
     const key = latin1.charCodeAt(0) < 2 || this.isMixed ? Buffer.from(latin1, 'latin1') : undefined;
     const spelling = key && this.#spellings.of(key);
     if (key === undefined || !this.isMixed) return this.#shown(latin1);
@@ -228,8 +246,8 @@ export class KeyValues {
   }
 
   /**
-   * Whether the key is valid JSON that cannot be compared by value, such as `1e99999`, whose exponent is too large. Such a key can be found only by its exact
-   * bytes.
+   * Whether the key is valid JSON that cannot be compared by value, such as `1e99999`, whose exponent is too large.
+   * Such a key can be found only by its exact bytes.
    */
   isJsonWithoutValue(key: Buffer): boolean {
     if (!isUtf8(key) || !isJson(key.toString())) return false;
@@ -257,8 +275,9 @@ export class KeyValues {
   }
 
   /**
-   * Converts the `from` or `to` key of a scan, as the client sent it, to a string that can be compared with the results of `valueOf`. The bound may omit the
-   * last fields of a key. Returns undefined if no stored key has been decoded. Throws `parameter_invalid` if the text is not a valid bound.
+   * Converts the `from` or `to` key of a scan, as the client sent it, to a string that can be compared with the results
+   * of `valueOf`. The bound may omit the last fields of a key. Returns undefined if no stored key has been decoded.
+   * Throws `parameter_invalid` if the text is not a valid bound.
    */
   bound(text: Buffer): string | undefined {
     if (!this.hasAny) return undefined;
@@ -276,8 +295,9 @@ export class KeyValues {
   }
 
   /**
-   * Encodes a client's text as a key, with the schema, order of fields and spacing of the stored key `like`. Returns undefined if the text does not fit. With
-   * `isStrict`, equal values such as `1.0` and `1` get the same bytes. Without it, numbers and times may stay as the client wrote them.
+   * Encodes a client's text as a key, with the schema, order of fields and spacing of the stored key `like`. Returns
+   * undefined if the text does not fit. With `isStrict`, equal values such as `1.0` and `1` get the same bytes. Without
+   * it, numbers and times may stay as the client wrote them.
    */
   spell(text: Buffer, like: Buffer, isStrict: boolean): Buffer | undefined {
     const spelling = this.#spellings.of(like);
@@ -288,10 +308,11 @@ export class KeyValues {
     const jsons = isShort
       ? this.#jsonCandidates(text, 'field', isStringText(parts[0]!)).map((json) => recordOf(shape.names[0]!, json))
       : this.#jsonCandidates(text, 'key');
-    // An object such as `{"$oid":…}` may be the id of a MongoDB document instead of a whole key. So also try it as Debezium's key `{"id":TEXT}`, even if no
-    // such key is stored yet.
-    if (this.#mayBeMongo && !isShort && text.includes('"$'))
+    // An object such as `{"$oid":…}` may be the id of a MongoDB document instead of a whole key. So also try it as
+    // Debezium's key `{"id":TEXT}`, even if no such key is stored yet.
+    if (this.#mayBeMongo && !isShort && text.includes('"$')) {
       jsons.push(...idTextsOf(text.toString()).map((id) => recordOf('id', JSON.stringify(id))));
+    }
     for (const json of jsons) {
       const key = attempt(() => spelling.write(json, like, isStrict));
       if (key !== undefined) return key;
@@ -300,8 +321,8 @@ export class KeyValues {
   }
 
   /**
-   * Encodes a client's text as a key, in one of the encodings (such as schemas) that this node has found among the stored keys. It tries the most recently
-   * found encoding first. Returns undefined if the text fits none.
+   * Encodes a client's text as a key, in one of the encodings (such as schemas) that this node has found among the
+   * stored keys. It tries the most recently found encoding first. Returns undefined if the text fits none.
    */
   spellLikeAny(text: Buffer): Buffer | undefined {
     for (const { example } of [...this.#seen.values()].reverse()) {
@@ -312,8 +333,8 @@ export class KeyValues {
   }
 
   /**
-   * Encodes the text as a key whose bytes begin with `prefix`, regardless of the stored keys. Returns undefined if that is impossible. Call
-   * `prepare` first.
+   * Encodes the text as a key whose bytes begin with `prefix`, regardless of the stored keys. Returns undefined if that
+   * is impossible. Call `prepare` first.
    */
   spellWith(text: Buffer, prefix: Buffer): Buffer | undefined {
     for (const ending of prefix[0] === 0x7b ? jsonEndings : ['']) {
@@ -335,20 +356,21 @@ export class KeyValues {
     this.#seen.clear();
     this.#examples.clear();
     this.orders.clear();
-    [this.#hasStrings, this.#hasOthers] = [false, false];
+    this.#hasStrings = false;
+    this.#hasOthers = false;
   }
 
   /**
-   * Whether some of the table's keys are strings and others are not. Responses then put quotes around a string key that looks like JSON, so that `"42"` differs
-   * from the number `42`.
+   * Whether some of the table's keys are strings and others are not. Responses then put quotes around a string key that
+   * looks like JSON, so that `"42"` differs from the number `42`.
    */
   get isMixed(): boolean {
     return this.#hasStrings && this.#hasOthers && !this.#spellings.quotesStrings;
   }
 
   /**
-   * Returns the JSON members that show a key in a response. A JSON key that cannot be compared by value, such as `1e99999`, is shown exactly as stored, because
-   * only those bytes can find it again.
+   * Returns the JSON members that show a key in a response. A JSON key that cannot be compared by value, such as
+   * `1e99999`, is shown exactly as stored, because only those bytes can find it again.
    */
   #shown(latin1: string): string {
     const members = this.#format.members(latin1);
@@ -373,8 +395,9 @@ export class KeyValues {
   }
 
   /**
-   * Returns the sortable encoding of a plain-text key, in a table whose other keys have a schema. Returns undefined in other tables, and for a key that is not
-   * text. If `learns` is set and the key is a JSON object, the table also learns the order of the key's fields.
+   * Returns the sortable encoding of a plain-text key, in a table whose other keys have a schema. Returns undefined in
+   * other tables, and for a key that is not text. If `learns` is set and the key is a JSON object, the table also
+   * learns the order of the key's fields.
    */
   #plainValue(key: Buffer, learns: boolean, orders = this.orders): string | undefined {
     if (!this.takesText || !this.hasAny || key[0]! < 2 || !isUtf8(key)) return undefined;
@@ -384,9 +407,10 @@ export class KeyValues {
   }
 
   /**
-   * Normalizes the times in the `from` or `to` key of a scan, so that they compare correctly with the times in stored keys. Only the keys' schema knows which
-   * fields are times, so the bound is encoded with that schema and decoded again. A bound may be just a key's first fields, or the first field's value. For the
-   * encoding, its missing fields are borrowed from a stored key.
+   * Normalizes the times in the `from` or `to` key of a scan, so that they compare correctly with the times in stored
+   * keys. Only the keys' schema knows which fields are times, so the bound is encoded with that schema and decoded
+   * again. A bound may be just a key's first fields, or the first field's value. For the encoding, its missing fields
+   * are borrowed from a stored key.
    */
   #withComparableTimes(json: string): string | undefined {
     for (const [spelling, { example }] of /\d[-:]\d|infinity/i.test(json) ? this.#seen : []) {
@@ -404,8 +428,8 @@ export class KeyValues {
   }
 
   /**
-   * Returns the JSON values that a client's text may stand for as a key. The text as the whole key, such as `42`, comes first. The text as the value
-   * of a key's only field, such as `{"id":42}`, comes after that.
+   * Returns the JSON values that a client's text may stand for as a key. The text as the whole key, such as `42`, comes
+   * first. The text as the value of a key's only field, such as `{"id":42}`, comes after that.
    */
   #readingsOf(bytes: Buffer): Reading[] {
     if (!isUtf8(bytes)) return [];
@@ -425,9 +449,10 @@ export class KeyValues {
       const kind = startsRecord(json) ? 'hasRecords' : 'hasOthers';
       for (const [spelling, seen] of this.#seen) if (seen[kind]) add(spelling, seen.example, json, false);
     }
-    // If the text is an object that fits as a whole key, return now, and do not also try it as the value of a key's only field. A schema would refuse the
-    // nested object by throwing, which costs more than the whole look-up. But go on if the text may be a MongoDB id such as `{"$oid":…}`, because Debezium does
-    // put those into the key's field `id`.
+    // If the text is an object that fits as a whole key, return now, and do not also try it as the value of a key's
+    // only field. A schema would refuse the nested object by throwing, which costs more than the whole look-up. But go
+    // on if the text may be a MongoDB id such as `{"$oid":…}`, because Debezium does put those into the key's field
+    // `id`.
     const isRecord = readings.length > 0 && startsRecord(text);
     if (isRecord && !(this.#mayBeMongo && text.includes('"$'))) return readings;
     const exact = readings.splice(0);
@@ -452,8 +477,8 @@ export class KeyValues {
   }
 
   /**
-   * Returns the possible JSON for a client's text, the likelier first: for `42`, the number and the string. `isString` says that the field is likely
-   * a string.
+   * Returns the possible JSON for a client's text, the likelier first: for `42`, the number and the string. `isString`
+   * says that the field is likely a string.
    */
   #jsonCandidates(given: Buffer | string, as: 'key' | 'field', isString = false): string[] {
     if (typeof given !== 'string' && !isUtf8(given)) return [];
@@ -466,11 +491,11 @@ export class KeyValues {
 }
 
 /**
- * Records that a stored key is an object whose only field is `name`, and whether that field's value is a string. Look-ups use this to expand a client's `42` to
- * `{"id":42}`. Returns whether the information is new.
+ * Records that a stored key is an object whose only field is `name`, and whether that field's value is a string.
+ * Look-ups use this to expand a client's `42` to `{"id":42}`. Returns whether the information is new.
  *
- * Beyond `onlyFieldsMax` names, the name that sorts last is dropped. So all nodes keep the same names and resolve a text alike, in whichever order they saw the
- * keys.
+ * Beyond `onlyFieldsMax` names, the name that sorts last is dropped. So all nodes keep the same names and resolve a
+ * text alike, in whichever order they saw the keys.
  */
 function learnField(fields: Seen['onlyFields'], name: string, isString: boolean): boolean {
   const [known, kind] = [fields.get(name), isString ? 'strings' : 'others'] as const;
@@ -481,8 +506,9 @@ function learnField(fields: Seen['onlyFields'], name: string, isString: boolean)
 }
 
 /**
- * Whether a plain-text key may be compared as a JSON value, such as a number, instead of as a string. That is so only if parsing and printing the value gives
- * exactly the same text. For example, `1.10` prints as `1.1`, so it stays a string, and remains a different key from `1.1`.
+ * Whether a plain-text key may be compared as a JSON value, such as a number, instead of as a string. That is so only
+ * if parsing and printing the value gives exactly the same text. For example, `1.10` prints as `1.1`, so it stays a
+ * string, and remains a different key from `1.1`.
  */
 function isShownJson(text: string): boolean {
   if (text.startsWith('"') || nestsTooDeep(text) || !isJson(text) || compact(text) !== text) return false;
@@ -501,7 +527,10 @@ function startsRecord(json: string): boolean {
   return /^\s*\{/.test(json);
 }
 
-/** Masks a key for an error message: each digit becomes 1 and each letter a, except in field names. The client may have no right to see the real key. */
+/**
+ * Masks a key for an error message: each digit becomes 1 and each letter a, except in field names. The client may have
+ * no right to see the real key.
+ */
 function blurred(text: string): string {
   const blur = (part: string): string => part.replace(/\d/g, '1').replace(/\p{L}/gu, 'a');
   if (!startsRecord(text)) return blur(text).slice(0, 200);

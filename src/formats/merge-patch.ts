@@ -1,11 +1,14 @@
 import { JsonReader } from './json/text.ts';
 
-/** Either an object, as a map of its members, or the JSON text of any value. If a name occurs twice, the last one counts, as in `JSON.parse`. */
+/**
+ * Either an object, as a map of its members, or the JSON text of any value. If a name occurs twice, the last one
+ * counts, as in `JSON.parse`.
+ */
 type Tree = Map<string, Tree> | string;
 
 /**
- * Applies a JSON merge patch (RFC 7396). Both texts must be valid JSON of a limited depth. The members that the patch does not name keep
- * their text and their order, and new ones come last.
+ * Applies a JSON merge patch (RFC 7396). Both texts must be valid JSON of a limited depth. The members that the patch
+ * does not name keep their text and their order, and new ones come last.
  */
 export function mergePatch(target: string, patch: string): string {
   const changes = treeOf(new JsonReader(patch), true);
@@ -13,8 +16,8 @@ export function mergePatch(target: string, patch: string): string {
 }
 
 /**
- * Parses the reader's next JSON value into a `Tree`. An object becomes a map of its members only if `guide` has an object at the same path. Every other value
- * stays JSON text. If `guide` is true, all objects become maps.
+ * Parses the reader's next JSON value into a `Tree`. An object becomes a map of its members only if `guide` has an
+ * object at the same path. Every other value stays JSON text. If `guide` is true, all objects become maps.
  */
 function treeOf(reader: JsonReader, guide: Tree | true | undefined): Tree {
   if (reader.first !== '{' || guide === undefined || typeof guide === 'string') return reader.value();

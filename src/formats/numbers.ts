@@ -4,13 +4,14 @@ const digitsMax = 100;
 /** Whether two decimal texts are the same number, such as `1.50` and `15e-1`. */
 export function isSameNumber(a: string, b: string): boolean {
   if (a === b) return true;
-  const [first, second] = [partsOf(a), partsOf(b)];
+  const first = partsOf(a);
+  const second = partsOf(b);
   return first.digits === second.digits && first.exponent === second.exponent && first.isNegative === second.isNegative;
 }
 
 /**
- * Whether a float of `bits` bits keeps every digit of a decimal text. For example, a double keeps `0.1`, and also `0.10000000000000001`, which is
- * how C prints the same double. It does not keep `9007199254740993` or `1e400`.
+ * Whether a float of `bits` bits keeps every digit of a decimal text. For example, a double keeps `0.1`, and also
+ * `0.10000000000000001`, which is how C prints the same double. It does not keep `9007199254740993` or `1e400`.
  */
 export function fitsFloat(text: string, bits: 32 | 64): boolean {
   const stored = bits === 32 ? Math.fround(Number(text)) : Number(text);
@@ -18,15 +19,17 @@ export function fitsFloat(text: string, bits: 32 | 64): boolean {
   // Most numbers have at most 15 digits. No two such numbers become the same double, except near zero.
   const isShort = text.length <= 15 && Math.abs(stored) > 1e-300;
   if (isShort && (bits === 64 || shortFloat(stored) === Number(text))) return true;
-  if (isSameNumber(text, String(stored)) || (bits === 32 && isSameNumber(text, String(shortFloat(stored)))))
+  if (isSameNumber(text, String(stored)) || (bits === 32 && isSameNumber(text, String(shortFloat(stored))))) {
     return true;
+  }
   const { length } = partsOf(text).digits;
   return length <= digitsMax && isSameNumber(text, stored.toPrecision(length));
 }
 
 /**
- * Converts the JSON of a float for queries. The string `"Infinity"` becomes 1e99999, so that it compares as a number. That exceeds every finite constant,
- * because filters allow only four digits in an exponent. `"-Infinity"` becomes -1e99999.
+ * Converts the JSON of a float for queries. The string `"Infinity"` becomes 1e99999, so that it compares as a number.
+ * That exceeds every finite constant, because filters allow only four digits in an exponent. `"-Infinity"` becomes
+ * -1e99999.
  */
 export function queriedFloat(json: string): string {
   return json === '"Infinity"' ? '1e99999' : json === '"-Infinity"' ? '-1e99999' : json;
@@ -36,8 +39,9 @@ export function queriedFloat(json: string): string {
 export function shortFloat(value: number): number {
   if (value === 0) return value;
   const size = Math.abs(value);
-  // Multiplying by `factor`, a power of ten, rounds faster than `toPrecision` does. The product is exact for a 32-bit float and a factor of up to 10^12, which
-  // covers numbers of usual size. Any other value gets the factor 0, which selects `toPrecision`.
+  // Multiplying by `factor`, a power of ten, rounds faster than `toPrecision` does. The product is exact for a 32-bit
+  // float and a factor of up to 10^12, which covers numbers of usual size. Any other value gets the factor 0, which
+  // selects `toPrecision`.
   let factor = size >= 1e-4 && size < 1e6 && Math.fround(size) === size ? 1 : 0;
   while (factor > 0 && size * factor < 1e5) factor *= 10;
   for (let digits = 6; digits < 9; digits += 1, factor *= 10) {
@@ -48,7 +52,10 @@ export function shortFloat(value: number): number {
   return value;
 }
 
-/** Normalizes the text of a number, so that all its spellings give the same result. For example, `1.50` and `15e-1` both become `1.5`. */
+/**
+ * Normalizes the text of a number, so that all its spellings give the same result. For example, `1.50` and `15e-1` both
+ * become `1.5`.
+ */
 export function plainNumber(text: string): string {
   const { isNegative, digits, exponent } = partsOf(text);
   const sign = isNegative ? '-' : '';
@@ -57,7 +64,10 @@ export function plainNumber(text: string): string {
   return `${sign}${exponent > 0 ? digits.slice(0, exponent) : '0'}.${digits.slice(Math.max(0, exponent)).padStart(digits.length - exponent, '0')}`;
 }
 
-/** Splits a number into the form 0.digits times ten to the exponent. The digits have no leading or trailing zeros, so they are empty for 0. */
+/**
+ * Splits a number into the form 0.digits times ten to the exponent. The digits have no leading or trailing zeros, so
+ * they are empty for 0.
+ */
 export function partsOf(text: string): {
   readonly isNegative: boolean;
   readonly digits: string;

@@ -34,12 +34,17 @@ export const decodedBytesMax = 1024 * 1024;
 
 /** The number of leading bytes that are examined to find a value's schema and type. */
 const typeBytesMax = 512;
-/** Type names are cut to this length, because the title of a JSON Schema may have any length, and each row repeats it. */
+/**
+ * Type names are cut to this length, because the title of a JSON Schema may have any length, and each row repeats it.
+ */
 const typeLengthMax = 1_000;
 
 /** A framing begins with byte 0 or 1, so a value that begins with this byte or a higher one has no framing. */
 const unframedByteMin = 2;
-/** The lowest first byte of a Protobuf message. If data begins with a lower byte, it begins with the message indexes of Confluent's framing. */
+/**
+ * The lowest first byte of a Protobuf message. If data begins with a lower byte, it begins with the message indexes of
+ * Confluent's framing.
+ */
 const protobufTagMin = 8;
 
 export interface RegistryFormatOptions {
@@ -47,14 +52,14 @@ export interface RegistryFormatOptions {
   /** Whether the bytes are the keys of records. A table of records decodes those as values, so `part` does not tell. */
   readonly hasKeys?: boolean;
   /**
-   * The subject whose latest schema is used for writes, and for bytes that name no schema. Requests by id include it, so that the registry knows the
-   * context.
+   * The subject whose latest schema is used for writes, and for bytes that name no schema. Requests by id include it,
+   * so that the registry knows the context.
    */
   readonly subject: string;
   readonly registry: SchemaRegistry;
   /**
-   * True for the format `auto`, in which schemas are optional. Bytes that name no schema are then read as plain data, and the registry need not have the
-   * table's subject.
+   * True for the format `auto`, in which schemas are optional. Bytes that name no schema are then read as plain data,
+   * and the registry need not have the table's subject.
    */
   readonly isAuto: boolean;
   /** Set if Kafka Connect has written the bytes. With `debezium`, they may be change events. */
@@ -147,9 +152,11 @@ export class RegistryFormat implements Format {
   members(latin1: string, contentType?: string): string {
     const { part, isAuto, misfit, registry } = this.#options;
     const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
-    if (typeof found === 'object')
+    if (typeof found === 'object') {
       return jsonMember(part, found.json) + (part === 'key' ? '' : `,"schema":${this.#schemaJson(found)}`);
-    // With `auto`, a value of up to 16 bytes is not checked for another registry's framing, because it is more likely a binary number.
+    }
+    // With `auto`, a value of up to 16 bytes is not checked for another registry's framing, because it is more likely a
+    // binary number.
     const mayBeForeign = part === 'value' && (!isAuto || latin1.length > 16);
     const problem = (mayBeForeign && foreignFraming(latin1, registry.apicurioId !== undefined)) || found;
     return problem === undefined ? plain[part].members(latin1) : misfit(part, latin1, problem);
@@ -180,7 +187,10 @@ export class RegistryFormat implements Format {
     return attempt(() => this.#codecOf(schema).fieldsOf?.(firstMessage, dialect === 'debezium'));
   }
 
-  /** Calls `ask` with the value's codec and the first bytes of its data, and returns the result. Returns undefined if there is no codec, or `ask` throws. */
+  /**
+   * Calls `ask` with the value's codec and the first bytes of its data, and returns the result. Returns undefined if
+   * there is no codec, or `ask` throws.
+   */
   #askCodec<T>(value: Buffer, contentType: string | undefined, ask: (codec: Codec, data: Buffer) => T): T | undefined {
     for (const given of this.#candidates(value.toString('latin1', 0, typeBytesMax), contentType)) {
       const schema = this.schemas.known(given.path);
@@ -192,9 +202,9 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Returns the leading bytes that name this value's schema, together with a field reader for the data after them. The caller reuses the result for all values
-   * that name the same schema. Returns undefined if the schema is not available. The plain decoder then reads the value, and may fall back to the subject's
-   * latest schema.
+   * Returns the leading bytes that name this value's schema, together with a field reader for the data after them. The
+   * caller reuses the result for all values that name the same schema. Returns undefined if the schema is not
+   * available. The plain decoder then reads the value, and may fall back to the subject's latest schema.
    */
   #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
     const beginning = value.toString('latin1', 0, typeBytesMax);
@@ -214,7 +224,10 @@ export class RegistryFormat implements Format {
     });
   }
 
-  /** Decodes the bytes to JSON, without extracting the row from a change event. Returns undefined if they cannot be decoded. */
+  /**
+   * Decodes the bytes to JSON, without extracting the row from a change event. Returns undefined if they cannot be
+   * decoded.
+   */
   eventOf(latin1: string, contentType: string | undefined): string | undefined {
     const found = this.#decode(latin1, contentType, 'shown', false);
     return typeof found === 'object' ? found.json.trim() : undefined;
@@ -224,15 +237,17 @@ export class RegistryFormat implements Format {
   bytesOf(text: Buffer, form: Form, likeness: Likeness | undefined): Encoded | Promise<Encoded>;
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, isAuto, registry } = this.#options;
-    // Do not encode bytes that already begin with a schema id. Responses show a key that does not fit its schema as raw bytes, and a client must
-    // be able to look it up by those bytes.
+    // Do not encode bytes that already begin with a schema id. Responses show a key that does not fit its schema as raw
+    // bytes, and a client must be able to look it up by those bytes.
     if ((part === 'key' || (isAuto && form === 'text')) && framed(text, registry.apicurioId) !== undefined) return text;
-    if (likeness !== undefined && this.#followsApicurio(likeness))
+    if (likeness !== undefined && this.#followsApicurio(likeness)) {
       return this.#encodeLikeApicurio(text, form, likeness);
+    }
     if (likeness?.name !== undefined) return this.#encodeAs(text, form, likeness.name, likeness);
     const known = likeness && [likeness.stored ?? [], likeness.others].flat();
-    if (known?.some(({ latin1, contentType }) => !this.#isPlain(latin1, contentType)))
+    if (known?.some(({ latin1, contentType }) => !this.#isPlain(latin1, contentType))) {
       return this.#encodeLike(text, form, likeness!);
+    }
     const answer = registry.find(this.#latest);
     return answer instanceof Promise
       ? answer.then((each) => this.#encode(text, form, each))
@@ -250,14 +265,16 @@ export class RegistryFormat implements Format {
     }
     const { json, codec, candidate } = found;
     const as = { name: codec.nameOf?.(candidate.data), like: { codec, bytes: candidate.data }, isEdit: true };
-    // The length of the stored value's framing, which the edited value keeps. It is negative for Protobuf that was stored without message indexes, because
-    // those were prepended to `candidate.data` for the codec. In that case, `write` below strips them from the edited value.
+    // The length of the stored value's framing, which the edited value keeps. It is negative for Protobuf that was
+    // stored without message indexes, because those were prepended to `candidate.data` for the codec. In that case,
+    // `write` below strips them from the edited value.
     const framingBytes = latin1.length - candidate.data.length;
     const write = (changed: string): Buffer => {
       const data = codec.write(changed, as);
       if (framingBytes >= 0) return Buffer.concat([Buffer.from(latin1.slice(0, framingBytes), 'latin1'), data]);
-      if (data.subarray(0, -framingBytes).equals(candidate.data.subarray(0, -framingBytes)))
+      if (data.subarray(0, -framingBytes).equals(candidate.data.subarray(0, -framingBytes))) {
         return data.subarray(-framingBytes);
+      }
       throw new MismatchError('its header names its message in a way that the node cannot write');
     };
     return editWith(() => json, change, write);
@@ -268,8 +285,9 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Returns the record headers to write with a key, for tables whose keys name their schema in a header. An existing key keeps its own headers. A key
-   * without a value gets the headers of another key that has the same schema. For a new key, that is the subject's latest schema.
+   * Returns the record headers to write with a key, for tables whose keys name their schema in a header. An existing
+   * key keeps its own headers. A key without a value gets the headers of another key that has the same schema. For a
+   * new key, that is the subject's latest schema.
    */
   async #keyHeadersLike({ key, stored, others }: Likeness): Promise<IdHeaders> {
     const { registry, subject } = this.#options;
@@ -289,8 +307,9 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Whether a new value must name its schema as Apicurio's serializers do, instead of with Confluent's framing. That is so if the key's current value
-   * (`stored`) does. For a new key, it is so if any of the table's other values (`others`) does.
+   * Whether a new value must name its schema as Apicurio's serializers do, instead of with Confluent's framing. That is
+   * so if the key's current value (`stored`) does. For a new key, it is so if any of the table's other values
+   * (`others`) does.
    */
   #followsApicurio({ stored, others }: Likeness): boolean {
     if (this.#options.registry.apicurioId === undefined) return false;
@@ -303,8 +322,9 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Encodes a value as Apicurio's serializers do. It tries the schema of the key's current value, and then the schemas of other stored values, the newest
-   * first. Only stored values reveal Apicurio's schema ids, because Confluent's API does not return them.
+   * Encodes a value as Apicurio's serializers do. It tries the schema of the key's current value, and then the schemas
+   * of other stored values, the newest first. Only stored values reveal Apicurio's schema ids, because Confluent's API
+   * does not return them.
    */
   async #encodeLikeApicurio(text: Buffer, form: Form, { stored, others, name }: Likeness): Promise<Encoded> {
     const idOf = ({ latin1, contentType }: Bytes): number => this.#candidates(latin1, contentType)[0]!.name.id!;
@@ -320,8 +340,9 @@ export class RegistryFormat implements Format {
       const bytes = choices[0] === kept ? attempt(() => written(choices[0]!, text, form, 'value')) : undefined;
       return bytes ?? writtenAsOne(choices, text, form) ?? written(choices[0]!, text, form, 'value');
     }
-    // A new value imitates the framing of the table's existing values, and those seemed to have Apicurio's framing. Check that again, now that the registry has
-    // been asked for their schemas. If it has no such schemas, the resemblance was a coincidence, so encode the new value in the usual way.
+    // A new value imitates the framing of the table's existing values, and those seemed to have Apicurio's framing.
+    // Check that again, now that the registry has been asked for their schemas. If it has no such schemas, the
+    // resemblance was a coincidence, so encode the new value in the usual way.
     if (!this.#followsApicurio({ stored, others })) return this.bytesOf(text, form, { stored, others, name });
     const { latin1, contentType } = stored ?? newestFirst[0]!;
     const found = this.#decode(latin1, contentType);
@@ -338,23 +359,25 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Encodes a value for a table that may hold several record types. It first tries the type of the key's current value, then the types of other stored
-   * values, and last the subject's latest schema.
+   * Encodes a value for a table that may hold several record types. It first tries the type of the key's current value,
+   * then the types of other stored values, and last the subject's latest schema.
    */
   async #encodeLike(text: Buffer, form: Form, { stored, others }: Likeness): Promise<Encoded> {
     const latest = await this.#options.registry.find(this.#latest);
     const [own] = await this.#choices(stored === undefined ? [] : [stored], latest, true);
     const kept = own && attempt(() => written(own, text, form, 'value'));
     if (kept !== undefined) return kept;
-    // `isPlain` means that the format is `auto`, and the key's current value has no schema and so no record type to keep. The new value is then not matched
-    // against the types of other keys' values. It is written with the subject's latest schema, or without a schema if the subject does not exist.
+    // `isPlain` means that the format is `auto`, and the key's current value has no schema and so no record type to
+    // keep. The new value is then not matched against the types of other keys' values. It is written with the subject's
+    // latest schema, or without a schema if the subject does not exist.
     const isPlain = stored !== undefined && own === undefined && this.#options.isAuto;
     const hasOneType = 'codec' in latest && (latest.codec.names?.length ?? 1) === 1;
     const choices = isPlain || hasOneType ? [] : await this.#choices(others, latest, false);
     const bytes = writtenAsOne(choices, text, form);
     if (bytes !== undefined) return bytes;
-    // No type of a stored value was chosen above. If `expected` is set, it is the type that the client probably meant: that of the key's current value, or else
-    // the first one found. Encoding with it fails, with an error that tells the client what does not fit. Otherwise the subject's latest schema is tried.
+    // No type of a stored value was chosen above. If `expected` is set, it is the type that the client probably meant:
+    // that of the key's current value, or else the first one found. Encoding with it fails, with an error that tells
+    // the client what does not fit. Otherwise the subject's latest schema is tried.
     const expected = hasOneType
       ? undefined
       : (own ?? (this.#options.isAuto && !('codec' in latest) ? undefined : choices[0]));
@@ -362,16 +385,18 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Encodes a value as the record type `name`. It looks for that type's schema under the subjects TOPIC-value, TOPIC-NAME and NAME (Confluent's three naming
-   * strategies). If none has the type, it tries the schemas with which the table's existing values were written.
+   * Encodes a value as the record type `name`. It looks for that type's schema under the subjects TOPIC-value,
+   * TOPIC-NAME and NAME (Confluent's three naming strategies). If none has the type, it tries the schemas with which
+   * the table's existing values were written.
    */
   async #encodeAs(text: Buffer, form: Form, name: string, { stored, others }: Likeness): Promise<Encoded> {
     const { registry, subject } = this.#options;
     for (const each of [subject, subject.replace(/-value$/, () => `-${name}`), name]) {
       const answer = await registry.find(latestOf(each));
       if ('problem' in answer && !answer.isFinal) throw new BitacoraError('schema_unavailable', answer.problem);
-      if ('codec' in answer && answer.codec.names?.includes(name))
+      if ('codec' in answer && answer.codec.names?.includes(name)) {
         return written([{ ...this.#target(answer), name }], text, form, 'value');
+      }
     }
     const choices = await this.#choices([stored ?? [], others].flat(), undefined, false);
     const choice = choices.find(([target]) => target!.name === name);
@@ -381,18 +406,19 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Groups the stored values by record type, and returns for each type the schemas to try for a write. The subject's latest schema comes first if it
-   * has the type. The schemas of the stored values follow.
+   * Groups the stored values by record type, and returns for each type the schemas to try for a write. The subject's
+   * latest schema comes first if it has the type. The schemas of the stored values follow.
    */
   async #choices(values: readonly Bytes[], latest: Answer | undefined, keepsUnions: boolean): Promise<Choice[]> {
     await Promise.all(values.map(({ latin1, contentType }) => this.prepare(latin1, contentType)));
     const choices = new Map<string | undefined, Target[]>();
     for (const { latin1, contentType } of values) {
       const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
-      // A write keeps the record type of the value that it replaces, if the new value fits that type. So refuse the write while the old value's schema is
-      // unavailable, because the key might otherwise change its type by accident.
-      if (keepsUnions && typeof found === 'string' && this.lacksSchema(latin1, contentType))
+      // A write keeps the record type of the value that it replaces, if the new value fits that type. So refuse the
+      // write while the old value's schema is unavailable, because the key might otherwise change its type by accident.
+      if (keepsUnions && typeof found === 'string' && this.lacksSchema(latin1, contentType)) {
         throw new BitacoraError('schema_unavailable', found);
+      }
       if (typeof found !== 'object') continue;
       const { schema, candidate, codec } = found;
       const { apicurio } = candidate;
@@ -416,7 +442,10 @@ export class RegistryFormat implements Format {
     return this.#options.dialect === undefined ? codec : (codec.forConnect?.() ?? codec);
   }
 
-  /** Decodes the bytes. Returns a string with the reason if they cannot be decoded, and undefined if they name no schema. */
+  /**
+   * Decodes the bytes. Returns a string with the reason if they cannot be decoded, and undefined if they name no
+   * schema.
+   */
   #decode(
     latin1: string,
     contentType: string | undefined,
@@ -436,14 +465,18 @@ export class RegistryFormat implements Format {
         const { codec, candidate } = this.#readerOf(given, schema);
         const { data } = candidate;
         const json = view === 'queried' && codec.queried !== undefined ? codec.queried(data) : codec.read(data);
-        // Refuse Protobuf data without framing if it decodes to an empty message. Protobuf skips unknown fields, so the bytes may be something else entirely.
-        if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}')
+        // Refuse Protobuf data without framing if it decodes to an empty message. Protobuf skips unknown fields, so the
+        // bytes may be something else entirely.
+        if (candidate !== given && given.data.length > 0 && (view === 'shown' ? json : codec.read(data)) === '{}') {
           throw new Error('it has no framing, and none of its fields is in the first message');
+        }
         const lengthMax = jsonLengthMaxOf(data.length);
-        // The length limit applies to the JSON that responses show, so that queries and reads accept the same values. The JSON for queries may be longer,
-        // because it includes default values. If that JSON exceeds the limit, measure the JSON for responses instead.
-        if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax))
+        // The length limit applies to the JSON that responses show, so that queries and reads accept the same values.
+        // The JSON for queries may be longer, because it includes default values. If that JSON exceeds the limit,
+        // measure the JSON for responses instead.
+        if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax)) {
           throw new Error(`its JSON has ${json.length} bytes`);
+        }
         return { json: findsRow ? rowOf(json.trim(), view) : json, schema, codec, candidate };
       } catch (error) {
         if (error instanceof NoRowError) return error.message;
@@ -454,8 +487,9 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Returns the codec and the data with which to try one way of reading the bytes (`candidate`). The Protobuf codec expects data to begin with Confluent's
-   * message indexes, which select a message type of the schema. If a value lacks them, the indexes for the first message type are put in front.
+   * Returns the codec and the data with which to try one way of reading the bytes (`candidate`). The Protobuf codec
+   * expects data to begin with Confluent's message indexes, which select a message type of the schema. If a value lacks
+   * them, the indexes for the first message type are put in front.
    */
   #readerOf(candidate: Candidate, schema: Schema): Pick<Decoded, 'codec' | 'candidate'> {
     const { path, data, apicurio } = candidate;
@@ -466,7 +500,10 @@ export class RegistryFormat implements Format {
     return { codec, candidate: lacksIndexes ? { ...candidate, data: Buffer.concat([firstMessage, data]) } : candidate };
   }
 
-  /** Returns the JSON for the `schema` member of a response. It includes `recordName` only if the value's type is not the first type in its schema. */
+  /**
+   * Returns the JSON for the `schema` member of a response. It includes `recordName` only if the value's type is not
+   * the first type in its schema.
+   */
   #schemaJson({ schema: { id: ownId, type }, codec, candidate: { name, data } }: Decoded): string {
     const id = name.id ?? ownId;
     const recordName = codec.nameOf?.(data);
@@ -475,8 +512,8 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Whether the bytes need no schema: the format is `auto`, and neither their first byte nor a header names one. This is
-   * true for most values of most tables.
+   * Whether the bytes need no schema: the format is `auto`, and neither their first byte nor a header names one. This
+   * is true for most values of most tables.
    */
   #isPlain(latin1: string, contentType: string | undefined): boolean {
     return this.#beginsPlain(latin1.charCodeAt(0), contentType);
@@ -486,14 +523,18 @@ export class RegistryFormat implements Format {
     return this.#options.isAuto && first !== 0 && first !== 1 && schemaIdIn(contentType) === undefined;
   }
 
-  /** Returns the possible ways to read the bytes, the preferred one first. A later one applies only if the registry lacks the earlier one's schema. */
+  /**
+   * Returns the possible ways to read the bytes, the preferred one first. A later one applies only if the registry
+   * lacks the earlier one's schema.
+   */
   #candidates(latin1: string, contentType: string | undefined): Candidate[] {
     const bytes = Buffer.from(latin1, 'latin1');
     const { subject, registry } = this.#options;
     const fields = registry.apicurioId && apicurioFields(contentType, 'value');
     if (fields !== undefined) {
       const name = apicurioName(fields);
-      const [message, framing] = [fields['protobuf.type'], bytes.subarray(0, 0)];
+      const message = fields['protobuf.type'];
+      const framing = bytes.subarray(0, 0);
       const apicurio = { message, encoding: fields.encoding, framing, isInHeaders: true };
       return [{ path: pathOf(name, subject), name, data: bytes, apicurio }];
     }

@@ -15,8 +15,8 @@ export interface RegistrySpellingsOptions {
 }
 
 /**
- * With the format `auto`, the node stops fetching key schemas after this many have turned out not to exist. The limit is needed because binary keys may
- * each look like a different schema id by chance.
+ * With the format `auto`, the node stops fetching key schemas after this many have turned out not to exist. The limit
+ * is needed because binary keys may each look like a different schema id by chance.
  */
 const absentMax = 200;
 
@@ -53,7 +53,8 @@ export class RegistrySpellings implements Spellings {
     const framing = framingOf(key, registry.apicurioId !== undefined);
     if (framing === '') return this.#withoutFraming(key);
     const spelling = this.#withFraming(framing);
-    // If the registry lacks the id, treat the key as having no framing. It may only look framed, for example if its first field is the number 0.
+    // If the registry lacks the id, treat the key as having no framing. It may only look framed, for example if its
+    // first field is the number 0.
     const isUnframed = spelling === undefined && !isAuto && isAbsent(this.#schemas.known(this.#pathOf(framing)));
     return isUnframed ? this.#withoutFraming(key) : spelling;
   }
@@ -89,10 +90,12 @@ export class RegistrySpellings implements Spellings {
     const { registry } = this.#options;
     const framing = framingOf(key, registry.apicurioId !== undefined);
     let answer = framing === '' ? undefined : await registry.find(this.#pathOf(framing));
-    if (this.#unframed !== undefined && (answer === undefined || isAbsent(answer)))
+    if (this.#unframed !== undefined && (answer === undefined || isAbsent(answer))) {
       answer = await this.#unframed.prepare(key);
-    if (answer !== undefined && 'problem' in answer && !answer.isFinal)
+    }
+    if (answer !== undefined && 'problem' in answer && !answer.isFinal) {
       throw new BitacoraError('schema_unavailable', answer.problem);
+    }
   }
 
   #pathOf(framing: string): string {

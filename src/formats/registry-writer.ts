@@ -8,7 +8,10 @@ import type { IdHeaders } from './id-headers.ts';
 export interface Target extends WriteAs {
   readonly codec: Codec;
   readonly framing: Buffer;
-  /** The record headers that name the schema. They are set only if the schema's id is to be written in headers instead of in front of the data. */
+  /**
+   * The record headers that name the schema. They are set only if the schema's id is to be written in headers instead
+   * of in front of the data.
+   */
   readonly headers?: IdHeaders | undefined;
 }
 
@@ -36,7 +39,10 @@ export function written(choice: Choice, text: Buffer, form: Form, part: Part): E
   throw refusal(part, failure);
 }
 
-/** Encodes a value if it fits exactly one of the record types in `choices`. Returns undefined if it fits none. Throws `value_mismatch` if it fits several. */
+/**
+ * Encodes a value if it fits exactly one of the record types in `choices`. Returns undefined if it fits none. Throws
+ * `value_mismatch` if it fits several.
+ */
 export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: Form): Encoded | undefined {
   const fitting = choices.flatMap((choice) => {
     const bytes = attempt(() => written(choice, text, form, 'value'));
@@ -49,8 +55,9 @@ export function writtenAsOne(choices: readonly Choice[], text: Buffer, form: For
 }
 
 /**
- * Encodes a client's text with a schema. The text may be a bare string or JSON, so both readings are tried. For a value, JSON comes first. For a key, the bare
- * string comes first, so that `"abc"` and `abc` do not name the same key. Throws the codec's error if nothing fits.
+ * Encodes a client's text with a schema. The text may be a bare string or JSON, so both readings are tried. For a
+ * value, JSON comes first. For a key, the bare string comes first, so that `"abc"` and `abc` do not name the same key.
+ * Throws the codec's error if nothing fits.
  */
 function encodeText(target: Target, text: string, part: Part): Buffer {
   const string = JSON.stringify(text);

@@ -30,7 +30,10 @@ export interface Schema {
   readonly codec: Codec;
   /** A hash of everything that was fetched for the schema, including its id and its references. */
   readonly digest: string;
-  /** A hash of the schema's type, text and references. Unlike `digest`, it does not depend on the id or on the path by which the schema was fetched. */
+  /**
+   * A hash of the schema's type, text and references. Unlike `digest`, it does not depend on the id or on the path by
+   * which the schema was fetched.
+   */
   readonly fingerprint: string;
   /** The schema's text as it was registered, without its references. */
   readonly text: string;
@@ -41,7 +44,10 @@ export interface Schema {
 /** Says why a schema is not available. */
 export interface NoSchema {
   readonly problem: string;
-  /** Whether the registry has answered that it has no such schema, or the schema is unusable. Otherwise the registry may just be down. */
+  /**
+   * Whether the registry has answered that it has no such schema, or the schema is unusable. Otherwise the registry may
+   * just be down.
+   */
   readonly isFinal: boolean;
   /** Whether the registry has answered that it has nothing at this path. */
   readonly isAbsent?: boolean;
@@ -56,23 +62,30 @@ interface Known {
 
 /** While the registry is down, the node sends one request at this interval to see whether it is back. */
 const probeEveryMs = 5_000;
-/** How long the node waits before it asks again for a missing schema. The schema may be registered later, but an invalid id must not cause many requests. */
+/**
+ * How long the node waits before it asks again for a missing schema. The schema may be registered later, but an invalid
+ * id must not cause many requests.
+ */
 export const missingMs = 10 * 60_000;
-/** How long a subject's latest schema, or a refusal, is cached. Somebody may register a newer schema, or grant a right, at any time. */
+/**
+ * How long a subject's latest schema, or a refusal, is cached. Somebody may register a newer schema, or grant a right,
+ * at any time.
+ */
 export const latestMs = 30_000;
 const foreverMs = Number.POSITIVE_INFINITY;
 /**
- * The most registry responses to cache, including those that say that a schema is missing. Schemas that a table's rows need are never evicted, and do not count
- * toward this limit.
+ * The most registry responses to cache, including those that say that a schema is missing. Schemas that a table's rows
+ * need are never evicted, and do not count toward this limit.
  */
 const knownMax = 10_000;
 
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };
 
 /**
- * A client and cache for a schema registry with Confluent's API. Schemas are identified by their paths (`registry/paths.ts`). Each is fetched once, and
- * again by `refresh`. The copy on disk is only a fallback for when the registry does not return the schema. That copy may be wrong, because a registry
- * that was rebuilt from scratch gives the same ids to other schemas.
+ * A client and cache for a schema registry with Confluent's API. Schemas are identified by their paths
+ * (`registry/paths.ts`). Each is fetched once, and again by `refresh`. The copy on disk is only a fallback for when the
+ * registry does not return the schema. That copy may be wrong, because a registry that was rebuilt from scratch gives
+ * the same ids to other schemas.
  */
 export class SchemaRegistry {
   /** The kind of id that an 8-byte framing holds. It is undefined if the registry is not Apicurio. */
@@ -86,8 +99,8 @@ export class SchemaRegistry {
   readonly #used = new Set<string>();
   readonly #pending = new Map<string, Promise<Answer>>();
   /**
-   * The URL paths of the schemas that were looked up while the registry was down, and so got a cached copy or an error. Once the registry is back, the next
-   * `find` of each waits for the registry's own answer.
+   * The URL paths of the schemas that were looked up while the registry was down, and so got a cached copy or an error.
+   * Once the registry is back, the next `find` of each waits for the registry's own answer.
    */
   readonly #unconfirmed = new Set<string>();
   /** The subjects for which a 403 has already been logged. */
@@ -107,8 +120,8 @@ export class SchemaRegistry {
   }
 
   /**
-   * Returns the schema at a URL path of the registry, or the reason why there is none. The result is a promise only if the registry must be asked. Never
-   * rejects.
+   * Returns the schema at a URL path of the registry, or the reason why there is none. The result is a promise only if
+   * the registry must be asked. Never rejects.
    */
   find(path: string): Answer | Promise<Answer> {
     const known = this.#known.get(path);
@@ -118,7 +131,8 @@ export class SchemaRegistry {
     if (isFresh && !isUnconfirmed) return known.answer;
     const pending = this.#loadOnce(path);
     if (known === undefined || isUnconfirmed) return pending;
-    // Return the expired answer while the new request runs. But if that answer says that a subject is missing, wait, because the subject may exist by now.
+    // Return the expired answer while the new request runs. But if that answer says that a subject is missing, wait,
+    // because the subject may exist by now.
     return isUp && isAbsent(known.answer) && subjectOfLatest(path) !== undefined ? pending : known.answer;
   }
 
@@ -128,8 +142,8 @@ export class SchemaRegistry {
   }
 
   /**
-   * Keeps the schema at this URL path from being evicted from the cache. When a row changes, a table's indexes must decode its old value again to remove its
-   * entries, and need the same schema for that.
+   * Keeps the schema at this URL path from being evicted from the cache. When a row changes, a table's indexes must
+   * decode its old value again to remove its entries, and need the same schema for that.
    */
   markUsed(path: string): void {
     this.#used.add(path);
@@ -141,8 +155,9 @@ export class SchemaRegistry {
   }
 
   /**
-   * Calls the listener whenever a schema, or the reason why there is none, is stored in the cache. The listener gets the schema's URL path, and runs before
-   * anything is decoded with that schema. The calls stop when `signal` is aborted.
+   * Calls the listener whenever a schema, or the reason why there is none, is stored in the cache. The listener gets
+   * the schema's URL path, and runs before anything is decoded with that schema. The calls stop when `signal` is
+   * aborted.
    */
   listen(listener: (path: string) => void, signal: AbortSignal): void {
     this.#listeners.add(listener);
@@ -182,8 +197,9 @@ export class SchemaRegistry {
         if (error instanceof BadResponseError) {
           const isForbidden = error instanceof ForbiddenError;
           if (isForbidden) this.#reportForbidden(path, error);
-          // Fall back to the last known copy of the schema. After a 403, exclude copies that were saved under the id alone. Without access to the subject, the
-          // node cannot tell to which context (namespace of ids) the id belongs, so such a copy could be a different schema.
+          // Fall back to the last known copy of the schema. After a 403, exclude copies that were saved under the id
+          // alone. Without access to the subject, the node cannot tell to which context (namespace of ids) the id
+          // belongs, so such a copy could be a different schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
           return this.#remember(path, last ?? failure(error), latestMs);
         }
@@ -202,7 +218,8 @@ export class SchemaRegistry {
     const isSame = 'codec' in before && before.digest === digestOf(bundle);
     const answer = isSame ? before : await compile(bundle);
     const isSaved = isSame && subject !== undefined && !this.#unconfirmed.has(path);
-    // Cache a subject's latest schema under its id too, because the values that are written with it will name it by that id.
+    // Cache a subject's latest schema under its id too, because the values that are written with it will name it by
+    // that id.
     const paths = subject === undefined ? [path] : [path, pathOf({ id: bundle.id! }, subject)];
     for (const each of isSaved ? [] : paths) await this.#folder?.write(each, bundle);
     const forMs = 'codec' in answer ? foreverMs : missingMs;

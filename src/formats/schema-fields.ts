@@ -26,8 +26,8 @@ const textFormats: ReadonlyMap<unknown, DeclaredType> = new Map([
 ]);
 
 /**
- * Returns a function that lists the field types of an Avro schema, a Kafka Connect schema or a JSON Schema. `others` returns the schemas that
- * `schema` refers to. With `hasEvents`, the function lists the fields of a change event's row.
+ * Returns a function that lists the field types of an Avro schema, a Kafka Connect schema or a JSON Schema. `others`
+ * returns the schemas that `schema` refers to. With `hasEvents`, the function lists the fields of a change event's row.
  */
 export function declaring(
   schema: unknown,

@@ -22,15 +22,23 @@ export interface Framed {
   readonly data: Buffer;
 }
 
-/** A record's header that names the schema of its value, in place of framing (Confluent's `HeaderSchemaIdSerializer`). */
+/**
+ * A record's header that names the schema of its value, in place of framing (Confluent's `HeaderSchemaIdSerializer`).
+ */
 export const schemaHeader = '__value_schema_id';
-/** The size limit for the schema header. It leaves room for a GUID and for the indexes of a deeply nested Protobuf message. */
+/**
+ * The size limit for the schema header. It leaves room for a GUID and for the indexes of a deeply nested Protobuf
+ * message.
+ */
 const headerBytesMax = 96;
 /** The length of the longest framing, which is one byte and a GUID. */
 export const framingBytesMax = 17;
 const parameter = ';schema-id=';
 
-/** Returns the content type with the record's schema headers appended as parameters. That preserves them, since the store keeps no headers beside a value. */
+/**
+ * Returns the content type with the record's schema headers appended as parameters. That preserves them, since the
+ * store keeps no headers beside a value.
+ */
 export function withSchemaId(
   contentType: string | undefined,
   headers: ReadonlyMap<string, Buffer>,
@@ -50,8 +58,9 @@ export function schemaHeadersIn(contentType: string | undefined): IdHeaders {
 }
 
 /**
- * Returns the content of the record header in which Confluent's or Apicurio's serializer has put the value's schema id, or undefined if there was none. The
- * header is read from `contentType`, to which `withSchemaId` has appended it as a parameter.
+ * Returns the content of the record header in which Confluent's or Apicurio's serializer has put the value's schema id,
+ * or undefined if there was none. The header is read from `contentType`, to which `withSchemaId` has appended it as a
+ * parameter.
  */
 export function schemaIdIn(contentType: string | undefined): Buffer | undefined {
   const isApicurio = apicurioFields(contentType, 'value') !== undefined;
@@ -70,13 +79,14 @@ export function withoutSchemaId(contentType: string): string {
 }
 
 /**
- * Reads Confluent's framing: byte 0 and an id of 4 bytes, or byte 1 and a GUID of 16 bytes. With `apicurio`, it also reads byte 0 and an Apicurio
- * id of 8 bytes. Returns undefined if the bytes have no framing.
+ * Reads Confluent's framing: byte 0 and an id of 4 bytes, or byte 1 and a GUID of 16 bytes. With `apicurio`, it also
+ * reads byte 0 and an Apicurio id of 8 bytes. Returns undefined if the bytes have no framing.
  */
 export function framed(bytes: Buffer, apicurio?: ApicurioId): Framed | undefined {
   const longId = apicurio && apicurioIdIn(bytes);
-  if (longId !== undefined)
+  if (longId !== undefined) {
     return { schema: { id: longId, apicurio: apicurio! }, data: bytes.subarray(apicurioFramingBytes) };
+  }
   if (bytes[0] === 0 && bytes.length >= 5) {
     const id = bytes.readInt32BE(1);
     return id > 0 ? { schema: { id }, data: bytes.subarray(5) } : undefined;

@@ -4,8 +4,9 @@ import { depthMax } from './json/depth.ts';
 import { JsonReader, oneInteger } from './json/text.ts';
 import { partsOf } from './numbers.ts';
 
-// A *sort text* stands for a JSON value, with one byte for each character. Equal values have the same one, however they are written, and
-// the texts sort as the values do: null, numbers, strings by code point, objects field by field, arrays, false, true.
+// A *sort text* stands for a JSON value, with one byte for each character. Equal values have the same one, however they
+// are written, and the texts sort as the values do: null, numbers, strings by code point, objects field by field,
+// arrays, false, true.
 
 export const tags = {
   null: '\x01',
@@ -19,23 +20,33 @@ export const tags = {
 const words: Readonly<Record<string, string>> = { null: tags.null, false: '\x08', true: '\x09' };
 const end = '\x00';
 const exponentMax = 0x7fff;
-/** The length of the longest number that `writePlainNumber` accepts. That function's output also fits in this many bytes. */
+/**
+ * The length of the longest number that `writePlainNumber` accepts. That function's output also fits in this many
+ * bytes.
+ */
 export const plainNumberBytesMax = 64;
 const zeroByte = tags.zero.charCodeAt(0);
 const aboveByte = tags.above.charCodeAt(0);
 const belowByte = tags.below.charCodeAt(0);
 const numberBytes = Buffer.alloc(plainNumberBytesMax);
 const asciiWithoutEscapes = /^[ -[\]-~]*$/;
-/** The most field orders that `FieldOrders` remembers. The limit is needed because keys may be maps that each have different names. */
+/**
+ * The most field orders that `FieldOrders` remembers. The limit is needed because keys may be maps that each have
+ * different names.
+ */
 const ordersMax = 64;
 
 /** A JSON value, encoded as strings that sort as the value does. */
 export interface SortedValue {
   /**
-   * For an object, the sortable encoding of each field, in the order of `shape.names`. For any other value, a single item: the sortable encoding of that value.
+   * For an object, the sortable encoding of each field, in the order of `shape.names`. For any other value, a single
+   * item: the sortable encoding of that value.
    */
   readonly parts: readonly string[];
-  /** The object's field names, in the order in which the fields are compared. It is undefined if the value is not an object. */
+  /**
+   * The object's field names, in the order in which the fields are compared. It is undefined if the value is not an
+   * object.
+   */
   readonly shape: Shape | undefined;
 }
 
@@ -47,23 +58,29 @@ export interface Shape {
 }
 
 /**
- * Learns from the table's keys the order in which to compare fields. If keys have the same fields in different orders, the fields are sorted by
- * name, so that all nodes arrive at the same order.
+ * Learns from the table's keys the order in which to compare fields. If keys have the same fields in different orders,
+ * the fields are sorted by name, so that all nodes arrive at the same order.
  */
 export class FieldOrders {
-  /** Counts the changes to the order of fields. After a change, keys that were encoded for sorting must be encoded again. */
+  /**
+   * Counts the changes to the order of fields. After a change, keys that were encoded for sorting must be encoded
+   * again.
+   */
   version = 0;
   /** Each order of fields that has been seen in a key. The map's key is made from the field names in that order. */
   readonly #learned = new Map<string, readonly string[]>();
-  /** For each set of field names seen in keys, the order in which those fields are compared. The map's key is made from the sorted names. */
+  /**
+   * For each set of field names seen in keys, the order in which those fields are compared. The map's key is made from
+   * the sorted names.
+   */
   readonly #shapes = new Map<string, Shape>();
 
   /** Caches the last result of `shapeOfOne`, because the keys of a table usually all have the same field. */
   #single: Shape | undefined;
 
   /**
-   * Each order of field names that has been seen in a key, such as `['region', 'id']`. Another node can pass these lists to its own `learn` to sort keys in the
-   * same way.
+   * Each order of field names that has been seen in a key, such as `['region', 'id']`. Another node can pass these
+   * lists to its own `learn` to sort keys in the same way.
    */
   get all(): readonly (readonly string[])[] {
     return [...this.#learned.values()];
@@ -78,8 +95,9 @@ export class FieldOrders {
   }
 
   /**
-   * Records the order in which a stored key lists its fields. Keys with these fields are then sorted field by field, in that order. If another key has listed
-   * the same fields in a different order, the fields are taken in alphabetical order from now on.
+   * Records the order in which a stored key lists its fields. Keys with these fields are then sorted field by field, in
+   * that order. If another key has listed the same fields in a different order, the fields are taken in alphabetical
+   * order from now on.
    */
   learn(names: readonly string[]): void {
     if (this.#learned.size >= ordersMax || this.#learned.has(nameOf(names))) return;
@@ -97,8 +115,8 @@ export class FieldOrders {
   }
 
   /**
-   * Returns the `Shape` (the field names and their hash) of a key whose only field is `name`. It is a fast path, because most keys have one field. Set `learns`
-   * for a stored key, to record that the table has keys with this field.
+   * Returns the `Shape` (the field names and their hash) of a key whose only field is `name`. It is a fast path,
+   * because most keys have one field. Set `learns` for a stored key, to record that the table has keys with this field.
    */
   shapeOfOne(name: string, learns: boolean): Shape {
     if (this.#single?.names[0] === name) return this.#single;
@@ -116,8 +134,8 @@ export class FieldOrders {
 }
 
 /**
- * Encodes a whole key as one string that sorts as the key does. `42` and `{"id":42}` get different strings that sort next to each other. No key's string is a
- * prefix of another's.
+ * Encodes a whole key as one string that sorts as the key does. `42` and `{"id":42}` get different strings that sort
+ * next to each other. No key's string is a prefix of another's.
  */
 export function keySortText({ parts, shape }: SortedValue): string {
   return (
@@ -126,10 +144,12 @@ export function keySortText({ parts, shape }: SortedValue): string {
 }
 
 /**
- * Encodes valid JSON as strings that sort as the value does: one for each field of an object, or a single one for any other value. Objects sort field by field,
- * in the order that `orders` has learned. Set `learns` only for a stored key, so that keys in requests cannot change that order.
+ * Encodes valid JSON as strings that sort as the value does: one for each field of an object, or a single one for any
+ * other value. Objects sort field by field, in the order that `orders` has learned. Set `learns` only for a stored key,
+ * so that keys in requests cannot change that order.
  *
- * Throws if a name occurs twice, a string has half of a surrogate pair, a number has an exponent of more than four digits, or the value is nested too deep.
+ * Throws if a name occurs twice, a string has half of a surrogate pair, a number has an exponent of more than four
+ * digits, or the value is nested too deep.
  */
 export function sortedValue(json: string, orders: FieldOrders, learns: boolean): SortedValue {
   const only = oneInteger.exec(json);
@@ -170,7 +190,10 @@ export function integerText(digits: string): string {
   return digitsText(digits, digits.length, 0);
 }
 
-/** Keys are encoded as strings for sorting. The string of a key that cannot be decoded begins with this character, so that it sorts after all decoded keys. */
+/**
+ * Keys are encoded as strings for sorting. The string of a key that cannot be decoded begins with this character, so
+ * that it sorts after all decoded keys.
+ */
 export const bytesTag = '\xff';
 
 export function bytesSortText(bytes: Buffer): string {
@@ -191,8 +214,8 @@ export function closed(bytes: string): string {
 }
 
 /**
- * Encodes a decimal number as a string that sorts in numeric order. Throws if the exponent is beyond ±32,767. With `clamps`, such a number counts as 1e32000 or
- * 1e-32000 instead, which is beyond any number that a filter may have.
+ * Encodes a decimal number as a string that sorts in numeric order. Throws if the exponent is beyond ±32,767. With
+ * `clamps`, such a number counts as 1e32000 or 1e-32000 instead, which is beyond any number that a filter may have.
  */
 export function numberText(number: string, clamps = false): string {
   if (number === '0') return tags.zero;
@@ -204,8 +227,8 @@ export function numberText(number: string, clamps = false): string {
 }
 
 /**
- * Encodes the number in `bytes[start, end)` as a string that sorts in numeric order. Returns undefined if the number is too long, or has anything other than
- * digits, a minus sign and a point.
+ * Encodes the number in `bytes[start, end)` as a string that sorts in numeric order. Returns undefined if the number is
+ * too long, or has anything other than digits, a minus sign and a point.
  */
 export function plainNumberText(bytes: Buffer, start: number, end: number): string | undefined {
   const length = writePlainNumber(bytes, start, end, numberBytes, 0);
@@ -213,8 +236,9 @@ export function plainNumberText(bytes: Buffer, start: number, end: number): stri
 }
 
 /**
- * Encodes the number in `bytes[start, end)` as bytes that sort in numeric order. Writes them into `to`, and returns the position after them. Returns -1 if the
- * number is too long, or has anything other than digits, a minus sign and a point.
+ * Encodes the number in `bytes[start, end)` as bytes that sort in numeric order. Writes them into `to`, and returns the
+ * position after them. Returns -1 if the number is too long, or has anything other than digits, a minus sign and a
+ * point.
  */
 export function writePlainNumber(bytes: Buffer, start: number, end: number, to: Buffer, toStart: number): number {
   if (end - start > plainNumberBytesMax) return -1;
@@ -255,8 +279,9 @@ export function shortText(bytes: Buffer, start: number, end: number): string {
 }
 
 /**
- * Encodes a non-zero number as a string that sorts in numeric order: its sign, its power of ten, and then one byte for each pair of digits, without trailing
- * zeros. `mask` is 0xff for a negative number. That inverts the bytes, so that larger magnitudes sort first.
+ * Encodes a non-zero number as a string that sorts in numeric order: its sign, its power of ten, and then one byte for
+ * each pair of digits, without trailing zeros. `mask` is 0xff for a negative number. That inverts the bytes, so that
+ * larger magnitudes sort first.
  */
 function digitsText(digits: string, exponent: number, mask: number): string {
   if (Math.abs(exponent) > exponentMax) throw new RangeError('a number is too large or too small');

@@ -13,20 +13,29 @@ interface Use {
 /** The fingerprint of a schema that does not exist or cannot be used. */
 const none = 'none';
 const formatVersion = 1;
-/** The first wait before a missing schema is requested again, since a replica of the registry may lag. The wait then doubles, up to `waitMsMax`. */
+/**
+ * The first wait before a missing schema is requested again, since a replica of the registry may lag. The wait then
+ * doubles, up to `waitMsMax`.
+ */
 const retryMs = 5_000;
-/** The most missing schemas to track. The limit is needed because binary values may each look like a different schema id by chance. */
+/**
+ * The most missing schemas to track. The limit is needed because binary values may each look like a different schema id
+ * by chance.
+ */
 const missingMax = 1_000;
 /** The most schemas that one round of `follow` asks for, because a registry may limit the rate of requests. */
 const askedAtOnceMax = 20;
 
 /**
- * Tracks the schemas that were used to decode one table's keys or values. If the registry later gives a different answer for one of them, all derived
- * data, such as an index, is out of date.
+ * Tracks the schemas that were used to decode one table's keys or values. If the registry later gives a different
+ * answer for one of them, all derived data, such as an index, is out of date.
  */
 export class UsedSchemas {
   readonly #registry: SchemaRegistry;
-  /** The schemas that were needed to decode the table's keys or values. The map's key is the schema's URL path in the registry. */
+  /**
+   * The schemas that were needed to decode the table's keys or values. The map's key is the schema's URL path in the
+   * registry.
+   */
   readonly #uses = new Map<string, Use>();
   /** The URL paths of schemas that were needed for decoding before the registry had answered for them. */
   readonly #unanswered = new Set<string>();
@@ -36,19 +45,28 @@ export class UsedSchemas {
     this.#registry = registry;
   }
 
-  /** Whether some keys or values could not be decoded, and the registry has still not answered the request for their schema. */
+  /**
+   * Whether some keys or values could not be decoded, and the registry has still not answered the request for their
+   * schema.
+   */
   get lacksSome(): boolean {
     return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
 
-  /** Returns the cached answer for a URL path of the registry, without sending a request, and records that the table uses this schema. */
+  /**
+   * Returns the cached answer for a URL path of the registry, without sending a request, and records that the table
+   * uses this schema.
+   */
   known(path: string): Answer {
     const answer = this.#registry.known(path);
     if (!this.#uses.has(path)) this.#note(path, fingerprintOf(path, answer));
     return answer;
   }
 
-  /** Calls the listener as soon as the registry gives another answer for a used schema. Changes are noticed only while `follow` runs. */
+  /**
+   * Calls the listener as soon as the registry gives another answer for a used schema. Changes are noticed only while
+   * `follow` runs.
+   */
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
   }
@@ -73,8 +91,9 @@ export class UsedSchemas {
         use.askedAtMs = clock.monotonicMs();
         use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
         await registry.refresh(path);
-        // Tell the table if the registry now has a different schema at this path than the one with which its rows were decoded. The cache's listener usually
-        // does that. But it misses a schema that was replaced in the cache before this polling began.
+        // Tell the table if the registry now has a different schema at this path than the one with which its rows were
+        // decoded. The cache's listener usually does that. But it misses a schema that was replaced in the cache before
+        // this polling began.
         this.#compare(path);
       }
     }
@@ -87,8 +106,9 @@ export class UsedSchemas {
   }
 
   /**
-   * Checks whether saved data is still valid: whether the schemas that `toText` listed in `text` are unchanged in the registry. If so, it tracks them as
-   * used and returns true. A schema that cannot be fetched counts as unchanged, and `follow` checks it later. With `needsAll`, it counts as changed.
+   * Checks whether saved data is still valid: whether the schemas that `toText` listed in `text` are unchanged in the
+   * registry. If so, it tracks them as used and returns true. A schema that cannot be fetched counts as unchanged, and
+   * `follow` checks it later. With `needsAll`, it counts as changed.
    */
   async adopt(text: string, needsAll = false): Promise<boolean> {
     const registry = this.#registry;
@@ -96,8 +116,9 @@ export class UsedSchemas {
     if (version !== formatVersion || apicurioId !== registry.apicurioId) return false;
     const saved = Object.entries(fingerprints);
     for (const [path] of saved) await registry.find(path);
-    if (saved.some(([path, then]) => (fingerprintOf(path, registry.known(path)) ?? (needsAll ? '' : then)) !== then))
+    if (saved.some(([path, then]) => (fingerprintOf(path, registry.known(path)) ?? (needsAll ? '' : then)) !== then)) {
       return false;
+    }
     for (const [path, then] of saved) this.#note(path, then);
     return true;
   }
@@ -126,18 +147,22 @@ interface Saved {
   readonly fingerprints?: Readonly<Record<string, string>>;
 }
 
-/** Returns the fingerprint of the registry's answer, or undefined if there is no answer yet. Answers with the same fingerprint decode bytes alike. */
+/**
+ * Returns the fingerprint of the registry's answer, or undefined if there is no answer yet. Answers with the same
+ * fingerprint decode bytes alike.
+ */
 function fingerprintOf(path: string, answer: Answer): string | undefined {
   if (!('codec' in answer)) return answer.isFinal ? none : undefined;
-  // Snapshots store these fingerprints, and data whose fingerprint differs is derived again. Earlier releases could not read Protobuf values that name no
-  // schema id, and left them out of rows and indexes. Appending " unframed" changes the fingerprint, so that data saved by those releases is not reused.
+  // Snapshots store these fingerprints, and data whose fingerprint differs is derived again. Earlier releases could not
+  // read Protobuf values that name no schema id, and left them out of rows and indexes. Appending " unframed" changes
+  // the fingerprint, so that data saved by those releases is not reused.
   const isForUnframed = answer.type === 'PROTOBUF' && subjectOfLatest(path) !== undefined;
   return isForUnframed ? `${answer.fingerprint} unframed` : answer.fingerprint;
 }
 
 /**
- * Returns the longest wait between two checks of a schema. A subject's latest schema is checked often. A schema id is checked rarely, because it gets another
- * schema only if the registry is set up again.
+ * Returns the longest wait between two checks of a schema. A subject's latest schema is checked often. A schema id is
+ * checked rarely, because it gets another schema only if the registry is set up again.
  */
 function waitMsMax(path: string): number {
   return subjectOfLatest(path) === undefined ? missingMs : latestMs;

@@ -37,14 +37,26 @@ export { createWithAllowedConfigs, leftOutText } from './create-topic.ts';
 export const defaultMaxMessageBytes = 1_048_588;
 const topicResource = 2;
 const configNames = [
-  ...['cleanup.policy', 'delete.retention.ms', 'max.message.bytes', 'min.insync.replicas'],
-  ...['min.compaction.lag.ms', 'max.compaction.lag.ms', 'retention.ms', 'retention.bytes'],
+  'cleanup.policy',
+  'delete.retention.ms',
+  'max.message.bytes',
+  'min.insync.replicas',
+  'min.compaction.lag.ms',
+  'max.compaction.lag.ms',
+  'retention.ms',
+  'retention.bytes',
 ];
 const { earliest, latest } = places;
 const deleteWithinMs = 8_000;
-/** How long a failed request is retried. This is long enough for a leader election, and for all brokers to learn its result. */
+/**
+ * How long a failed request is retried. This is long enough for a leader election, and for all brokers to learn its
+ * result.
+ */
 const retryWithinMs = 8_000;
-/** How long to wait for the replicas to say which broker leads. After that, the check of the leaders fails with a timeout. */
+/**
+ * How long to wait for the replicas to say which broker leads. After that, the check of the leaders fails with a
+ * timeout.
+ */
 const confirmWithinMs = 2_000;
 
 export interface TopicAdminOptions {
@@ -53,10 +65,15 @@ export interface TopicAdminOptions {
   readonly clock: Clock;
 }
 
-/** Describes and creates one topic, and looks up its offsets and single records. Methods reject with the error codes that `Log` lists. */
+/**
+ * Describes and creates one topic, and looks up its offsets and single records. Methods reject with the error codes
+ * that `Log` lists.
+ */
 export class TopicAdmin {
   readonly #options: TopicAdminOptions;
-  /** The requests for the ends of partitions, by isolation level and partition. Concurrent callers share these requests. */
+  /**
+   * The requests for the ends of partitions, by isolation level and partition. Concurrent callers share these requests.
+   */
   readonly #freshEnds = new Map<string, FreshAnswer<readonly (number | undefined)[]>>();
   /** The requests that ask one broker for the topic's metadata, by node id. Concurrent callers share these requests. */
   readonly #metadataByBroker = new Map<number, FreshAnswer<TopicMetadata>>();
@@ -122,7 +139,8 @@ export class TopicAdmin {
         this.#offsets(partitions, latest, readUncommitted),
       ]);
       return partitions.map(({ partition }) => {
-        const [end, highWatermark] = [ends.get(partition)!, highWatermarks.get(partition)!];
+        const end = ends.get(partition)!;
+        const highWatermark = highWatermarks.get(partition)!;
         return { partition, earliest: starts.get(partition)!, end, ...(highWatermark > end && { highWatermark }) };
       });
     });
@@ -176,8 +194,9 @@ export class TopicAdmin {
   }
 
   /**
-   * Returns the partition's high watermark, as its leader alone reports it. `highWatermark` also asks the other replicas whether that broker is still the
-   * leader. This method skips that check, so that a write can proceed while those replicas are down.
+   * Returns the partition's high watermark, as its leader alone reports it. `highWatermark` also asks the other
+   * replicas whether that broker is still the leader. This method skips that check, so that a write can proceed while
+   * those replicas are down.
    */
   leaderHighWatermark(partition: number): Promise<number> {
     const { brokers, topic } = this.#options;
@@ -215,7 +234,8 @@ export class TopicAdmin {
       const stretch = await this.#retry('read', () => readStretch(brokers, topic, request, { bytesMax, isolation }));
       if (stretch !== undefined) next = stretch.next;
       else {
-        // The offset does not exist. If Kafka has deleted it, continue at the partition's start. Otherwise, the topic was truncated, so stop.
+        // The offset does not exist. If Kafka has deleted it, continue at the partition's start. Otherwise, the topic
+        // was truncated, so stop.
         const start = (await this.ends())[partition]?.earliest ?? 0;
         next = start > next ? start : to;
       }
@@ -234,8 +254,9 @@ export class TopicAdmin {
     return this.#retry('find the offset of a time in', async () => {
       const asked = (await this.#partitions()).filter(({ partition }) => timesMs[partition] !== undefined);
       if (asked.at(-1)?.partition !== last) throw new BitacoraError('log_unavailable', `there is no partition ${last}`);
-      // A partition without a record at or after its timestamp gets its end as the result. Fetch the ends before searching by timestamp. In the opposite order,
-      // a record could arrive between the two requests, and the caller would skip it.
+      // A partition without a record at or after its timestamp gets its end as the result. Fetch the ends before
+      // searching by timestamp. In the opposite order, a record could arrive between the two requests, and the caller
+      // would skip it.
       const ends = await this.#offsets(asked, latest);
       const offsets = await this.#offsets(asked, (partition) => timesMs[partition]!);
       return Array.from(timesMs, (_, partition) => {
@@ -278,8 +299,8 @@ export class TopicAdmin {
   }
 
   /**
-   * Asks the replicas to confirm the leaders of the partitions in `led`, because a frozen or disconnected leader may not know that it was replaced.
-   * Returns the topic's current number of partitions, which may have grown.
+   * Asks the replicas to confirm the leaders of the partitions in `led`, because a frozen or disconnected leader may
+   * not know that it was replaced. Returns the topic's current number of partitions, which may have grown.
    */
   #confirmLeaders({ topicId, partitions }: TopicMetadata, led: readonly PartitionMetadata[]): Promise<number> {
     const { clock } = this.#options;
@@ -304,9 +325,11 @@ export class TopicAdmin {
           return view === undefined ? [] : [[nodeId, view] as const];
         });
         const verdict = checkLeader(known, new Map(told), this.#minInsyncReplicas);
-        if (verdict === 'deposed')
+        if (verdict === 'deposed') {
           fail('NOT_LEADER_OR_FOLLOWER', `broker ${leader} no longer leads partition ${partition}`);
-        else if (verdict === 'undecided' && !others.some((nodeId) => waiting.has(nodeId))) giveUp();
+        } else if (verdict === 'undecided' && !others.some((nodeId) => waiting.has(nodeId))) {
+          giveUp();
+        }
         return verdict !== 'confirmed';
       };
       const look = (nodeId: number, metadata: TopicMetadata | undefined): void => {
@@ -350,8 +373,9 @@ export class TopicAdmin {
       try {
         return await attempt();
       } catch (error) {
-        if (!isRetriable(error) || clock.monotonicMs() >= deadlineMs)
+        if (!isRetriable(error) || clock.monotonicMs() >= deadlineMs) {
           throw asLogError(error, `${what} topic "${topic}"`);
+        }
       }
       await pause(clock, backoff.nextMs());
     }
@@ -373,7 +397,10 @@ export class TopicAdmin {
     return existing(await brokers.metadata(topic)).partitions;
   }
 
-  /** Returns each partition's first offset at or after `timestamp`, or -1 if it has no such record. Rejects unless every leader answers. */
+  /**
+   * Returns each partition's first offset at or after `timestamp`, or -1 if it has no such record. Rejects unless every
+   * leader answers.
+   */
   #offsets(
     partitions: readonly PartitionMetadata[],
     timestamp: OffsetsQuestion['timestamp'],

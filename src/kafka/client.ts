@@ -49,8 +49,8 @@ export interface KafkaClientOptions {
   /** If true, the client sends no request that could change Kafka. */
   readonly isReadOnly?: boolean;
   /**
-   * The suffix of a consumer group's name. If it is set, the process commits its positions to the group `TOPIC-groupSuffix`, so that Kafka's tools
-   * show its lag.
+   * The suffix of a consumer group's name. If it is set, the process commits its positions to the group
+   * `TOPIC-groupSuffix`, so that Kafka's tools show its lag.
    */
   readonly groupSuffix?: string | undefined;
   readonly writeTimeoutMs: number;
@@ -62,7 +62,10 @@ export interface KafkaClientOptions {
 export interface TopicOptions {
   /** Counts the topic's reads and writes. */
   readonly metrics?: Metrics;
-  /** Whether to read from the leaders even if a rack is configured. Set this for a small topic whose records must not be delayed by a follower. */
+  /**
+   * Whether to read from the leaders even if a rack is configured. Set this for a small topic whose records must not be
+   * delayed by a follower.
+   */
   readonly readsFromLeaders?: boolean;
 }
 
@@ -78,7 +81,10 @@ export interface CompactedTopic {
 const queueBytesMax = 64 * 1024 * 1024;
 const batchRecordsMax = 10_000;
 
-/** The process's Kafka client. All topics share its connections. Requests that would block others get separate connections: see `Purpose`. */
+/**
+ * The process's Kafka client. All topics share its connections. Requests that would block others get separate
+ * connections: see `Purpose`.
+ */
 export class KafkaClient implements Service {
   readonly name = 'Kafka client';
   readonly #options: KafkaClientOptions;
@@ -106,7 +112,10 @@ export class KafkaClient implements Service {
     return topics.flatMap(({ name }) => name ?? []);
   }
 
-  /** Lists the size and kind of all topics that this client may see, or of the topic `only`. Rejects with `log_unavailable` or `log_rejected`. */
+  /**
+   * Lists the size and kind of all topics that this client may see, or of the topic `only`. Rejects with
+   * `log_unavailable` or `log_rejected`.
+   */
   listTopics(only?: string): Promise<ListedTopic[]> {
     return listTopics(this.#brokers, only);
   }
@@ -121,7 +130,10 @@ export class KafkaClient implements Service {
     return { description, values, deletedMs };
   }
 
-  /** Reads a few of a topic's newest records, and writes nothing to Kafka. Returns undefined if the topic does not exist. */
+  /**
+   * Reads a few of a topic's newest records, and writes nothing to Kafka. Returns undefined if the topic does not
+   * exist.
+   */
   sample(topic: string, signal?: AbortSignal): Promise<TopicSample | undefined> {
     const { clock, logger } = this.#options;
     return newestRecords({ brokers: this.#brokers, topic, clock, logger, signal });
@@ -133,12 +145,17 @@ export class KafkaClient implements Service {
     return ends.reduce((sum, { end, highWatermark = end }) => sum + highWatermark - end, 0);
   }
 
-  /** Deletes the oldest records of a topic. `before` maps each partition to the offset of the first record that stays. */
+  /**
+   * Deletes the oldest records of a topic. `before` maps each partition to the offset of the first record that stays.
+   */
   deleteRecords(topic: string, before: ReadonlyMap<number, number>): Promise<void> {
     return new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).deleteRecords(before);
   }
 
-  /** Returns a writer that commits output records and the consumer group's position in one transaction. See `TransactionalWriterOptions`. */
+  /**
+   * Returns a writer that commits output records and the consumer group's position in one transaction. See
+   * `TransactionalWriterOptions`.
+   */
   transactionalWriter(transactionalId: string, groupId: string): TransactionalWriter {
     const { clock, writeTimeoutMs: requestTimeoutMs } = this.#options;
     const { compression } = this.#options.connection;

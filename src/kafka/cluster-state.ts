@@ -10,7 +10,10 @@ export interface BrokerState {
   readonly id: number;
   /** The broker's `host:port`, or undefined if Kafka does not report it. */
   readonly address: string | undefined;
-  /** The state is `silent` if the broker did not respond in time or the connection failed. It is `away` if Kafka does not list the broker as running. */
+  /**
+   * The state is `silent` if the broker did not respond in time or the connection failed. It is `away` if Kafka does
+   * not list the broker as running.
+   */
   readonly state: 'responding' | 'silent' | 'away';
   /** Why the connection to the broker failed. It is absent if the connection succeeded or only took too long. */
   readonly fault?: string;
@@ -34,7 +37,9 @@ export interface PartitionState {
   readonly leader: number | undefined;
   readonly replicas: readonly number[];
   readonly inSync: readonly number[];
-  /** How many replicas must be in sync for a write. It is looked up only for topics with a replica that is out of sync. */
+  /**
+   * How many replicas must be in sync for a write. It is looked up only for topics with a replica that is out of sync.
+   */
   readonly minInSync: number | undefined;
 }
 
@@ -54,10 +59,16 @@ const metadataTopic = '__cluster_metadata';
 const unpackedBytesMax = 16 * 1024 * 1024;
 const topicResource = 2;
 
-/** A controller counts as silent after this long without a fetch. A healthy one fetches from the leader at least twice a second. */
+/**
+ * A controller counts as silent after this long without a fetch. A healthy one fetches from the leader at least twice a
+ * second.
+ */
 const controllerSilentMs = 5_000;
 
-/** Returns the state of all brokers and partitions. A broker that takes longer than `patienceMs` counts as silent. Rejects if no broker responds. */
+/**
+ * Returns the state of all brokers and partitions. A broker that takes longer than `patienceMs` counts as silent.
+ * Rejects if no broker responds.
+ */
 export async function clusterState(brokers: Brokers, patienceMs: number): Promise<ClusterState> {
   const inTime = <T>(answer: Promise<T>): Promise<T | undefined> =>
     unlessAborted(answer, AbortSignal.timeout(patienceMs));
@@ -100,8 +111,9 @@ export async function clusterState(brokers: Brokers, patienceMs: number): Promis
 }
 
 /**
- * Returns the state of the controllers, or undefined if this user may not ask for it. Rejects if no controller leads. A broker forwards this request
- * to a controller, and the connection is blocked until the controller answers. So pass a `brokers` object that is used for nothing else.
+ * Returns the state of the controllers, or undefined if this user may not ask for it. Rejects if no controller leads. A
+ * broker forwards this request to a controller, and the connection is blocked until the controller answers. So pass a
+ * `brokers` object that is used for nothing else.
  */
 export async function controllerStates(brokers: Brokers): Promise<readonly ControllerState[] | undefined> {
   const question = { topics: [{ topicName: metadataTopic, partitions: [{ partitionIndex: 0 }] }] };
@@ -112,8 +124,9 @@ export async function controllerStates(brokers: Brokers): Promise<readonly Contr
   const quorum = topics[0]?.partitions[0];
   const leader = quorum?.currentVoters.find(({ replicaId }) => replicaId === quorum.leaderId);
   if (quorum === undefined || leader === undefined) throw kafkaErrorOf(errorCode || (quorum?.errorCode ?? -1), '');
-  // The leader reports its current time as its own `lastFetchTimestamp`. Use that time to measure the clock difference, and to find controllers that have not
-  // fetched lately. The embedded broker reports negative timestamps, and then neither is measured.
+  // The leader reports its current time as its own `lastFetchTimestamp`. Use that time to measure the clock difference,
+  // and to find controllers that have not fetched lately. The embedded broker reports negative timestamps, and then
+  // neither is measured.
   const shownMs = leader.lastFetchTimestamp;
   const clockAheadMs = shownMs < 0 ? 0 : clockAhead([shownMs, shownMs], [askedAtMs, answeredAtMs]);
   const silentSince = leader.lastFetchTimestamp < 0 ? -1 : leader.lastFetchTimestamp - controllerSilentMs;
@@ -137,7 +150,10 @@ async function minInSyncReplicas(brokers: Brokers, topics: readonly string[]): P
   return new Map(results.map(({ resourceName, configs }) => [resourceName, Number(configs[0]?.value ?? 1)]));
 }
 
-/** Reads a small compacted topic with one partition to its end, and returns the last value of each key. Calls `onDeleted` for each tombstone. */
+/**
+ * Reads a small compacted topic with one partition to its end, and returns the last value of each key. Calls
+ * `onDeleted` for each tombstone.
+ */
 export async function lastValues(
   brokers: Brokers,
   topic: string,
@@ -153,7 +169,8 @@ export async function lastValues(
       const starts = await listOffsets(brokers, { topic, partitions: [led], timestamp: places.earliest });
       const start = starts.get(led.partition)!;
       if (start <= offset) throw new KafkaError('OFFSET_OUT_OF_RANGE', `topic "${topic}"`);
-      [offset, end] = [start, start + 1];
+      offset = start;
+      end = start + 1;
       continue;
     }
     const { bytes: records, found } = fetched;
@@ -176,7 +193,8 @@ export async function lastValues(
       );
     }
     if (found.count === 0) break;
-    [offset, end] = [found.nextOffset, fetched.end];
+    offset = found.nextOffset;
+    end = fetched.end;
   }
   return values;
 }

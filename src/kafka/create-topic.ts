@@ -7,7 +7,10 @@ export type TopicConfig = readonly [name: string, value: string];
 
 /** Sends CreateTopics requests for one topic, and interprets their errors. */
 export interface TopicCreator {
-  /** Creates the topic. Resolves with true, or with false if the topic exists already. With `validateOnly`, Kafka only checks the request. */
+  /**
+   * Creates the topic. Resolves with true, or with false if the topic exists already. With `validateOnly`, Kafka only
+   * checks the request.
+   */
   create(configs: readonly TopicConfig[], validateOnly: boolean): Promise<boolean>;
   /** Returns the name of the error with which Kafka answered, or undefined if Kafka did not answer. */
   answerOf(error: unknown): string | undefined;
@@ -26,8 +29,8 @@ const replicasWanted = 3;
 const createWithinMs = 8_000;
 
 /**
- * Creates a topic with `configs`, leaving out the settings that Kafka refuses. Settings that decide which records Kafka removes are never left out:
- * if Kafka refuses one of those, the creation fails.
+ * Creates a topic with `configs`, leaving out the settings that Kafka refuses. Settings that decide which records Kafka
+ * removes are never left out: if Kafka refuses one of those, the creation fails.
  */
 export async function createWithAllowedConfigs(
   configs: readonly TopicConfig[],
@@ -43,8 +46,9 @@ export async function createWithAllowedConfigs(
   let outcome = await attempt(configs, false);
   if (outcome === 'refused') {
     allowed = required;
-    // Add the optional settings to `allowed` one at a time, and keep each that Kafka accepts. Repeat until a whole pass adds none. One pass is not enough: if
-    // the brokers' policy demands setting B, then setting A is refused until B has been added.
+    // Add the optional settings to `allowed` one at a time, and keep each that Kafka accepts. Repeat until a whole pass
+    // adds none. One pass is not enough: if the brokers' policy demands setting B, then setting A is refused until B
+    // has been added.
     for (let before = -1; before !== allowed.length; ) {
       before = allowed.length;
       for (const config of configs.filter((each) => !allowed.includes(each))) {
@@ -60,7 +64,10 @@ export async function createWithAllowedConfigs(
   return { isCreated: outcome, leftOut: outcome ? configs.filter((each) => !allowed.includes(each)) : [] };
 }
 
-/** Returns a message for users that lists the settings that Kafka refused for a new topic. Returns undefined if Kafka refused none. */
+/**
+ * Returns a message for users that lists the settings that Kafka refused for a new topic. Returns undefined if Kafka
+ * refused none.
+ */
 export function leftOutText(topic: string, { leftOut }: Creation): string | undefined {
   if (leftOut.length === 0) return undefined;
   const settings = leftOut.map(([name, value]) => `${name}=${value}`).join(', ');
@@ -74,7 +81,9 @@ function requiredAmong(configs: readonly TopicConfig[]): readonly TopicConfig[] 
   return configs.filter(([name]) => names.includes(name));
 }
 
-/** Creates a topic with three replicas, or with fewer if the cluster has fewer brokers. Brokers that are down count too. */
+/**
+ * Creates a topic with three replicas, or with fewer if the cluster has fewer brokers. Brokers that are down count too.
+ */
 export async function createTopic(brokers: Brokers, topic: string, settings: TopicSettings): Promise<Creation> {
   const { brokers: running, controller } = await brokers.metadata(topic);
   const known = running >= replicasWanted ? replicasWanted : Math.min(replicasWanted, await countBrokers(brokers));
@@ -92,7 +101,8 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
       answerOf,
     });
   try {
-    // If only two brokers are known, a third is most likely restarting, so try three replicas first. A KRaft controller assigns one even to a stopped broker.
+    // If only two brokers are known, a third is most likely restarting, so try three replicas first. A KRaft controller
+    // assigns one even to a stopped broker.
     if (known === 2) return await createWith(replicasWanted);
   } catch (error) {
     const answer = answerOf(error);
@@ -105,7 +115,10 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
   });
 }
 
-/** Counts all brokers. The metadata lists only running brokers, but the replicas of topics also name brokers that are down. */
+/**
+ * Counts all brokers. The metadata lists only running brokers, but the replicas of topics also name brokers that are
+ * down.
+ */
 async function countBrokers(brokers: Brokers): Promise<number> {
   const cluster = await brokers.allTopics();
   const replicas = cluster.topics.flatMap(({ partitions }) => partitions.flatMap(({ replicaNodes }) => replicaNodes));
@@ -131,8 +144,8 @@ function configsOf(settings: TopicSettings, replicationFactor: number): readonly
 }
 
 /**
- * Returns topic settings that make Kafka compact soon. Kafka never compacts the active segment, so these settings close it by size, or within an hour.
- * They also start compaction when a tenth of the log is uncompacted, instead of half.
+ * Returns topic settings that make Kafka compact soon. Kafka never compacts the active segment, so these settings close
+ * it by size, or within an hour. They also start compaction when a tenth of the log is uncompacted, instead of half.
  */
 function compactedSoon(uncompactedBytesMax: number): Record<string, number> {
   return { 'segment.bytes': uncompactedBytesMax, 'segment.ms': 3_600_000, 'min.cleanable.dirty.ratio': 0.1 };

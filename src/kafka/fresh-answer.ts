@@ -1,6 +1,6 @@
 /**
- * Shares one request among many callers, without giving any of them a stale answer. Each caller gets the answer to a request that was sent after its
- * call. Callers that arrive while a request is in flight wait and share the next one.
+ * Shares one request among many callers, without giving any of them a stale answer. Each caller gets the answer to a
+ * request that was sent after its call. Callers that arrive while a request is in flight wait and share the next one.
  */
 export class FreshAnswer<T> {
   readonly #ask: () => Promise<T>;

@@ -1,6 +1,7 @@
 /**
- * This file lists and describes Kafka's groups. Each type of group has its own describe request, and a request of the wrong type answers that the group does
- * not exist. That answer therefore proves nothing. A group counts as unused only if Kafka reports it as empty, or if it is missing from the list of all groups.
+ * This file lists and describes Kafka's groups. Each type of group has its own describe request, and a request of the
+ * wrong type answers that the group does not exist. That answer therefore proves nothing. A group counts as unused only
+ * if Kafka reports it as empty, or if it is missing from the list of all groups.
  */
 
 import { apis } from './connection/apis.ts';
@@ -20,13 +21,19 @@ export interface GroupMember {
 
 export interface Group {
   readonly group: string;
-  /** The group's type. It is `consumer` for both classic and KIP-848 consumer groups. Kafka Connect, share groups and others have their own types. */
+  /**
+   * The group's type. It is `consumer` for both classic and KIP-848 consumer groups. Kafka Connect, share groups and
+   * others have their own types.
+   */
   readonly type: string;
   /** The group's state, or undefined if Kafka does not report it. */
   readonly state: string | undefined;
   /** The name of the assignor. */
   readonly protocol: string | undefined;
-  /** The group's members, or undefined if this client cannot list them for this type of group. Undefined does not mean that the group is empty. */
+  /**
+   * The group's members, or undefined if this client cannot list them for this type of group. Undefined does not mean
+   * that the group is empty.
+   */
   readonly members: readonly GroupMember[] | undefined;
 }
 
@@ -40,7 +47,10 @@ const { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } = kafkaErrors;
 const groupsPerRequest = 1_000;
 /** Requests are retried for this long, because a broker that has just become a coordinator loads its groups first. */
 const readyWithinMs = 10_000;
-/** The first version of ListGroups that lists states. Older brokers have only classic groups, and may demand a right on the cluster to list them. */
+/**
+ * The first version of ListGroups that lists states. Older brokers have only classic groups, and may demand a right on
+ * the cluster to list them.
+ */
 const listGroupsVersionMin = 4;
 const noGeneration = -1;
 const refusalsOfOutsiders = ['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS', 'FENCED_INSTANCE_ID'];
@@ -67,7 +77,10 @@ export function findGroup(brokers: Brokers, name: string): Promise<Group | undef
   });
 }
 
-/** Commits a group's positions without joining the group. Kafka refuses such a commit while the group has members: see `refusalOf`. */
+/**
+ * Commits a group's positions without joining the group. Kafka refuses such a commit while the group has members: see
+ * `refusalOf`.
+ */
 export function commitPositions(brokers: Brokers, groupId: string, positions: readonly GroupPosition[]): Promise<void> {
   const topics = [...new Set(positions.map(({ topic }) => topic))].map((name) => ({
     name,
@@ -77,9 +90,11 @@ export function commitPositions(brokers: Brokers, groupId: string, positions: re
   }));
   return coordinatorOf(brokers, groupId).ask(async (connection) => {
     const request = { groupId, generationIdOrMemberEpoch: noGeneration, memberId: '', topics };
-    for (const { name, partitions } of (await connection.request(apis.offsetCommit, request)).topics)
-      for (const { partitionIndex, errorCode } of partitions)
+    for (const { name, partitions } of (await connection.request(apis.offsetCommit, request)).topics) {
+      for (const { partitionIndex, errorCode } of partitions) {
         check(errorCode, `partition ${partitionIndex} of ${name}`);
+      }
+    }
   });
 }
 
@@ -111,7 +126,10 @@ async function listed(connection: BrokerConnection): Promise<Map<string, Group>>
   );
 }
 
-/** Describes the named groups. The result has only groups that use the classic protocol or the consumer protocol (KIP-848). */
+/**
+ * Describes the named groups. The result has only groups that use the classic protocol or the consumer protocol
+ * (KIP-848).
+ */
 async function describe(connection: BrokerConnection, names: readonly string[]): Promise<Map<string, Group>> {
   const found = new Map<string, Group>();
   for (let from = 0; from < names.length; from += groupsPerRequest) {
@@ -151,8 +169,8 @@ async function consumerGroups(connection: BrokerConnection, groupIds: readonly s
 }
 
 /**
- * The errors for which ConsumerGroupDescribe skips a group. They mean that the group has another type, that the consumer protocol is turned off, or
- * that the group's members read a topic that this user may not see.
+ * The errors for which ConsumerGroupDescribe skips a group. They mean that the group has another type, that the
+ * consumer protocol is turned off, or that the group's members read a topic that this user may not see.
  */
 const undescribableCodes: readonly number[] = [
   GROUP_ID_NOT_FOUND.code,
@@ -173,7 +191,10 @@ function memberOf(
   return { memberId, clientId, host: clientHost.replace(/^\//, ''), assignment: Object.fromEntries(assignment) };
 }
 
-/** Parses a member's ConsumerProtocolAssignment. Returns an empty list if the bytes are invalid or empty, as they are during a rebalance. */
+/**
+ * Parses a member's ConsumerProtocolAssignment. Returns an empty list if the bytes are invalid or empty, as they are
+ * during a rebalance.
+ */
 function assignedIn(bytes: Buffer): Assigned[] {
   const reader = new WireReader(bytes);
   const list = <T>(read: () => T): T[] => {

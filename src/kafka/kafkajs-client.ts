@@ -17,8 +17,8 @@ interface RequestQueue {
   scheduleCheckPendingRequests(): void;
 }
 
-// Patches kafkajs so that it schedules a check of its request queue only if requests are waiting. Unpatched, it checks an empty queue every millisecond, using
-// a negative timer delay that makes Node.js 24 print a warning.
+// Patches kafkajs so that it schedules a check of its request queue only if requests are waiting. Unpatched, it checks
+// an empty queue every millisecond, using a negative timer delay that makes Node.js 24 print a warning.
 const { prototype } = require('kafkajs/src/network/requestQueue') as { prototype: RequestQueue };
 const { scheduleCheckPendingRequests } = prototype;
 prototype.scheduleCheckPendingRequests = function (this: RequestQueue) {
@@ -34,15 +34,18 @@ type BrokerUse = (found: { readonly nodeId: string; readonly broker: Broker }) =
 
 interface BrokerPool {
   readonly brokers: Readonly<Record<string, Broker>>;
-  /** The bootstrap broker to which kafkajs connected first. It is among `brokers` only if Kafka advertises the same address as the user has configured. */
+  /**
+   * The bootstrap broker to which kafkajs connected first. It is among `brokers` only if Kafka advertises the same
+   * address as the user has configured.
+   */
   readonly seedBroker: Broker | undefined;
   findBroker(wanted: { readonly nodeId: string }): Promise<Broker>;
   findConnectedBroker(): Promise<Broker>;
   withBroker(use: BrokerUse): Promise<unknown>;
 }
 
-// Patches kafkajs to prefer connected brokers. For a request that any broker can answer, unpatched kafkajs picks a broker at random, and fails if
-// that broker is down or hangs. Each such attempt takes seconds.
+// Patches kafkajs to prefer connected brokers. For a request that any broker can answer, unpatched kafkajs picks a
+// broker at random, and fails if that broker is down or hangs. Each such attempt takes seconds.
 const { prototype: pool } = require('kafkajs/src/cluster/brokerPool') as { prototype: BrokerPool };
 const { findConnectedBroker, withBroker } = pool;
 pool.findConnectedBroker = async function (this: BrokerPool): Promise<Broker> {
@@ -65,7 +68,8 @@ pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unk
     try {
       if (broker !== undefined) return await use({ nodeId, broker });
     } catch {
-      // This broker has failed, so the loop asks the next one. If no broker answers, the function returns null, as kafkajs does.
+      // This broker has failed, so the loop asks the next one. If no broker answers, the function returns null, as
+      // kafkajs does.
     }
   }
   if (refusal !== undefined) throw refusal;
@@ -73,8 +77,8 @@ pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unk
 };
 
 /**
- * Returns the bootstrap list for kafkajs: one broker that responds, or all brokers if none does. Given the full list, kafkajs would keep using its
- * first broker even if that broker hangs.
+ * Returns the bootstrap list for kafkajs: one broker that responds, or all brokers if none does. Given the full list,
+ * kafkajs would keep using its first broker even if that broker hangs.
  */
 async function seedsOf({ brokers, clientId, tls }: KafkaConnection): Promise<string[]> {
   const logger = createLogger('silent', { terminal: false });

@@ -1,11 +1,12 @@
 import type { PartitionMetadata } from './connection/topic-metadata.ts';
 
 /**
- * Decides whether a partition's known leader is still its leader. `views` has the partition's metadata from each of the other replicas that answered,
- * by node id. See docs/adr/0015-linearizable-reads.md.
+ * Decides whether a partition's known leader is still its leader. `views` has the partition's metadata from each of the
+ * other replicas that answered, by node id. See docs/adr/0015-linearizable-reads.md.
  *
- * A new leader cannot acknowledge a write until `minInsyncReplicas` replicas know of it. So the known leader is confirmed if fewer than
- * `minInsyncReplicas` in-sync replicas have failed to answer, and no answer names a newer leader.
+ * A new leader cannot acknowledge a write until `minInsyncReplicas` replicas know of it. So the known leader is
+ * confirmed if fewer than `minInsyncReplicas` in-sync replicas have failed to answer, and no answer names a newer
+ * leader.
  */
 export function checkLeader(
   { leader, leaderEpoch }: PartitionMetadata,

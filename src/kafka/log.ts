@@ -24,13 +24,14 @@ export type { ProducerEpoch } from './write/coordinator.ts';
 /**
  * One topic: an ordered, durable sequence of records in each partition.
  *
- * Offsets are integers below 2^53. A *position* is the next offset to read, not the last one read plus one: control records and
- * compaction leave gaps.
+ * Offsets are integers below 2^53. A *position* is the next offset to read, not the last one read plus one: control
+ * records and compaction leave gaps.
  *
  * Every method rejects with a `BitacoraError` of one of these codes:
  * - `log_unavailable`: Kafka did not answer, and nothing was changed. A retry may help.
  * - `log_rejected`: Kafka refused (authorization, policy, configuration), and nothing was changed.
- * - `quota_exceeded` (only `append`, `headersAt` and `readStretch`): Kafka throttles this client for too long, and nothing was written.
+ * - `quota_exceeded` (only `append`, `headersAt` and `readStretch`): Kafka throttles this client for too long, and
+ *   nothing was written.
  * - `write_outcome_unknown` (only `append`): the record may be in the topic, now or later.
  * - `overloaded` (only `append`): the queue is full, and nothing was written.
  * - `value_too_large` (only `append`): the topic does not accept records of this size, and nothing was written.
@@ -40,59 +41,71 @@ export interface Log extends Service {
   /** Returns the topic's id, number of partitions and settings, or undefined if the topic does not exist. */
   describe(): Promise<TopicDescription | undefined>;
 
-  /** Creates the topic, unless it exists already. Settings that Kafka refuses are left out, except those that decide which records Kafka removes. */
+  /**
+   * Creates the topic, unless it exists already. Settings that Kafka refuses are left out, except those that decide
+   * which records Kafka removes.
+   */
   create(settings: TopicSettings): Promise<void>;
 
-  /** Returns the first offset and the end of every partition, in partition order. The values are from some moment after the call. */
+  /**
+   * Returns the first offset and the end of every partition, in partition order. The values are from some moment after
+   * the call.
+   */
   ends(): Promise<readonly PartitionEnds[]>;
 
   /**
-   * Returns the end of each partition for a linearizable read. It lies after every record that was acknowledged before the call, even if a leader
-   * was replaced and does not know it. With `only`, the other ends are undefined, and their partitions need no leader. Concurrent calls share one
-   * request.
+   * Returns the end of each partition for a linearizable read. It lies after every record that was acknowledged before
+   * the call, even if a leader was replaced and does not know it. With `only`, the other ends are undefined, and their
+   * partitions need no leader. Concurrent calls share one request.
    */
   latestEnds(only?: number): Promise<readonly (number | undefined)[]>;
 
   /**
-   * Returns the offset after the last record that all in-sync replicas have, for each partition. Unlike the ends, it counts records behind an open
-   * transaction, which cannot be read yet.
+   * Returns the offset after the last record that all in-sync replicas have, for each partition. Unlike the ends, it
+   * counts records behind an open transaction, which cannot be read yet.
    */
   highWatermarks(): Promise<readonly number[]>;
 
   /** Returns the high watermark of one partition. The other partitions need no leader. */
   highWatermark(partition: number): Promise<number>;
 
-  /** Returns the producer whose open transaction hides records, by partition. A partition is missing if Kafka reports no such producer. */
+  /**
+   * Returns the producer whose open transaction hides records, by partition. A partition is missing if Kafka reports no
+   * such producer.
+   */
   transactionHolders(partitions: readonly number[]): Promise<ReadonlyMap<number, TransactionHolder>>;
 
   /**
-   * Returns each partition's first offset with a timestamp at or after its time in `timesMs`. If there is none, it returns the partition's end at
-   * the time of the call. Partitions without a time get no offset, and need no leader. Each leader is asked about all of its partitions at once.
+   * Returns each partition's first offset with a timestamp at or after its time in `timesMs`. If there is none, it
+   * returns the partition's end at the time of the call. Partitions without a time get no offset, and need no leader.
+   * Each leader is asked about all of its partitions at once.
    */
   firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]>;
 
   /**
-   * Resolves once every in-sync replica has the record. Records of one partition keep the order of the calls. The buffers must not change
-   * until the promise settles. It settles by `deadlineMs` on the monotonic clock, which by default is one write timeout from now.
+   * Resolves once every in-sync replica has the record. Records of one partition keep the order of the calls. The
+   * buffers must not change until the promise settles. It settles by `deadlineMs` on the monotonic clock, which by
+   * default is one write timeout from now.
    */
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended>;
 
   /**
-   * Appends a record, and passes the outcome to `onSettled`. Unlike `append`, it needs no promise for each record, which saves much time in large
-   * batches.
+   * Appends a record, and passes the outcome to `onSettled`. Unlike `append`, it needs no promise for each record,
+   * which saves much time in large batches.
    */
   beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void;
 
   /**
-   * Adds a write to the partition's queue, which `append` uses too. The write can fail with the errors of `append`, or with errors from `write.composer`,
-   * which converts it into records.
+   * Adds a write to the partition's queue, which `append` uses too. The write can fail with the errors of `append`, or
+   * with errors from `write.composer`, which converts it into records.
    */
   submit(partition: number, write: QueuedWrite): void;
 
   /**
-   * Makes this process the only owner of the partition: from then on, Kafka refuses the batches of all earlier owners. Consumers see nothing of the
-   * take-over. Also rejects with `owner_changed` if another process takes over at the same moment. If the last known owner had another producer id,
-   * Kafka does not refuse its batches, so this method waits until its lease is over. See docs/adr/0018-conditional-writes.md.
+   * Makes this process the only owner of the partition: from then on, Kafka refuses the batches of all earlier owners.
+   * Consumers see nothing of the take-over. Also rejects with `owner_changed` if another process takes over at the same
+   * moment. If the last known owner had another producer id, Kafka does not refuse its batches, so this method waits
+   * until its lease is over. See docs/adr/0018-conditional-writes.md.
    */
   takeOver(partition: number, lastProducerId?: number): Promise<Epoch>;
 
@@ -100,14 +113,15 @@ export interface Log extends Service {
   checkTakeOver(): Promise<void>;
 
   /**
-   * Returns the headers of one record. Returns undefined if the offset has no record, for example after compaction. It also does so if the record's
-   * key is not `key`, which means that the topic was recreated.
+   * Returns the headers of one record. Returns undefined if the offset has no record, for example after compaction. It
+   * also does so if the record's key is not `key`, which means that the topic was recreated.
    */
   headersAt(partition: number, offset: number, key?: Buffer): Promise<HeaderList | undefined>;
 
   /**
-   * Reads some committed records from `from` towards `to` without a consumer group, and advances by at least one offset. It delivers whole batches,
-   * which may reach beyond both limits. Returns undefined if the partition does not have the offset `from`.
+   * Reads some committed records from `from` towards `to` without a consumer group, and advances by at least one
+   * offset. It delivers whole batches, which may reach beyond both limits. Returns undefined if the partition does not
+   * have the offset `from`.
    */
   readStretch(request: StretchRequest): Promise<Stretch | undefined>;
 
@@ -115,8 +129,8 @@ export interface Log extends Service {
   fingerprintAt(partition: number, offset: number): Promise<string | undefined>;
 
   /**
-   * Returns a `quota_exceeded` error while Kafka throttles this client, and otherwise undefined. Callers use it to explain a delay. A log without
-   * quotas lacks this method.
+   * Returns a `quota_exceeded` error while Kafka throttles this client, and otherwise undefined. Callers use it to
+   * explain a delay. A log without quotas lacks this method.
    */
   quotaError?(): Throttled | undefined;
 
@@ -126,21 +140,36 @@ export interface Log extends Service {
   /** Returns the topic whose name is this topic's name followed by `suffix`. The caller runs and stops it. */
   beside(suffix: string): Log;
 
-  /** Reads until stopped. `from` has the starting point of each partition, in partition order, or undefined for a partition to skip. */
+  /**
+   * Reads until stopped. `from` has the starting point of each partition, in partition order, or undefined for a
+   * partition to skip.
+   */
   read(from: readonly (ReadFrom | undefined)[], handler: ReadHandler): LogReader;
 }
 
-/** Replaces a `log_unavailable` error with a `quota_exceeded` error if Kafka is throttling this client. In all other cases, it returns `error` unchanged. */
+/**
+ * Replaces a `log_unavailable` error with a `quota_exceeded` error if Kafka is throttling this client. In all other
+ * cases, it returns `error` unchanged.
+ */
 export function blameQuota(log: Pick<Log, 'quotaError'>, error: unknown): unknown {
   const isUnavailable = error instanceof BitacoraError && error.code === 'log_unavailable';
   return (isUnavailable && log.quotaError?.()) || error;
 }
 
-/** Sends this process's batches while it owns a partition. The ownership ends when a batch is rejected with `retry: 'anew'`, or when `forget` is called. */
+/**
+ * Sends this process's batches while it owns a partition. The ownership ends when a batch is rejected with
+ * `retry: 'anew'`, or when `forget` is called.
+ */
 export interface Epoch extends ProducerEpoch, BatchSender {
-  /** The offset after the transaction marker by which this process became the owner. All records of earlier owners lie before it. */
+  /**
+   * The offset after the transaction marker by which this process became the owner. All records of earlier owners lie
+   * before it.
+   */
   readonly end: number;
-  /** Renews the lease in advance, so that `send` need not wait for it. Rejects with `owner_changed` if the epoch has ended. */
+  /**
+   * Renews the lease in advance, so that `send` need not wait for it. Rejects with `owner_changed` if the epoch has
+   * ended.
+   */
   renew?(): Promise<void> | undefined;
 }
 
@@ -158,18 +187,24 @@ export interface Stretch {
   readonly next: number;
   /** The size of the batches that were read, after decompression. */
   readonly bytes: number;
-  /** Whether some offsets in the range that was read have no record any more, which shows that compaction has run there. */
+  /**
+   * Whether some offsets in the range that was read have no record any more, which shows that compaction has run there.
+   */
   readonly hasHoles: boolean;
 }
 
 export interface ReadFrom {
   /** The next offset to read. */
   readonly offset: number;
-  /** The leader epoch of the last record before `knownTo`, or -1 if it is unknown. It reveals whether the log was truncated since (KIP-320). */
+  /**
+   * The leader epoch of the last record before `knownTo`, or -1 if it is unknown. It reveals whether the log was
+   * truncated since (KIP-320).
+   */
   readonly leaderEpoch: number;
   /**
-   * The offset up to which memory may already hold records. The default is `offset`. A snapshot is written while records are applied, so it may include
-   * records after `offset`. If the topic has lost those records, memory is wrong.
+   * The offset up to which memory may already hold records. The default is `offset`. A snapshot is written while
+   * records are applied, so it may include records after `offset`. If the topic has lost those records, memory is
+   * wrong.
    */
   readonly knownTo?: number;
 }
@@ -178,18 +213,24 @@ export interface TopicDescription {
   readonly topic: string;
   /** The cluster's id, or undefined if it has none. */
   readonly clusterId: string | undefined;
-  /** Distinguishes the topic from another one of the same name (KIP-516). It is undefined if the brokers are older than Kafka 2.8. */
+  /**
+   * Distinguishes the topic from another one of the same name (KIP-516). It is undefined if the brokers are older than
+   * Kafka 2.8.
+   */
   readonly topicId: string | undefined;
   readonly partitions: number;
-  /** For example `compact` or `compact,delete`. It is undefined if this user may not read the settings; the other settings then show Kafka's defaults. */
+  /**
+   * For example `compact` or `compact,delete`. It is undefined if this user may not read the settings; the other
+   * settings then show Kafka's defaults.
+   */
   readonly cleanupPolicy: string | undefined;
   readonly deleteRetentionMs: number;
   readonly maxMessageBytes: number;
   readonly minInsyncReplicas: number;
   readonly replicationFactor: number;
   /**
-   * The topic's retention.ms and retention.bytes. They apply only if the cleanup policy includes `delete`. A negative value means no limit, and an
-   * absent one means Kafka's default.
+   * The topic's retention.ms and retention.bytes. They apply only if the cleanup policy includes `delete`. A negative
+   * value means no limit, and an absent one means Kafka's default.
    */
   readonly retentionMs?: number;
   readonly retentionBytes?: number;
@@ -203,11 +244,14 @@ export interface TopicSettings {
   /** The largest record batch that the topic accepts, in bytes. */
   readonly maxMessageBytes: number;
   /**
-   * The size limit for the topic's uncompacted part. Set it if a few keys are overwritten often, because every start reads that whole part. By default,
-   * the cluster's settings apply.
+   * The size limit for the topic's uncompacted part. Set it if a few keys are overwritten often, because every start
+   * reads that whole part. By default, the cluster's settings apply.
    */
   readonly uncompactedBytesMax?: number;
-  /** Whether the topic is a journal, in which every record counts and not only the last one of each key. Kafka must then remove none. */
+  /**
+   * Whether the topic is a journal, in which every record counts and not only the last one of each key. Kafka must then
+   * remove none.
+   */
   readonly isJournal?: boolean;
 }
 
@@ -217,21 +261,27 @@ export interface PartitionEnds {
   readonly earliest: number;
   /** The position of a reader that has read everything: the last stable offset. */
   readonly end: number;
-  /** The offset after the last record. It is beyond `end` while a transaction is open, and may be absent if it equals `end`. */
+  /**
+   * The offset after the last record. It is beyond `end` while a transaction is open, and may be absent if it equals
+   * `end`.
+   */
   readonly highWatermark?: number;
 }
 
 export interface TransactionHolder {
   readonly producerId: number;
-  /** The producer's transactional id. It is undefined if this user may not see it, or if Kafka has lost track of the transaction. */
+  /**
+   * The producer's transactional id. It is undefined if this user may not see it, or if Kafka has lost track of the
+   * transaction.
+   */
   readonly transactionalId: string | undefined;
 }
 
 /** Maps the name of each header to its last value. A header whose last value is null is left out. */
 export interface RecordHeaders extends ReadonlyMap<string, Buffer> {
   /**
-   * All headers of the record in their order, including repeated names and null values. It is set only if the record has a repeated name or a null value, which
-   * a `Map` of the headers would lose.
+   * All headers of the record in their order, including repeated names and null values. It is set only if the record
+   * has a repeated name or a null value, which a `Map` of the headers would lose.
    */
   readonly list?: HeaderList;
 }
@@ -249,8 +299,8 @@ export const excessiveHeaders: RecordHeaders = new Map();
 
 /**
  * Consecutive records of one partition, as columns over one buffer: record i's key is
- * `buffer[keyStarts[i], keyStarts[i] + keyLengths[i])`, and likewise its value. A length of -1 means null. Creating an object for each
- * record would cost more than everything else in a replay.
+ * `buffer[keyStarts[i], keyStarts[i] + keyLengths[i])`, and likewise its value. A length of -1 means null. Creating an
+ * object for each record would cost more than everything else in a replay.
  *
  * The buffer and the arrays are reused once `onBatch` resolves: copy the bytes that you keep.
  */
@@ -276,27 +326,38 @@ export interface RecordSlices {
 }
 
 export interface ReadHandler {
-  /** Called when Kafka acknowledges records that this process wrote. `onBatch` gets the same records too, before or after this call. */
+  /**
+   * Called when Kafka acknowledges records that this process wrote. `onBatch` gets the same records too, before or
+   * after this call.
+   */
   onAppended?(batch: RecordSlices): void;
   /** Called for one batch at a time; the reader waits for the promise. Must not reject. */
   onBatch(batch: RecordSlices): Promise<void>;
   /**
-   * Called when the reader skips to `nextOffset` because the offsets before it hold only transaction markers, or records
-   * that were aborted or compacted away.
+   * Called when the reader skips to `nextOffset` because the offsets before it hold only transaction markers, or
+   * records that were aborted or compacted away.
    */
   onGap(partition: number, nextOffset: number, leaderEpoch: number): void;
-  /** Called when the partition lacks the requested offset. The topic may have been truncated or recreated. The reader keeps trying. */
+  /**
+   * Called when the partition lacks the requested offset. The topic may have been truncated or recreated. The reader
+   * keeps trying.
+   */
   onDisturbance(reason: string): void;
-  /** Called when the partition's next batch cannot be read. `reason` says why, and what to do. The reader keeps trying. */
+  /**
+   * Called when the partition's next batch cannot be read. `reason` says why, and what to do. The reader keeps trying.
+   */
   onUnreadable?(partition: number, reason: string): void;
-  /** Called when records that were read are no longer in the topic, because it was truncated or recreated. The reader delivers nothing more. */
+  /**
+   * Called when records that were read are no longer in the topic, because it was truncated or recreated. The reader
+   * delivers nothing more.
+   */
   onLineageLost(reason: string): void;
 }
 
 export interface LogReader {
   /**
-   * Starts to read partitions that were added to the topic. `from` has one item for each new partition, in partition order: where to start reading, or
-   * undefined to skip that partition.
+   * Starts to read partitions that were added to the topic. `from` has one item for each new partition, in partition
+   * order: where to start reading, or undefined to skip that partition.
    */
   add(from: readonly (ReadFrom | undefined)[]): void;
   /** Stops reading. The handler is not called after the promise has resolved. */

@@ -7,24 +7,42 @@ export interface KafkaConnection {
   readonly clientId: string;
   readonly tls: TlsSettings | undefined;
   readonly sasl: SaslSettings | undefined;
-  /** A callback that supplies the login if `sasl` is undefined. Use it for a broker that may or may not require a login. It is called for each connection. */
+  /**
+   * A callback that supplies the login if `sasl` is undefined. Use it for a broker that may or may not require a login.
+   * It is called for each connection.
+   */
   readonly login?: () => SaslSettings | undefined;
-  /** The client's rack. It is compared with `broker.rack` to read from the nearest replica (KIP-392). Without it, the client reads from the leaders. */
+  /**
+   * The client's rack. It is compared with `broker.rack` to read from the nearest replica (KIP-392). Without it, the
+   * client reads from the leaders.
+   */
   readonly rack?: string | undefined;
   /** The codec for the batches that are written. By default, they are not compressed. */
   readonly compression?: Compression | undefined;
-  /** The size limit for combining records into one request. A larger record is sent alone. The default is `defaultRequestBytesMax`. */
+  /**
+   * The size limit for combining records into one request. A larger record is sent alone. The default is
+   * `defaultRequestBytesMax`.
+   */
   readonly requestBytesMax?: number | undefined;
 }
 
-/** The default size limit of a request. Azure Event Hubs closes the connection if a request has more than 1,046,528 bytes. */
+/**
+ * The default size limit of a request. Azure Event Hubs closes the connection if a request has more than 1,046,528
+ * bytes.
+ */
 export const defaultRequestBytesMax = 1_000_000;
 
-/** The codecs for writing. zstd is missing, because every package that compresses it on Node.js 20 needs a compiler to install. */
+/**
+ * The codecs for writing. zstd is missing, because every package that compresses it on Node.js 20 needs a compiler to
+ * install.
+ */
 export const compressions = ['none', 'gzip', 'snappy', 'lz4'] as const;
 export type Compression = (typeof compressions)[number];
 
-/** The certificates and the key, in PEM format. The properties are read for each connection, so they may be getters: do not copy the settings. */
+/**
+ * The certificates and the key, in PEM format. The properties are read for each connection, so they may be getters: do
+ * not copy the settings.
+ */
 export interface TlsSettings {
   readonly ca?: string;
   readonly cert?: string;
@@ -33,7 +51,10 @@ export interface TlsSettings {
   readonly allowPartialTrustChain?: boolean;
 }
 
-/** The settings of a SASL login. Do not copy the object: `username` and `password` may be getters that return renewed values. */
+/**
+ * The settings of a SASL login. Do not copy the object: `username` and `password` may be getters that return renewed
+ * values.
+ */
 export type SaslSettings = PasswordLogin | OAuthLogin | AwsLogin;
 
 export interface PasswordLogin {
@@ -42,13 +63,19 @@ export interface PasswordLogin {
   readonly password: string;
 }
 
-/** The settings of an OAUTHBEARER login. The token comes from an OAuth server, from a file that another program renews, or from a function. */
+/**
+ * The settings of an OAUTHBEARER login. The token comes from an OAuth server, from a file that another program renews,
+ * or from a function.
+ */
 export type OAuthLogin = {
   readonly mechanism: 'oauthbearer';
   readonly extensions?: SaslExtensions | undefined;
 } & (ClientCredentials | { readonly tokenFile: string } | { readonly token: TokenFunction });
 
-/** Name-value pairs that are sent to the broker with the token, such as Confluent Cloud's `logicalCluster` and `identityPoolId`. */
+/**
+ * Name-value pairs that are sent to the broker with the token, such as Confluent Cloud's `logicalCluster` and
+ * `identityPoolId`.
+ */
 export type SaslExtensions = Readonly<Record<string, string>>;
 
 export interface AwsLogin {

@@ -11,12 +11,15 @@ const murmur2Partitioner: Partitioner = (key, partitions) => (murmur2(key) & 0x7
 /** The default of librdkafka: CRC-32 (IEEE) of the key. */
 const crc32Partitioner: Partitioner = (key, partitions) => crc32(key) % partitions;
 
-/** The default of sarama (HashPartitioner), and Hash of kafka-go. It takes FNV-1a as an int32, then the remainder, and then the absolute value. */
+/**
+ * The default of sarama (HashPartitioner), and Hash of kafka-go. It takes FNV-1a as an int32, then the remainder, and
+ * then the absolute value.
+ */
 const fnv1aPartitioner: Partitioner = (key, partitions) => Math.abs(fnv1a(key) % partitions);
 
 /**
- * Hashes only the key's tag with murmur2: the text between the first { and the next }. As in Redis Cluster, keys with the same tag share a partition.
- * If the tag is missing or empty, it hashes the whole key.
+ * Hashes only the key's tag with murmur2: the text between the first { and the next }. As in Redis Cluster, keys with
+ * the same tag share a partition. If the tag is missing or empty, it hashes the whole key.
  */
 const taggedPartitioner: Partitioner = (key, partitions) => {
   const open = key.indexOf(0x7b);

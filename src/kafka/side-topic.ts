@@ -1,6 +1,7 @@
 import type { TopicSettings } from './log.ts';
 
-// The settings of the side topic, whose name is the table's topic plus `membersSuffix`. It has the heartbeats of nodes and the agreement of owners.
+// The settings of the side topic, whose name is the table's topic plus `membersSuffix`. It has the heartbeats of nodes
+// and the agreement of owners.
 
 export const sideSettings: TopicSettings = {
   partitions: 1,

@@ -1,6 +1,6 @@
 /**
- * Kafka acknowledges a change to a topic once its controller has it. Brokers learn of the change later, and give outdated answers until then. So a
- * command waits for the brokers, or the next command might not see its change.
+ * Kafka acknowledges a change to a topic once its controller has it. Brokers learn of the change later, and give
+ * outdated answers until then. So a command waits for the brokers, or the next command might not see its change.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,8 +20,8 @@ export type ChangeCheck = (brokers: Brokers, nodeId: number) => Promise<boolean>
 export const shownWithinMs = 15_000;
 
 /**
- * The next three constants are codes of Kafka's protocol: the resource type "topic", the config source "set on the topic itself", and the operations of
- * IncrementalAlterConfigs.
+ * The next three constants are codes of Kafka's protocol: the resource type "topic", the config source "set on the
+ * topic itself", and the operations of IncrementalAlterConfigs.
  */
 const topicResource = 2;
 const topicSource = 1;
@@ -29,9 +29,12 @@ const operations = { set: 0, delete: 1 } as const;
 
 const { UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, REQUEST_TIMED_OUT, UNKNOWN_SERVER_ERROR } = kafkaErrors;
 
-/** Changes only the named settings. Returns false, and changes nothing, if Kafka is older than 2.3 and cannot do that. */
+/**
+ * Changes only the named settings. Returns false, and changes nothing, if Kafka is older than 2.3 and cannot do that.
+ */
 export async function alterNamedConfigs(brokers: Brokers, topic: string, changes: ConfigChanges): Promise<boolean> {
-  // Send the change to one broker directly. `brokers.ask` may send a request twice, and a late duplicate could undo a later change.
+  // Send the change to one broker directly. `brokers.ask` may send a request twice, and a late duplicate could undo a
+  // later change.
   const connection = await brokers.node((await brokers.metadata(topic)).controller);
   if (connection.version(apis.incrementalAlterConfigs) === undefined) return false;
   const configs = [...changes].map(([name, value]) => ({
@@ -64,7 +67,8 @@ export async function untilShown(brokers: Brokers, check: ChangeCheck): Promise<
   const allShow = async (): Promise<boolean> =>
     (await Promise.all((await brokers.nodeIds()).map(shows))).every(Boolean);
   while (leftMs() > 0) {
-    // If asking the brokers fails, try again in the next round. Kafka has already made the change, so such an error must not fail the command.
+    // If asking the brokers fails, try again in the next round. Kafka has already made the change, so such an error
+    // must not fail the command.
     const round = allShow().catch(() => false);
     if (await withDeadline(round, leftMs(), clock)) return true;
     // Use a real timer. The clock's timers do not keep the process alive, and there may be no connection that does.
@@ -74,8 +78,9 @@ export async function untilShown(brokers: Brokers, check: ChangeCheck): Promise<
 }
 
 /**
- * Whether the error means that a broker is unreachable or does not support the request. After changing a topic, a CLI command waits until all brokers show the
- * change. It need not wait for such a broker, which cannot give anyone an outdated answer.
+ * Whether the error means that a broker is unreachable or does not support the request. After changing a topic, a CLI
+ * command waits until all brokers show the change. It need not wait for such a broker, which cannot give anyone an
+ * outdated answer.
  */
 function cannotBeAsked(error: unknown): boolean {
   return error instanceof WireClientError && (error.kind === 'unreachable' || error.kind === 'unsupported');
@@ -90,7 +95,10 @@ export function hasPartitions(topic: string, first = 0, last = 0): ChangeCheck {
   };
 }
 
-/** Returns a check that the topic is gone. A topic with another id counts as gone, because a running client may recreate it at once. */
+/**
+ * Returns a check that the topic is gone. A topic with another id counts as gone, because a running client may recreate
+ * it at once.
+ */
 export function isDeleted(topic: string, deletedId: string | undefined): ChangeCheck {
   return async (brokers, nodeId) => {
     const { errorCode, topicId } = await brokers.metadataFrom(nodeId, topic);
@@ -112,7 +120,10 @@ export function hasConfigs(topic: string, changes: ConfigChanges): ChangeCheck {
   };
 }
 
-/** Normalizes a setting's value for comparison. Kafka shows `0.50` as `0.5`, `TRUE` as `true`, and `compact, delete` without the space. */
+/**
+ * Normalizes a setting's value for comparison. Kafka shows `0.50` as `0.5`, `TRUE` as `true`, and `compact, delete`
+ * without the space.
+ */
 function normalized(value: string): string {
   const items = value.split(',').map((item) => item.trim().toLowerCase());
   return [...new Set(items.map((item) => (item === '' || Number.isNaN(Number(item)) ? item : Number(item))))].join();

@@ -13,9 +13,15 @@ export interface ListedTopic {
   readonly isReadable: boolean;
   /** The topic's `cleanup.policy`, or undefined if this user may not read the topic's settings. */
   cleanupPolicy?: string | undefined;
-  /** The number of offsets, or undefined if a leader did not report it. Compaction and transactions leave gaps, so there may be fewer records. */
+  /**
+   * The number of offsets, or undefined if a leader did not report it. Compaction and transactions leave gaps, so there
+   * may be fewer records.
+   */
   records?: number | undefined;
-  /** The size of one replica on disk, or undefined if a leader did not report it. Kafka reports it only to users with the right Describe on the cluster. */
+  /**
+   * The size of one replica on disk, or undefined if a leader did not report it. Kafka reports it only to users with
+   * the right Describe on the cluster.
+   */
   bytes?: number | undefined;
   /** Why the topic, or a part of it, cannot be read, as text for users. */
   problem?: string | undefined;
@@ -29,13 +35,15 @@ interface Partition {
 /** The most topics or partitions in one request. A response of this size is decoded within some milliseconds. */
 const itemsPerRequest = 1_000;
 const topicResource = 2;
-const [earliest, latest] = [-2, -1];
+const earliest = -2;
+const latest = -1;
 const { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION } = kafkaErrors;
 const denied = 'This login may not read the topic. Ask for the rights Read and Describe on it.';
 
 /**
- * Lists all topics that the user may see, sorted by name, or just the topic `only` if it exists. It sends a few requests for every thousand
- * partitions. Rejects only if no broker lists the topics; any other fault becomes the `problem` of the topics that it concerns.
+ * Lists all topics that the user may see, sorted by name, or just the topic `only` if it exists. It sends a few
+ * requests for every thousand partitions. Rejects only if no broker lists the topics; any other fault becomes the
+ * `problem` of the topics that it concerns.
  */
 export async function listTopics(brokers: Brokers, only?: string): Promise<ListedTopic[]> {
   const question = {
@@ -51,15 +59,17 @@ export async function listTopics(brokers: Brokers, only?: string): Promise<Liste
   const topics: ListedTopic[] = [];
   const byLeader = new Map<number, Partition[]>();
   for (const { name, errorCode, isInternal, partitions, topicAuthorizedOperations } of metadata.topics) {
-    if (name === null || [UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION].some(({ code }) => code === errorCode))
+    if (name === null || [UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION].some(({ code }) => code === errorCode)) {
       continue;
+    }
     const isReadable = errorCode !== TOPIC_AUTHORIZATION_FAILED.code && mayRead(topicAuthorizedOperations);
     const topic: ListedTopic = { name, partitions: partitions.length, isInternal, isReadable };
     topics.push(topic);
     if (!isReadable) topic.problem = denied;
     else if (errorCode !== 0) topic.problem = `Kafka does not describe the topic (${kafkaErrorName(errorCode)}).`;
     if (errorCode !== 0) continue;
-    [topic.records, topic.bytes] = [0, 0];
+    topic.records = 0;
+    topic.bytes = 0;
     for (const { partitionIndex: index, leaderId } of partitions) {
       if (!byLeader.has(leaderId)) byLeader.set(leaderId, []);
       byLeader.get(leaderId)!.push({ topic, index });
@@ -95,7 +105,8 @@ async function addSizes(brokers: Brokers, leader: number, led: readonly Partitio
     }
     for (const { topic, index } of batch) {
       const id = idOf(topic.name, index);
-      const [start, end] = [sizes?.starts.get(id), sizes?.ends.get(id)];
+      const start = sizes?.starts.get(id);
+      const end = sizes?.ends.get(id);
       const errorCode = start?.errorCode || end?.errorCode;
       const isKnown = start !== undefined && errorCode === 0;
       topic.records = sum(topic.records, isKnown ? Math.max(0, end!.offset - start.offset) : undefined);

@@ -20,12 +20,15 @@ export interface OpenTransaction {
 
 const openStates = ['Ongoing', 'PrepareCommit', 'PrepareAbort'];
 const abortWithinMs = 30_000;
-/** The transaction timeout of the new producer that fences the old one. The value hardly matters, because that producer never begins a transaction. */
+/**
+ * The transaction timeout of the new producer that fences the old one. The value hardly matters, because that producer
+ * never begins a transaction.
+ */
 const newTimeoutMs = 60_000;
 
 /**
- * Returns the open transactions that this user may see. If `producerIds` is not empty, it returns only those of these producers. Rejects if a broker
- * does not respond.
+ * Returns the open transactions that this user may see. If `producerIds` is not empty, it returns only those of these
+ * producers. Rejects if a broker does not respond.
  */
 export async function openTransactions(
   brokers: Brokers,
@@ -57,8 +60,8 @@ export async function openTransactions(
 }
 
 /**
- * Returns the producer whose open transaction hides records, for each partition that has one. A producer's transactional id may be undefined, because
- * seeing it requires a right that reading the topic does not.
+ * Returns the producer whose open transaction hides records, for each partition that has one. A producer's
+ * transactional id may be undefined, because seeing it requires a right that reading the topic does not.
  */
 export async function transactionHolders(
   brokers: Brokers,
@@ -89,8 +92,8 @@ export async function transactionHolders(
 }
 
 /**
- * Aborts the open transaction of the transactional id, and fences its producer. Kafka does both when a new producer starts with the same id.
- * Resolves when the transaction has ended.
+ * Aborts the open transaction of the transactional id, and fences its producer. Kafka does both when a new producer
+ * starts with the same id. Resolves when the transaction has ended.
  */
 export async function abortTransaction(brokers: Brokers, transactionalId: string, clock: Clock): Promise<void> {
   const deadlineMs = clock.monotonicMs() + abortWithinMs;

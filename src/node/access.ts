@@ -6,25 +6,37 @@ import { Logins, type LoginsOptions, type Token } from '../runtime/logins/logins
 import { limitOf, UserLimits } from '../runtime/user-limits.ts';
 import type { ClientTables, Need, Tables } from './tables.ts';
 
-/** Says where the clients and their rights come from: an access file, or a single client whose token is accepted with any user name. */
+/**
+ * Says where the clients and their rights come from: an access file, or a single client whose token is accepted with
+ * any user name.
+ */
 type Entries = { readonly path: string } | { readonly only: Entry };
 
 export type AccessOptions = Entries & NodeParts;
 
 interface NodeParts extends Omit<LoginsOptions, 'list'> {
-  /** The secret with which other nodes sign their requests. If it is undefined, other nodes need a token like any client. */
+  /**
+   * The secret with which other nodes sign their requests. If it is undefined, other nodes need a token like any
+   * client.
+   */
   readonly clusterSecret: string | undefined;
   /** `host:port` under which other nodes reach this one. */
   readonly nodeId: string;
   readonly tables: Tables;
 }
 
-/** The proof of a caller's identity. A client has a token or a certificate. Another node has a signature over the path that it requests. */
+/**
+ * The proof of a caller's identity. A client has a token or a certificate. Another node has a signature over the path
+ * that it requests.
+ */
 export type Credentials = Token | { readonly signature: string; readonly path: string };
 
 export interface Entrance {
   readonly credentials: Credentials | undefined;
-  /** Returns the connection's current credentials, if its protocol allows a new login. A long-running request then gets the rights of the latest login. */
+  /**
+   * Returns the connection's current credentials, if its protocol allows a new login. A long-running request then gets
+   * the rights of the latest login.
+   */
   readonly latest?: () => Credentials | undefined;
   readonly need: Need;
   /** The IP address of the client. */
@@ -44,7 +56,10 @@ const otherNode: Entry = {
 };
 const nobody: Entry = { name: 'nobody', key: '', grants: [] };
 
-/** Decides who may use this node, and for what. With access control, every protocol reaches the tables only through this class. */
+/**
+ * Decides who may use this node, and for what. With access control, every protocol reaches the tables only through this
+ * class.
+ */
 export class Access implements Service {
   readonly name = 'access control';
   readonly #options: AccessOptions;
@@ -78,17 +93,18 @@ export class Access implements Service {
   }
 
   /**
-   * Verifies the JWT in the credentials, or returns undefined if there is no JWT to verify. Await the result, and then call `enter` with the same
-   * credentials object. If the JWT is invalid, it is `enter` that throws the error.
+   * Verifies the JWT in the credentials, or returns undefined if there is no JWT to verify. Await the result, and then
+   * call `enter` with the same credentials object. If the JWT is invalid, it is `enter` that throws the error.
    */
   verify(credentials: Credentials | undefined): Promise<void> | undefined {
     return credentials !== undefined && 'key' in credentials ? this.logins.verify(credentials) : undefined;
   }
 
   /**
-   * Authenticates a request, and returns the tables with the client's current rights. Rights can change, so call it for each request, even on a connection that
-   * stays open. Throws `login_required`, `issuer_unavailable` or `too_many_requests`. If the request needs the right `status` and the client's JWT does not
-   * grant it, throws `access_denied`.
+   * Authenticates a request, and returns the tables with the client's current rights. Rights can change, so call it for
+   * each request, even on a connection that stays open. Throws `login_required`, `issuer_unavailable` or
+   * `too_many_requests`. If the request needs the right `status` and the client's JWT does not grant it, throws
+   * `access_denied`.
    */
   enter({ credentials, latest, need, address, isFree }: Entrance): ClientTables {
     const { tables, logger } = this.#options;
@@ -121,8 +137,9 @@ export class Access implements Service {
       audit(need);
       throw new BitacoraError('access_denied', `"${name}" lacks the right "status", which a JWT needs for this page.`);
     }
-    // A long-running request looks up its token again later, to get the client's current rights. That does not apply to requests of other nodes. They have a
-    // short-lived signature instead of a token, and a later check of it would wrongly fail.
+    // A long-running request looks up its token again later, to get the client's current rights. That does not apply to
+    // requests of other nodes. They have a short-lived signature instead of a token, and a later check of it would
+    // wrongly fail.
     const isLasting = need !== 'nothing' && token !== undefined;
     const latestEntry = (): Entry => (isLasting ? (this.#entryOf(latest?.() ?? credentials) ?? nobody) : entry);
     return tables.for({
@@ -136,8 +153,9 @@ export class Access implements Service {
   }
 
   /**
-   * Returns the tables with the client's rights, but neither logs nor counts the request. Fast paths use it, and leave requests that fail to the
-   * normal path. An invalid token gets no rights, and neither does a user who has reached a limit. Call `count` if the request succeeds.
+   * Returns the tables with the client's rights, but neither logs nor counts the request. Fast paths use it, and leave
+   * requests that fail to the normal path. An invalid token gets no rights, and neither does a user who has reached a
+   * limit. Call `count` if the request succeeds.
    */
   enterQuietly(credentials: Credentials | undefined): ClientTables {
     const found = this.#entryOf(credentials);
@@ -145,7 +163,10 @@ export class Access implements Service {
     return this.#options.tables.for({ entry, latestEntry: () => entry, audit: () => {} });
   }
 
-  /** Counts one request toward the user's request limit, after `enterQuietly` or `isFree` skipped that. Throws `too_many_requests`. */
+  /**
+   * Counts one request toward the user's request limit, after `enterQuietly` or `isFree` skipped that. Throws
+   * `too_many_requests`.
+   */
   count(credentials: Credentials | undefined): void {
     this.#limits.count(this.#entryOf(credentials) ?? nobody);
   }

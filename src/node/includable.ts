@@ -15,7 +15,10 @@ export function includableOf(settings: TableSettings, relations: Relations, isSh
   };
 }
 
-/** Validates the tables' relations. Throws a `FatalError` if one could never be used in `include`, for example because its table is unknown. */
+/**
+ * Validates the tables' relations. Throws a `FatalError` if one could never be used in `include`, for example because
+ * its table is unknown.
+ */
 export function checkRelations(tables: readonly TableSettings[], isSharded: boolean): void {
   const all = tables.map((each) => includableOf(each, new Relations(each.relations), isSharded));
   const find = (name: string): Includable => {

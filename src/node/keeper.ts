@@ -34,7 +34,10 @@ export interface TableKeeperOptions {
 }
 
 const advanceEveryMs = 100;
-/** After its process was frozen, a node waits this long for its list of members to show the nodes that have joined in the meantime. */
+/**
+ * After its process was frozen, a node waits this long for its list of members to show the nodes that have joined in
+ * the meantime.
+ */
 const relistedWithinMs = 1_000;
 
 const notServed = new BitacoraError(
@@ -55,13 +58,13 @@ export class TableKeeper implements Service {
   readonly #catchUp: CatchUp | undefined;
   readonly #changeover: Changeover;
   /**
-   * The `Slot` of each table, which holds its loaded topics, by table name. The configured tables come first. Removed tables follow, as long as the configured
-   * joins (*relations*) of other tables still read them.
+   * The `Slot` of each table, which holds its loaded topics, by table name. The configured tables come first. Removed
+   * tables follow, as long as the configured joins (*relations*) of other tables still read them.
    */
   #slots: Map<string, Slot>;
   /**
-   * The tables that were opened after the start and are not ready yet.
-   * They do not count toward the node's readiness. All nodes open such a table at once, so all would become unready together.
+   * The tables that were opened after the start and are not ready yet. They do not count toward the node's readiness.
+   * All nodes open such a table at once, so all would become unready together.
    */
   readonly #late = new Set<Table>();
   /** The tables that were added after the start, and have yet to show that they fit beside the others. */
@@ -74,9 +77,15 @@ export class TableKeeper implements Service {
   #isRetired = false;
   #isStopped = false;
   #hasLearned = false;
-  /** The reason why the node cannot read the register. While it is set, the node may miss a swap, so it accepts no writes. */
+  /**
+   * The reason why the node cannot read the register. While it is set, the node may miss a swap, so it accepts no
+   * writes.
+   */
   #whyUninformed: string | undefined;
-  /** Whether the node is still loading its initial tables, all at the same time. If memory runs out in that phase, it reloads them one at a time. */
+  /**
+   * Whether the node is still loading its initial tables, all at the same time. If memory runs out in that phase, it
+   * reloads them one at a time.
+   */
   #isStarting = true;
 
   constructor(options: TableKeeperOptions) {
@@ -88,7 +97,10 @@ export class TableKeeper implements Service {
     this.#host = {
       handover: register && catchUp && { register, catchUp, cluster, clock },
       isLoading: () => this.#isLoading,
-      ...{ ownId: cluster.ownId, graceMs, clock, logger },
+      ownId: cluster.ownId,
+      graceMs,
+      clock,
+      logger,
       open: (...request) => this.#open(...request),
       close: (...request) => this.#close(...request),
       standings: (name) => cluster.standings(name),
@@ -96,7 +108,9 @@ export class TableKeeper implements Service {
       publish: () => this.#publish(),
     };
     this.#changeover = new Changeover(list, {
-      ...{ graceMs, clock, logger },
+      graceMs,
+      clock,
+      logger,
       slots: () => this.#slots,
       close: (slot) => {
         this.#remove(slot);
@@ -160,19 +174,22 @@ export class TableKeeper implements Service {
       if (user === name) continue;
       throw new FatalError(`table "${user}" still serves topic "${topic}": give it to table "${name}" after that swap`);
     }
-    // Refuse a view that has the name of a table that is still open. Rights are granted by name, so a client's right to the view would also give it access to
-    // that whole table. Even a table that was removed from the configuration stays open for a while if other tables are configured to join its rows.
+    // Refuse a view that has the name of a table that is still open. Rights are granted by name, so a client's right to
+    // the view would also give it access to that whole table. Even a table that was removed from the configuration
+    // stays open for a while if other tables are configured to join its rows.
     const taken = list.flatMap(({ views = [] }) => views).find(({ name }) => this.#slots.has(name))?.name;
-    if (taken !== undefined)
+    if (taken !== undefined) {
       throw new FatalError(`table "${taken}" is still open: remove it first, and add the view when it has closed`);
+    }
     const removed = [...this.#slots.values()].filter(({ name }) => !names.has(name));
     for (const slot of removed) {
       const { settings } = slot.serving;
       if (list.some(({ topic }) => topic === settings.topic)) this.#remove(slot);
       else if (slot.next !== undefined) slot.want(settings);
     }
-    for (const slot of this.#slots.values())
+    for (const slot of this.#slots.values()) {
       for (const { name, topic } of list) if (name !== slot.name) slot.vacate(topic);
+    }
     const known = this.#slots;
     // Existing tables change first, because one may give up a topic that a new table takes.
     for (const settings of list) known.get(settings.name)?.want(settings);
@@ -204,9 +221,9 @@ export class TableKeeper implements Service {
   }
 
   /**
-   * Finds out whether this node has missed a swap, and makes each table refuse writes while its swap is under way. It reads the register first. It also asks
-   * the other nodes if the register has no record of this cluster for some table, or has a new record that lists only unknown nodes. Rejects with a
-   * `BitacoraError`.
+   * Finds out whether this node has missed a swap, and makes each table refuse writes while its swap is under way. It
+   * reads the register first. It also asks the other nodes if the register has no record of this cluster for some
+   * table, or has a new record that lists only unknown nodes. Rejects with a `BitacoraError`.
    */
   async #learn(register: Register): Promise<void> {
     const { cluster, clock, logger } = this.#options;
@@ -222,7 +239,8 @@ export class TableKeeper implements Service {
     if (hasNews && this.#hasLearned) await pause(clock, relistedWithinMs);
     if (hasNews || !slots.every(({ wasServed }) => wasServed)) await cluster.askAll();
     if (this.#whyUninformed !== undefined) logger.info('the node can tell again whether a table has been swapped');
-    [this.#hasLearned, this.#whyUninformed] = [true, undefined];
+    this.#hasLearned = true;
+    this.#whyUninformed = undefined;
     for (const slot of this.#slots.values()) slot.judge();
   }
 
@@ -244,7 +262,10 @@ export class TableKeeper implements Service {
     for (const { table } of slot.beside) memory.setGuest(table.store, true);
   }
 
-  /** Gives up the guests that no longer fit, as when other tables have grown. A new table that fits whole is no guest any more. */
+  /**
+   * Gives up the guests that no longer fit, as when other tables have grown. A new table that fits whole is no guest
+   * any more.
+   */
   #checkGuests(slot: Slot): void {
     for (const { table } of slot.beside) table.replica.checkMemory();
     if (!this.#newcomers.has(slot)) return;
@@ -255,8 +276,8 @@ export class TableKeeper implements Service {
 
   #advance(): void {
     const { register, clock, logger } = this.#options;
-    // Another process may have written a record to the register's topic that asks whether this node's id is in use. Reply that it is. Do not reply during
-    // shutdown, so that this node's replacement can use the same id.
+    // Another process may have written a record to the register's topic that asks whether this node's id is in use.
+    // Reply that it is. Do not reply during shutdown, so that this node's replacement can use the same id.
     if (!this.#isRetired) register?.answer();
     for (const slot of this.#slots.values()) {
       this.#checkGuests(slot);
@@ -288,8 +309,8 @@ export class TableKeeper implements Service {
         if (reading.settings.readOnly) return isReadOnly ? undefined : readOnly;
         return slot.refusal ?? (slot.serving === reading ? undefined : notServed);
       },
-      // `#readInTurns` may close this table in order to reload the tables one at a time. Defer it, because the table calls `onMemoryFull` in the middle of
-      // applying records.
+      // `#readInTurns` may close this table in order to reload the tables one at a time. Defer it, because the table
+      // calls `onMemoryFull` in the middle of applying records.
       onMemoryFull: () => queueMicrotask(() => this.#readInTurns(reading)),
       onFatal: (error) => this.#fail(reading, error),
     });
@@ -299,17 +320,18 @@ export class TableKeeper implements Service {
     if (occasion === 'start') return reading;
     reading.hasMetrics = !isSwap;
     // A table that was not served counts as added when it is opened again with other settings.
-    if (occasion === 'added' || (occasion === 'again' && slot.serving.table.status().state === 'refused'))
+    if (occasion === 'added' || (occasion === 'again' && slot.serving.table.status().state === 'refused')) {
       this.#newcomers.add(slot);
+    }
     if (occasion !== 'retry') this.#late.add(reading.table);
     reading.start();
     return reading;
   }
 
   /**
-   * Handles a table that runs out of memory while all tables load concurrently at the start. Which table fails then is a matter of chance.
-   * So this method ranks the tables, and reloads the failed table and all lower ones, one at a time.
-   * Tables that the cluster has served before rank first. Otherwise the order of the configuration applies.
+   * Handles a table that runs out of memory while all tables load concurrently at the start. Which table fails then is
+   * a matter of chance. So this method ranks the tables, and reloads the failed table and all lower ones, one at a
+   * time. Tables that the cluster has served before rank first. Otherwise the order of the configuration applies.
    */
   #readInTurns(failed: Reading): void {
     const ranked = [...this.#slots.values()].sort((a, b) => Number(b.wasServed) - Number(a.wasServed));

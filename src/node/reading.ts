@@ -9,16 +9,24 @@ import type { TableSettings } from './table-settings.ts';
 export interface ReadingOptions {
   readonly settings: TableSettings;
   readonly opened: OpenTable;
-  /** Resolves when any earlier `Reading` of the same topic has closed. This one must not start before, because both would use the same snapshot file. */
+  /**
+   * Resolves when any earlier `Reading` of the same topic has closed. This one must not start before, because both
+   * would use the same snapshot file.
+   */
   readonly vacated: Promise<unknown> | undefined;
   readonly logger: Logger;
 }
 
-/** One topic that is loaded into memory for a table. The object exists from before the first record is read until the memory is freed. A swap uses two. */
+/**
+ * One topic that is loaded into memory for a table. The object exists from before the first record is read until the
+ * memory is freed. A swap uses two.
+ */
 export class Reading {
   settings: TableSettings;
   readonly table: Table;
-  /** Whether loading this topic into memory has ended in a fatal error. It is not tried again until the node restarts. */
+  /**
+   * Whether loading this topic into memory has ended in a fatal error. It is not tried again until the node restarts.
+   */
   hasFailed = false;
   readonly #options: ReadingOptions;
   readonly #ending = new AbortController();
@@ -40,8 +48,8 @@ export class Reading {
   }
 
   /**
-   * Applies new settings. An index that the settings no longer list is kept until `dropIndexes` is called. Requests to other tables may still use that index to
-   * fetch related rows from this table (the parameter `include`).
+   * Applies new settings. An index that the settings no longer list is kept until `dropIndexes` is called. Requests to
+   * other tables may still use that index to fetch related rows from this table (the parameter `include`).
    */
   adopt(settings: TableSettings): void {
     const { indexes, columns } = this.table;
@@ -68,13 +76,14 @@ export class Reading {
 
   dropIndexes(names: readonly string[]): void {
     const { indexes } = this.table;
-    if (names.length > 0)
+    if (names.length > 0) {
       indexes?.set(indexes.all.filter(({ name }) => !names.includes(name)).map(({ fields }) => fields));
+    }
   }
 
   /**
-   * Shows or hides the table's metrics for this topic. During a swap, a table has two topics in memory. Only one may show its metrics, or their values would
-   * add up.
+   * Shows or hides the table's metrics for this topic. During a swap, a table has two topics in memory. Only one may
+   * show its metrics, or their values would add up.
    */
   set hasMetrics(isShown: boolean) {
     this.#options.opened.metrics.isHidden = !isShown;
@@ -90,14 +99,18 @@ export class Reading {
     return state === 'catching-up' || (state === 'connecting' && this.table.replica.delay === undefined);
   }
 
-  /** Returns a reason to wait if a load into the topic has not finished, and otherwise undefined. Rejects with `log_unavailable`. */
+  /**
+   * Returns a reason to wait if a load into the topic has not finished, and otherwise undefined. Rejects with
+   * `log_unavailable`.
+   */
   async whyNotLoaded(): Promise<string | undefined> {
     return (await this.table.writes.lastLoad())?.isFinished === false ? this.#unfinished : undefined;
   }
 
   /**
-   * Reports why the topic must not be read yet. `asked` resolves to that reason, or to undefined if there is none.
-   * The reason is logged, shown in the table's status, and returned. If `asked` rejects, the reason is cleared and the error is rethrown.
+   * Reports why the topic must not be read yet. `asked` resolves to that reason, or to undefined if there is none. The
+   * reason is logged, shown in the table's status, and returned. If `asked` rejects, the reason is cleared and the
+   * error is rethrown.
    */
   async delayed(asked: Promise<string | undefined>): Promise<string | undefined> {
     const { table } = this;
@@ -105,13 +118,17 @@ export class Reading {
       table.replica.delay = undefined;
       throw error;
     });
-    if (delay !== undefined && delay !== table.replica.delay)
+    if (delay !== undefined && delay !== table.replica.delay) {
       this.#options.logger.info(`table "${table.name}" waits: ${delay}`);
+    }
     table.replica.delay = delay;
     return delay;
   }
 
-  /** Waits until memory has all records that are now in the topic. Returns false if that fails, or if a load into the topic is running or was interrupted. */
+  /**
+   * Waits until memory has all records that are now in the topic. Returns false if that fails, or if a load into the
+   * topic is running or was interrupted.
+   */
   async isWhole(): Promise<boolean> {
     const { table } = this;
     try {
@@ -126,7 +143,10 @@ export class Reading {
     }
   }
 
-  /** Stops reading the topic when the node shuts down. Unlike `close`, it frees no memory, because the process is about to end. */
+  /**
+   * Stops reading the topic when the node shuts down. Unlike `close`, it frees no memory, because the process is about
+   * to end.
+   */
   async stop(): Promise<void> {
     this.#ending.abort();
     await this.#starting;

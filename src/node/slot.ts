@@ -9,47 +9,56 @@ import type { TableSettings } from './table-settings.ts';
 import type { SwapStatus } from './tables.ts';
 
 /**
- * The reason why a table is opened. With `start`, the node is starting. With `added`, the table was added while the node runs.
- * With `again`, its settings have changed. With `retry`, memory ran out at the start. With `swap`, a new topic is read beside the old one.
+ * The reason why a table is opened. With `start`, the node is starting. With `added`, the table was added while the
+ * node runs. With `again`, its settings have changed. With `retry`, memory ran out at the start. With `swap`, a new
+ * topic is read beside the old one.
  */
 export type Occasion = 'start' | 'added' | 'again' | 'retry' | 'swap';
 
 /** The services of the node that a `Slot` uses. A `Slot` holds the topics that are loaded under one table name. */
 export interface SlotHost {
   readonly ownId: string;
-  /** How long the old topic stays in memory after a swap, counted from when the last node stops serving it. This lets running reads finish. */
+  /**
+   * How long the old topic stays in memory after a swap, counted from when the last node stops serving it. This lets
+   * running reads finish.
+   */
   readonly graceMs: number;
-  /** The options for swaps. They are undefined if the tables do not come from a file, in which case this node never changes a topic. */
+  /**
+   * The options for swaps. They are undefined if the tables do not come from a file, in which case this node never
+   * changes a topic.
+   */
   readonly handover: HandoverOptions | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading;
   close(reading: Reading, snapshot: 'keep' | 'remove'): void;
   /**
-   * Returns the state of the table at each other node that has it: the topic that the node serves, the topic that it is going to switch to, and whether it
-   * takes writes.
+   * Returns the state of the table at each other node that has it: the topic that the node serves, the topic that it is
+   * going to switch to, and whether it takes writes.
    */
   standings(name: string): readonly Standing[];
   /** Whether any table is being read into memory. */
   isLoading(): boolean;
   /**
-   * Returns why the table cannot switch to its new topic yet because of another table, which must switch at the same moment. Returns undefined if no table
-   * holds up the swap.
+   * Returns why the table cannot switch to its new topic yet because of another table, which must switch at the same
+   * moment. Returns undefined if no table holds up the swap.
    */
   whyHeld(name: string): string | undefined;
   /**
-   * Updates the routing of requests to tables. Call it after a table was opened or closed, or has switched its topic. Until the call, requests do not see that
-   * change.
+   * Updates the routing of requests to tables. Call it after a table was opened or closed, or has switched its topic.
+   * Until the call, requests do not see that change.
    */
   publish(): void;
 }
 
-/** A swap that has stopped writes for this long counts as a trouble, unless this node is still reading the new topic. */
+/**
+ * A swap that has stopped writes for this long counts as a trouble, unless this node is still reading the new topic.
+ */
 const longStopMs = 60_000;
 
 /**
- * Holds the topics that are loaded under one table name, each as a `Reading`. There is normally one, and several during a swap.
- * See docs/adr/0026-swaps.md.
+ * Holds the topics that are loaded under one table name, each as a `Reading`. There is normally one, and several during
+ * a swap. See docs/adr/0026-swaps.md.
  */
 export class Slot {
   readonly name: string;
@@ -61,8 +70,8 @@ export class Slot {
   readonly #host: SlotHost;
   readonly #handover: Handover | undefined;
   /**
-   * The tables that must finish loading before this table starts to load. The list is used only if memory ran out at the node's start. The node then reloads
-   * the tables one at a time, so that the higher-ranked ones get memory first.
+   * The tables that must finish loading before this table starts to load. The list is used only if memory ran out at
+   * the node's start. The node then reloads the tables one at a time, so that the higher-ranked ones get memory first.
    */
   #ahead: readonly Slot[] = [];
   #incoming: Reading | undefined;
@@ -93,8 +102,8 @@ export class Slot {
   }
 
   /**
-   * Returns whether another cluster seems to have written a record for this table to the register since the last call. A record seems to be another cluster's
-   * if this node knows none of the nodes that the record lists.
+   * Returns whether another cluster seems to have written a record for this table to the register since the last call.
+   * A record seems to be another cluster's if this node knows none of the nodes that the record lists.
    */
   noteForeignRecords(): boolean {
     return this.#handover?.noteForeignRecords() ?? false;
@@ -105,9 +114,9 @@ export class Slot {
   }
 
   /**
-   * Returns why the node must not yet open or create one of this table's topics, or undefined if it may. `reading` is the object that will load the topic into
-   * memory, and `exists` says whether Kafka has the topic. The method handles both the topic to serve now and the new topic of a swap. Rejects with
-   * `log_unavailable`.
+   * Returns why the node must not yet open or create one of this table's topics, or undefined if it may. `reading` is
+   * the object that will load the topic into memory, and `exists` says whether Kafka has the topic. The method handles
+   * both the topic to serve now and the new topic of a swap. Rejects with `log_unavailable`.
    */
   async whyWait(reading: Reading, exists: boolean): Promise<string | undefined> {
     const { topic } = reading.table;
@@ -117,8 +126,9 @@ export class Slot {
     this.#ahead = [];
     if (this.next !== undefined && !this.#handover!.hasServed(topic)) return `it is going to have topic "${this.next}"`;
     const why = this.next === undefined ? await this.#handover?.whyNotOpen(exists) : undefined;
-    // Decide whether to check that `bitacora load` has finished filling the topic. A swap waits for such a load, and a node that restarts during the swap must
-    // wait too. A topic may be the target of a swap if the node detected a swap at its start (`isSwap`), or if the topic is not named like the table.
+    // Decide whether to check that `bitacora load` has finished filling the topic. A swap waits for such a load, and a
+    // node that restarts during the swap must wait too. A topic may be the target of a swap if the node detected a swap
+    // at its start (`isSwap`), or if the topic is not named like the table.
     const mayBeLoaded = topic !== this.name || this.#handover?.isSwap;
     const delay = why ?? (mayBeLoaded ? await reading.whyNotLoaded() : undefined);
     if (delay !== undefined || !exists || this.#handover?.hasServed(topic) !== false) return delay;
@@ -128,15 +138,19 @@ export class Slot {
   }
 
   /**
-   * Frees the table's memory, and reads its topic again once the tables in `ahead` have finished loading. Those tables thus get memory first when it is short.
-   * The caller must call `SlotHost.publish` afterwards, so that requests see the change.
+   * Frees the table's memory, and reads its topic again once the tables in `ahead` have finished loading. Those tables
+   * thus get memory first when it is short. The caller must call `SlotHost.publish` afterwards, so that requests see
+   * the change.
    */
   retryAfter(ahead: readonly Slot[]): void {
     this.#ahead = ahead;
     this.#reopen(this.serving.settings, 'retry', 'The table is read again, because memory is short.');
   }
 
-  /** The topics that a swap keeps in memory besides the served one: the next topic and former ones. Only other nodes can read them, not clients. */
+  /**
+   * The topics that a swap keeps in memory besides the served one: the next topic and former ones. Only other nodes can
+   * read them, not clients.
+   */
   get beside(): Reading[] {
     return [...(this.#incoming === undefined ? [] : [this.#incoming]), ...this.#outgoing.keys()];
   }
@@ -146,8 +160,9 @@ export class Slot {
   }
 
   /**
-   * Whether the table may switch to the new topic of its swap. Just before the switch, the caller must also await `Reading.isWhole`. That method reads the
-   * topic's last records, and checks that no `bitacora load` into the topic is unfinished.
+   * Whether the table may switch to the new topic of its swap. Just before the switch, the caller must also await
+   * `Reading.isWhole`. That method reads the topic's last records, and checks that no `bitacora load` into the topic is
+   * unfinished.
    */
   get canSwitch(): boolean {
     return this.#incoming !== undefined && this.#whyNotSwitch(this.#incoming) === undefined;
@@ -159,8 +174,8 @@ export class Slot {
   }
 
   /**
-   * Applies new settings to the table, and begins a swap if the topic differs. The caller must call `SlotHost.publish` afterwards, so that requests see the
-   * change.
+   * Applies new settings to the table, and begins a swap if the topic differs. The caller must call `SlotHost.publish`
+   * afterwards, so that requests see the change.
    */
   want(settings: TableSettings): void {
     const host = this.#host;
@@ -184,8 +199,8 @@ export class Slot {
   }
 
   /**
-   * Closes all topics that are loaded for the table: the one that it serves, and any that a swap keeps in memory. The caller must call `SlotHost.publish`
-   * afterwards, so that requests no longer find the table.
+   * Closes all topics that are loaded for the table: the one that it serves, and any that a swap keeps in memory. The
+   * caller must call `SlotHost.publish` afterwards, so that requests no longer find the table.
    */
   close(): void {
     this.serving.table.replica.withdraw(new BitacoraError('table_unknown', `The table "${this.name}" was closed.`));
@@ -195,7 +210,10 @@ export class Slot {
     this.#outgoing.clear();
   }
 
-  /** Closes the topic if the table has swapped away from it and still keeps it in memory. Call this before the topic is opened again. */
+  /**
+   * Closes the topic if the table has swapped away from it and still keeps it in memory. Call this before the topic is
+   * opened again.
+   */
   vacate(topic: string): void {
     for (const reading of this.#outgoing.keys()) {
       if (reading.table.topic === topic && this.#outgoing.delete(reading)) this.#host.close(reading, 'keep');
@@ -229,7 +247,8 @@ export class Slot {
 
   /** The status of the swap. It is undefined if all nodes serve the same topic, and none is about to switch. */
   get status(): SwapStatus | undefined {
-    // First update whether writes are refused. A client that sees in this status that the swap is over expects its next write to succeed.
+    // First update whether writes are refused. A client that sees in this status that the swap is over expects its next
+    // write to succeed.
     this.judge();
     const own = { id: this.#host.ownId, topic: this.serving.table.topic };
     const other = this.#dissenter;
@@ -245,14 +264,18 @@ export class Slot {
     return { topic, state: 'waiting', reason, nodes };
   }
 
-  /** Lists the troubles of the served topic and of the swap. A swap that is under way is no trouble, unless it waits for long. */
+  /**
+   * Lists the troubles of the served topic and of the swap. A swap that is under way is no trouble, unless it waits for
+   * long.
+   */
   get troubles(): Trouble[] {
     const { table, settings } = this.serving;
     const { topic, state, reason } = this.status ?? {};
     const { whyNoWrites } = this;
     const withOwn = (own: Trouble): Trouble[] => [...table.troubles, { ...own, table: this.name }];
-    if (state === 'failed')
+    if (state === 'failed') {
       return withOwn(trouble('swap_failed', `the table cannot switch to topic "${topic}": ${reason}`));
+    }
     const isLong = this.#host.clock.monotonicMs() - this.#stoppedAtMs > longStopMs;
     if (whyNoWrites === undefined || settings.readOnly || state === 'reading' || !isLong) return table.troubles;
     const wait = this.#incoming === undefined ? '' : ` The swap waits: ${reason}`;
@@ -281,8 +304,8 @@ export class Slot {
   }
 
   /**
-   * Decides whether the table must refuse writes because a swap is under way, at this node or another. It stores the reason as text in `whyNoWrites`, and the
-   * error for writers in `refusal`. It logs any change.
+   * Decides whether the table must refuse writes because a swap is under way, at this node or another. It stores the
+   * reason as text in `whyNoWrites`, and the error for writers in `refusal`. It logs any change.
    */
   judge(): void {
     const { name } = this;
@@ -364,7 +387,8 @@ export class Slot {
     serving.table.replica.withdraw(new BitacoraError('position_gone', detail));
     serving.leave();
     this.#outgoing.set(serving, clock.monotonicMs());
-    [this.serving, this.#incoming] = [incoming, undefined];
+    this.serving = incoming;
+    this.#incoming = undefined;
     this.#handover!.begin();
     incoming.table.replica.withdraw(undefined);
     incoming.hasMetrics = true;
@@ -379,7 +403,10 @@ function isGivenUp({ hasFailed, table }: Reading): boolean {
   return hasFailed || table.status().state === 'refused';
 }
 
-/** Whether an index is still being built. A swap waits for it, because queries that use the index might time out without it. */
+/**
+ * Whether an index is still being built. A swap waits for it, because queries that use the index might time out without
+ * it.
+ */
 function isBuildingIndexes({ table }: Reading): boolean {
   return table.indexes?.status.some(({ state }) => state === 'building') ?? false;
 }

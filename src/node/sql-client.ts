@@ -5,8 +5,9 @@ import type { SqlClient } from '../sql/service.ts';
 import type { ClientTables, Tables } from './tables.ts';
 
 /**
- * Returns the object through which SQL reaches the tables with a client's rights. `login` is the result of `Access.enter`, or `tables` itself if
- * there is no access control. The object looks up the token's current rights at each use, so a connection may keep it.
+ * Returns the object through which SQL reaches the tables with a client's rights. `login` is the result of
+ * `Access.enter`, or `tables` itself if there is no access control. The object looks up the token's current rights at
+ * each use, so a connection may keep it.
  */
 export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
   const { client } = login;
@@ -47,11 +48,12 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
       }
       if (isOpen(name)) client!.audit('sql', name);
       // Only a client that may read the table may learn that it exists.
-      if (isOpen(name) && prefixesOf(client!.latestEntry(), 'read', name).length > 0)
+      if (isOpen(name) && prefixesOf(client!.latestEntry(), 'read', name).length > 0) {
         throw new BitacoraError(
           'access_denied',
           `"${client!.entry.name}" lacks the right "sql:${name}", which SQL needs besides "read".`,
         );
+      }
       throw new BitacoraError(
         'table_unknown',
         `There is no table ${JSON.stringify(name.slice(0, 250))} that you may read with SQL.`,

@@ -41,8 +41,8 @@ export type TableList = readonly [TableSettings, ...TableSettings[]];
 /** Tells a running node which tables to serve. */
 export interface TableSource extends Troubled {
   /**
-   * Calls `change` with each new list of tables. `change` may refuse the list with a `FatalError`. The tables then stay as they are, and the source
-   * logs why.
+   * Calls `change` with each new list of tables. `change` may refuse the list with a `FatalError`. The tables then stay
+   * as they are, and the source logs why.
    */
   watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void;
   stop(): void;

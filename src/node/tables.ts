@@ -11,8 +11,9 @@ export interface ClientTables {
   /** The client that has logged in. It is absent if there is no access file. */
   readonly client?: Client;
   /**
-   * Returns the table or view with this name. Throws `table_unknown` if there is none, or `access_denied` if the client has the needed right for none
-   * of the table's keys. With `mayBeTopic`, `name` may also be a topic, which is how other nodes name a table.
+   * Returns the table or view with this name. Throws `table_unknown` if there is none, or `access_denied` if the client
+   * has the needed right for none of the table's keys. With `mayBeTopic`, `name` may also be a topic, which is how
+   * other nodes name a table.
    */
   named(name: string | null | undefined, need: Need, mayBeTopic?: boolean): TableApi;
 }
@@ -74,7 +75,10 @@ export class Tables implements ClientTables {
     this.replace(tables, []);
   }
 
-  /** The default table, for requests that name none. Throws `table_unknown` if no table is open, as at the start of `bitacora explore`. */
+  /**
+   * The default table, for requests that name none. Throws `table_unknown` if no table is open, as at the start of
+   * `bitacora explore`.
+   */
   get first(): Table {
     const first = this.all[0];
     if (first === undefined) throw new BitacoraError('table_unknown', 'No table is open. Open a topic first.');
@@ -82,11 +86,15 @@ export class Tables implements ClientTables {
   }
 
   replace(tables: readonly Table[], beside: readonly Table[]): void {
-    const [former, first] = [this.all[0], tables[0]];
-    // Tell the listeners when the default table changes. Only Redis clients listen, and they always use the default table.
-    if (first !== undefined && first !== former)
-      for (const each of former?.store.listeners.all ?? [])
+    const former = this.all[0];
+    const first = tables[0];
+    // Tell the listeners when the default table changes. Only Redis clients listen, and they always use the default
+    // table.
+    if (first !== undefined && first !== former) {
+      for (const each of former?.store.listeners.all ?? []) {
         each.replaced?.(first.store.listeners, first.name === former!.name);
+      }
+    }
     this.all = tables;
     this.#beside = beside;
     this.#byName = new Map(tables.map((table) => [table.name, table]));
@@ -95,12 +103,17 @@ export class Tables implements ClientTables {
     this.onChange?.();
   }
 
-  /** The tables that this node offers to its peers for look-ups. A table that was opened after the start is left out until it is ready. */
+  /**
+   * The tables that this node offers to its peers for look-ups. A table that was opened after the start is left out
+   * until it is ready.
+   */
   get announced(): readonly Table[] {
     return [...this.all, ...this.#beside].filter((table) => !this.changes.isLate(table) || table.isReadyHere);
   }
 
-  /** Lists the names of the views on all tables. The method `named` accepts these names, but `find` knows only tables. */
+  /**
+   * Lists the names of the views on all tables. The method `named` accepts these names, but `find` knows only tables.
+   */
   get views(): string[] {
     return [...this.#byView.keys()];
   }
@@ -157,16 +170,18 @@ export class Tables implements ClientTables {
       if (ready && keepsOrder && !isOrdered) return `${table.name}: the node is sorting the keys`;
       if (this.#completed !== undefined) continue;
       if (!ready) return `${table.name}: ${reason}`;
-      if (table.indexes?.status.some(({ state }) => state === 'building'))
+      if (table.indexes?.status.some(({ state }) => state === 'building')) {
         return `${table.name}: the node is building the indexes`;
+      }
     }
     this.#completed ??= new WeakSet(counted);
     return undefined;
   }
 
   /**
-   * Returns the status of the whole node. Its state, readiness and lag ignore two kinds of tables: those with an unusable topic, and those that were
-   * added after the start and have not been ready yet. If no other table is left, all tables count.
+   * Returns the status of the whole node. Its state, readiness and lag ignore two kinds of tables: those with an
+   * unusable topic, and those that were added after the start and have not been ready yet. If no other table is left,
+   * all tables count.
    */
   status(): NodeStatus {
     const statuses = this.all.map((table) => ({ table, ...table.status() }));

@@ -13,50 +13,53 @@ export interface RowSearch {
 }
 
 /**
- * One operator of a filter on one field, such as `{"price":{"$lt":5}}`. A row passes the test if the predicate `visit` returns true for any value at `path`.
+ * One operator of a filter on one field, such as `{"price":{"$lt":5}}`. A row passes the test if the predicate `visit`
+ * returns true for any value at `path`.
  */
 export interface Test {
   readonly op: 'test';
   readonly path: Path;
   readonly visit: Visitor;
   /**
-   * The numeric constants of this filter condition, rounded to doubles: `[5]` for `{"$lt":5}`. They let a column of numbers be filtered without evaluating the
-   * condition for each row. With one constant, three evaluations suffice: below it, at it and above it. Only `$in` has several constants, and a number that is
-   * not among them never matches.
+   * The numeric constants of this filter condition, rounded to doubles: `[5]` for `{"$lt":5}`. They let a column of
+   * numbers be filtered without evaluating the condition for each row. With one constant, three evaluations suffice:
+   * below it, at it and above it. Only `$in` has several constants, and a number that is not among them never matches.
    */
   readonly numbers: readonly number[];
   /**
-   * The text that a `$contains` looks for, with case and accents normalized by `folded`. A string matches if and only if it contains this text after the same
-   * normalization.
+   * The text that a `$contains` looks for, with case and accents normalized by `folded`. A string matches if and only
+   * if it contains this text after the same normalization.
    */
   readonly sought?: string;
   /**
-   * A second check for `$prefix` and `$contains`, which matches a time by the text that responses show for it. The operator's main predicate, `visit`, ignores
-   * times. A row matches if either check returns true.
+   * A second check for `$prefix` and `$contains`, which matches a time by the text that responses show for it. The
+   * operator's main predicate, `visit`, ignores times. A row matches if either check returns true.
    */
   readonly onTimes?: (document: Document, row: ShownRow) => boolean;
   /**
-   * For a comparison with a time, such as `$gte`, this is the range of the times that match. It applies to values that a schema or the setting `types` declares
-   * to be times. With `readsText`, it also applies to ordinary strings that parse as times.
+   * For a comparison with a time, such as `$gte`, this is the range of the times that match. It applies to values that
+   * a schema or the setting `types` declares to be times. With `readsText`, it also applies to ordinary strings that
+   * parse as times.
    */
   readonly times?: (Moments & { readonly readsText?: boolean }) | undefined;
   /**
-   * Set if the operator must read the field as responses show it. That is so for `$prefix` and `$contains` on a field that the setting `types` declares a
-   * number or an epoch time. They search the digits that the user sees, which the conversion for queries would change.
+   * Set if the operator must read the field as responses show it. That is so for `$prefix` and `$contains` on a field
+   * that the setting `types` declares a number or an epoch time. They search the digits that the user sees, which the
+   * conversion for queries would change.
    */
   readonly isOfShownRow?: true;
   /** The index ranges in which all matching values lie. It is undefined if no index can serve this operator. */
   readonly condition?: Condition | undefined;
   /**
-   * Whether every row that an index finds for this operator is a match, provided that the row has no array on the field's path. Otherwise the index finds only
-   * candidates, which must be checked.
+   * Whether every row that an index finds for this operator is a match, provided that the row has no array on the
+   * field's path. Otherwise the index finds only candidates, which must be checked.
    */
   readonly isExact?: boolean;
 }
 
 /**
- * A range of times that includes both `low` and `high`. The bounds are in ms since 1970. A time that lies between two whole ms counts as the lower one plus
- * 0.5.
+ * A range of times that includes both `low` and `high`. The bounds are in ms since 1970. A time that lies between two
+ * whole ms counts as the lower one plus 0.5.
  */
 export interface Moments {
   readonly low: number;
@@ -64,8 +67,8 @@ export interface Moments {
 }
 
 /**
- * Returns the range of times after `boundMs` if `isAbove` is set, and otherwise before it. With `includes`, the range has the bound too. `boundMs`
- * must be an integer.
+ * Returns the range of times after `boundMs` if `isAbove` is set, and otherwise before it. With `includes`, the range
+ * has the bound too. `boundMs` must be an integer.
  */
 export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean): Moments {
   const gap = includes ? 0 : 0.5;
@@ -75,24 +78,27 @@ export function timesBeyond(boundMs: number, isAbove: boolean, includes: boolean
 }
 
 /**
- * A range of an index that includes `from` and excludes `to`. Both bounds are *sort texts*: strings that encode values so that string order is the order of the
- * values.
+ * A range of an index that includes `from` and excludes `to`. Both bounds are *sort texts*: strings that encode values
+ * so that string order is the order of the values.
  */
 export type TextRange = readonly [from: string, to: string];
 
 /**
- * A condition that an index can look up, and that every matching row meets: the field at `path` has a value in one of the `ranges`. For an array, the condition
- * applies to the items, never to the whole array.
+ * A condition that an index can look up, and that every matching row meets: the field at `path` has a value in one of
+ * the `ranges`. For an array, the condition applies to the items, never to the whole array.
  */
 export interface Condition {
   readonly path: Path;
   readonly ranges: readonly TextRange[];
   /**
-   * The narrower index ranges for a `$prefix`, for use if the field holds no times. For a prefix such as `2026-03`, the usual `ranges` add a day on each side,
-   * because an index has times in UTC while responses may show another zone.
+   * The narrower index ranges for a `$prefix`, for use if the field holds no times. For a prefix such as `2026-03`, the
+   * usual `ranges` add a day on each side, because an index has times in UTC while responses may show another zone.
    */
   readonly rangesWithoutTimes?: readonly TextRange[];
-  /** For `$eq` and `$in`, the exact values to look up, encoded as in an index. It is undefined for operators that need to scan a range. */
+  /**
+   * For `$eq` and `$in`, the exact values to look up, encoded as in an index. It is undefined for operators that need
+   * to scan a range.
+   */
   readonly points?: readonly string[] | undefined;
 }
 
@@ -100,8 +106,8 @@ export interface Condition {
 export interface Clause {
   readonly conditions: readonly Condition[];
   /**
-   * Whether the conditions that indexes can look up make up the whole filter, so that every row that meets them is a match. This holds only for rows that have
-   * no array on the paths of the filtered fields.
+   * Whether the conditions that indexes can look up make up the whole filter, so that every row that meets them is a
+   * match. This holds only for rows that have no array on the paths of the filtered fields.
    */
   readonly isExact: boolean;
   /** Has one list for each `$or`. A matching document meets at least one clause of each list. */
@@ -136,10 +142,12 @@ export function not(expr: Expr): Expr {
 }
 
 export function clauseOf(expr: Expr): Clause {
-  if (expr.op === 'test')
+  if (expr.op === 'test') {
     return { conditions: expr.condition ? [expr.condition] : [], isExact: expr.isExact ?? false, alternatives: [] };
-  if (expr.op !== 'and')
+  }
+  if (expr.op !== 'and') {
     return { conditions: [], isExact: false, alternatives: expr.op === 'or' ? [expr.args.map(clauseOf)] : [] };
+  }
   const clauses = expr.args.map(clauseOf);
   return {
     conditions: clauses.flatMap(({ conditions }) => conditions),
@@ -148,7 +156,10 @@ export function clauseOf(expr: Expr): Clause {
   };
 }
 
-/** Whether the document matches. Invalid JSON is allowed, but gives a meaningless result. The caller must pass `row` if `needsShownRow` says so. */
+/**
+ * Whether the document matches. Invalid JSON is allowed, but gives a meaningless result. The caller must pass `row` if
+ * `needsShownRow` says so.
+ */
 export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
   if (expr.op === 'search') return row!.has(expr.sought);
   if (expr.op === 'test') {
@@ -164,8 +175,8 @@ export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
 }
 
 /**
- * Works like `holds`, but lets other requests run in between. Before each piece of work, it awaits `pause` with the number of bytes to scan. The
- * document must not change meanwhile.
+ * Works like `holds`, but lets other requests run in between. Before each piece of work, it awaits `pause` with the
+ * number of bytes to scan. The document must not change meanwhile.
  */
 export async function holdsInSteps(
   expr: Expr,
@@ -176,7 +187,8 @@ export async function holdsInSteps(
   if (expr.op === 'search') return row!.hasInSteps(expr.sought, pause);
   if (expr.op === 'test') return pause(document.end - document.start).then(() => holds(expr, document, row));
   const deciding = expr.op !== 'and';
-  for (const each of expr.args)
+  for (const each of expr.args) {
     if ((await holdsInSteps(each, document, pause, row)) === deciding) return expr.op === 'or';
+  }
   return expr.op !== 'or';
 }

@@ -34,7 +34,10 @@ export interface FieldFilter {
 
 export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues: 1_000 } as const;
 
-/** A filter yields to other requests after scanning this many bytes, summed over its conditions. That takes a few ms, or tens if array items are tiny. */
+/**
+ * A filter yields to other requests after scanning this many bytes, summed over its conditions. That takes a few ms, or
+ * tens if array items are tiny.
+ */
 export const searchBytesPerTurn = 512 * 1024;
 
 const known =
@@ -58,9 +61,13 @@ export class Filter implements Clause {
   readonly fields: FieldFilter[] = [];
   /** The time from which relative constants count. */
   readonly nowMs: number;
-  /** Whether the filter has a `$now` constant. Such a filter cannot be used until `at` has given it the current time. */
+  /**
+   * Whether the filter has a `$now` constant. Such a filter cannot be used until `at` has given it the current time.
+   */
   isRelative = false;
-  /** If this filter was made by `Filter.both(a, b)`, this is `b`, with the same `nowMs` and field types as this filter. */
+  /**
+   * If this filter was made by `Filter.both(a, b)`, this is `b`, with the same `nowMs` and field types as this filter.
+   */
   second: Filter | undefined;
   readonly #parse: (filter: Filter) => Expr;
   readonly #types: FieldTypes | undefined;
@@ -72,12 +79,16 @@ export class Filter implements Clause {
   static parse(json: string, nowMs = 0): Filter {
     const document = passingDocumentOf(json);
     if (document.end > filterLimits.bytes) throw invalid(`A filter may have up to ${filterLimits.bytes} bytes.`);
-    if (!isValid(document))
+    if (!isValid(document)) {
       throw invalid('The filter is not JSON, or is nested too deeply. Write one like {"price":{"$lt":5}}.');
+    }
     return new Filter(json, (filter) => filter.#filter(json.trim(), 1), nowMs);
   }
 
-  /** Returns a filter in which each path must equal its value in `values`, which must be valid JSON. Throws `parameter_invalid`. */
+  /**
+   * Returns a filter in which each path must equal its value in `values`, which must be valid JSON. Throws
+   * `parameter_invalid`.
+   */
   static equal(paths: readonly Path[], values: readonly string[]): Filter {
     const members = paths.map(({ name }, i) => `${JSON.stringify(name)}:{"$eq":${values[i]}}`);
     return new Filter(`{${members.join()}}`, (filter) =>
@@ -123,7 +134,10 @@ export class Filter implements Clause {
     return this.isRelative ? new Filter(this.json, this.#parse, Math.floor(nowMs), this.#types) : this;
   }
 
-  /** Returns the filter, or throws `parameter_invalid` if it has `$now`. `user` names the feature that does not support `$now`, such as "A watch". */
+  /**
+   * Returns the filter, or throws `parameter_invalid` if it has `$now`. `user` names the feature that does not support
+   * `$now`, such as "A watch".
+   */
   fixedFor(user: string): Filter {
     if (!this.isRelative) return this;
     throw invalid(`${user} cannot follow the clock, so its filter cannot have $now. Write a fixed time.`);
@@ -131,8 +145,9 @@ export class Filter implements Clause {
 
   /** Returns the filter with its constants converted to the table's field types. */
   typed(types: FieldTypes | undefined): Filter {
-    if (types === undefined || types === this.#types || !this.fields.some(({ path }) => path.typeIn(types)))
+    if (types === undefined || types === this.#types || !this.fields.some(({ path }) => path.typeIn(types))) {
       return this;
+    }
     return new Filter(this.json, this.#parse, this.nowMs, types);
   }
 
@@ -150,15 +165,18 @@ export class Filter implements Clause {
     return Math.max(1, this.#operators + 3 * this.#searches);
   }
 
-  /** Returns the row as responses show it, which `matches` needs for operators such as `$search`. Returns undefined if this filter does not need it. */
+  /**
+   * Returns the row as responses show it, which `matches` needs for operators such as `$search`. Returns undefined if
+   * this filter does not need it.
+   */
   rowOf(format: RowFormat, key: Buffer, value: Bytes): ShownRow | undefined {
     return this.needsShownRow ? ShownRow.of(format, key.toString('latin1'), value) : undefined;
   }
 
   /**
-   * Returns whether the document matches the filter, without blocking other requests in a long loop over documents. The filter counts the bytes that it scans
-   * across calls. When they exceed `searchBytesPerTurn`, this method yields to the event loop and returns a promise. The document must not change until that
-   * promise settles.
+   * Returns whether the document matches the filter, without blocking other requests in a long loop over documents. The
+   * filter counts the bytes that it scans across calls. When they exceed `searchBytesPerTurn`, this method yields to
+   * the event loop and returns a promise. The document must not change until that promise settles.
    */
   matchesInTurns(document: Document, row?: ShownRow): boolean | Promise<boolean> {
     this.#searchedBytes += this.passes * (document.end - document.start);
@@ -205,8 +223,8 @@ export class Filter implements Clause {
     if (!json.startsWith('"')) throw invalid(`${operator} takes text.`);
     // `constantOf` throws if the text has half of a surrogate pair.
     constantOf(json);
-    // Count the `$search` and `$contains` operators for the estimate of the filter's cost. They cost more than other operators, because they normalize case and
-    // accents.
+    // Count the `$search` and `$contains` operators for the estimate of the filter's cost. They cost more than other
+    // operators, because they normalize case and accents.
     this.#searches += 1;
     const text = folded(JSON.parse(json) as string);
     if (text.length > soughtLengthMax) throw invalid(`${operator} takes up to ${soughtLengthMax} characters.`);
@@ -220,7 +238,8 @@ export class Filter implements Clause {
 
   #field(path: Path, json: string, depth: number): Expr {
     const operators = operatorsIn(json) ?? [['$eq', json]];
-    // `{"$now":…}` stands for a relative time, except as the operand of `$eq` or `$ne`, which compare it as an ordinary object.
+    // `{"$now":…}` stands for a relative time, except as the operand of `$eq` or `$ne`, which compare it as an ordinary
+    // object.
     const tests = operators.map(([name, value]) =>
       name === '$now' || (name !== '$eq' && name !== '$ne' && isRelative(value))
         ? this.#relative(path, name, value)
@@ -273,22 +292,24 @@ export class Filter implements Clause {
 
   #relative(path: Path, name: string, json: string): Expr {
     this.#countOperator();
-    if (!/^\$[gl]te?$/.test(name))
+    if (!/^\$[gl]te?$/.test(name)) {
       throw invalid(`$now stands only as the bound of $gt, $gte, $lt or $lte, as in ${relativeExample}.`);
+    }
     this.isRelative = true;
     return comparedWithTime(path, relativeMs(json, this.nowMs), name.startsWith('$g'), name.endsWith('e'));
   }
 
   #countOperator(): void {
     this.#operators += 1;
-    if (this.#operators > filterLimits.operators)
+    if (this.#operators > filterLimits.operators) {
       throw invalid(`A filter may have up to ${filterLimits.operators} conditions.`);
+    }
   }
 }
 
 /**
- * Whether a member of a filter names a field rather than an operator. Even a name such as `$type` is a field, unless it is a known operator or its
- * value looks like a filter or a list of filters.
+ * Whether a member of a filter names a field rather than an operator. Even a name such as `$type` is a field, unless it
+ * is a known operator or its value looks like a filter or a list of filters.
  */
 function isFieldName(name: string, json: string): boolean {
   if (!name.startsWith('$') || /^\$record(\.|$)/.test(name)) return true;
@@ -305,8 +326,8 @@ function unknown(name: string): Error {
 }
 
 /**
- * Returns the operators in `json`, or undefined if it is a plain value. If any member's name begins with `$`, all members count as operators. A mix of
- * operators and fields then causes an error instead of silently matching nothing.
+ * Returns the operators in `json`, or undefined if it is a plain value. If any member's name begins with `$`, all
+ * members count as operators. A mix of operators and fields then causes an error instead of silently matching nothing.
  */
 export function operatorsIn(json: string): [name: string, json: string][] | undefined {
   const members = json.startsWith('{') ? membersOf(json) : [];
@@ -314,17 +335,20 @@ export function operatorsIn(json: string): [name: string, json: string][] | unde
 }
 
 function constantOf(json: string, isBound = false, type?: FieldType): Constant {
-  if (/^[-\d.]+e[+-]?0*[1-9]\d{4}/i.test(json))
+  if (/^[-\d.]+e[+-]?0*[1-9]\d{4}/i.test(json)) {
     throw invalid('A number in a filter may have an exponent of up to four digits.');
+  }
   const mayHaveHalf = json.startsWith('"') && /\\ud[89a-f]|[\ud800-\udfff]/i.test(json);
-  if (mayHaveHalf && /\p{Surrogate}/u.test(JSON.parse(json) as string))
+  if (mayHaveHalf && /\p{Surrogate}/u.test(JSON.parse(json) as string)) {
     throw invalid('A text in the filter has half of a surrogate pair.');
+  }
   return new Constant(type?.constant(json, isBound) ?? json, true, isBound);
 }
 
 function constantsOf(operator: string, json: string, type: FieldType | undefined): Constant[] {
   const items = json.startsWith('[') ? itemsOf(json) : undefined;
-  if (items === undefined || items.length > filterLimits.inValues || items.some(operatorsIn))
+  if (items === undefined || items.length > filterLimits.inValues || items.some(operatorsIn)) {
     throw invalid(`${operator} takes an array of up to ${filterLimits.inValues} values, without operators.`);
+  }
   return items.map((item) => constantOf(item, false, type));
 }

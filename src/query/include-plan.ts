@@ -9,7 +9,10 @@ import type { Order } from './order.ts';
 
 /** The setting `relations` of a table. */
 export class Relations {
-  /** The JSON of a table's setting `relations`, which defines named joins with other tables. It is undefined if the table has no such setting. */
+  /**
+   * The JSON of a table's setting `relations`, which defines named joins with other tables. It is undefined if the
+   * table has no such setting.
+   */
   readonly json: string | undefined;
   readonly all: readonly Include[];
 
@@ -22,7 +25,10 @@ export class Relations {
   }
 }
 
-/** The properties of a table that are needed to check and plan a join (an *include*) with it. They may come from an open table or from its settings alone. */
+/**
+ * The properties of a table that are needed to check and plan a join (an *include*) with it. They may come from an open
+ * table or from its settings alone.
+ */
 export interface Includable {
   readonly name: string;
   readonly relations: Relations;
@@ -36,7 +42,10 @@ export interface Includable {
   indexes(): readonly (readonly string[])[];
 }
 
-/** A join (*include*) that is ready to run: it has been merged with its entry in the setting `relations`, and its table has been found. */
+/**
+ * A join (*include*) that is ready to run: it has been merged with its entry in the setting `relations`, and its table
+ * has been found.
+ */
 export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
   readonly link: Link;
   readonly source: T;
@@ -46,8 +55,8 @@ export interface PlannedInclude<T> extends Omit<Include, 'link' | 'include'> {
 }
 
 /**
- * Plans the joins (*includes*) of a request on the table `parent`. It looks up each join's definition, table and index. Throws `parameter_invalid`,
- * `index_missing`, or any error of `find`.
+ * Plans the joins (*includes*) of a request on the table `parent`. It looks up each join's definition, table and index.
+ * Throws `parameter_invalid`, `index_missing`, or any error of `find`.
  */
 export function planIncludes<T extends Includable>(
   includes: readonly Include[],
@@ -70,8 +79,9 @@ export function planIncludes<T extends Includable>(
     } = given.link ? given : mergedWithRelation(given, from);
     const source = find(link!.table);
     checkLink(name, link!, from, source);
-    if (link!.by === 'key' && (order !== undefined || limit !== undefined))
+    if (link!.by === 'key' && (order !== undefined || limit !== undefined)) {
       throw invalid(`The include ${shown(name)} has one row, so leave "sort" and "limit" out.`);
+    }
     checkKeptQuery(source.keep, { filter: where, order, fields });
     const index = link!.by === 'on' ? indexFor(name, link!, source, order) : undefined;
     const inner = include.map((each) => plan(each, source, depth + 1));
@@ -91,8 +101,8 @@ export function planIncludes<T extends Includable>(
 }
 
 /**
- * Throws `parameter_invalid` unless every join (*include*) of a view lists the `fields` that it returns. A client of the view gets the joined rows without
- * having any right to their table, so a view must never expose those rows whole.
+ * Throws `parameter_invalid` unless every join (*include*) of a view lists the `fields` that it returns. A client of
+ * the view gets the joined rows without having any right to their table, so a view must never expose those rows whole.
  */
 export function checkHaveFields(plan: readonly PlannedInclude<unknown>[]): void {
   for (const { name, fields, include } of plan) {
@@ -111,9 +121,9 @@ function mergedWithRelation(given: Include, { name: table, relations }: Includab
 }
 
 /**
- * Merges a join that a request asks for (`given`) with the join of the same name in the table's setting `relations`. Rows must pass the filters of both, and
- * the nested joins of both are kept. For other options, the request wins. If the request names its own table and join condition (`link`), the relation is
- * ignored.
+ * Merges a join that a request asks for (`given`) with the join of the same name in the table's setting `relations`.
+ * Rows must pass the filters of both, and the nested joins of both are kept. For other options, the request wins. If
+ * the request names its own table and join condition (`link`), the relation is ignored.
  */
 function merged(relation: Include, given: Include): Include {
   if (given.link !== undefined) return given;
@@ -136,8 +146,9 @@ function merged(relation: Include, given: Include): Include {
 function checkLink(name: string, { by, parentFields, names }: Link, parent: Includable, source: Includable): void {
   const refuse = (why: string): Error =>
     invalid(`The include ${shown(name)} cannot use table "${source.name}": ${why}`);
-  if (source.isSharded)
+  if (source.isSharded) {
     throw refuse('with SHARD, this node keeps only a part of it. Ask a node that keeps the whole table.');
+  }
   if (source.hasRecords) throw refuse('it has records as rows, and keeps only the newest of them. Query it by itself.');
   checkKept(
     parent.keep,
@@ -147,8 +158,9 @@ function checkLink(name: string, { by, parentFields, names }: Link, parent: Incl
 }
 
 /**
- * Chooses the index of `source` with which a one-to-many join finds its rows. The index must begin with the join fields, `names`. Throws `index_missing` if
- * there is none. Built indexes are preferred. The best index continues with the first sort field, because the join can then stop at its limit.
+ * Chooses the index of `source` with which a one-to-many join finds its rows. The index must begin with the join
+ * fields, `names`. Throws `index_missing` if there is none. Built indexes are preferred. The best index continues with
+ * the first sort field, because the join can then stop at its limit.
  */
 function indexFor(name: string, { names }: Link, source: Includable, order: Order | undefined): readonly string[] {
   const fitting = source

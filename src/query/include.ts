@@ -15,29 +15,39 @@ export const includeLimits = {
   nameLength: 100,
 } as const;
 
-/** A join condition. It says which rows of another table, the children, belong to a row of the queried table, the parent. */
+/**
+ * A join condition. It says which rows of another table, the children, belong to a row of the queried table, the
+ * parent.
+ */
 export interface Link {
   readonly table: string;
   /**
-   * How a join finds rows in the joined table. With `key`, it builds a key from fields of the queried row, and looks up one row. With `on`, it finds all rows
-   * whose join fields equal those of the queried row.
+   * How a join finds rows in the joined table. With `key`, it builds a key from fields of the queried row, and looks up
+   * one row. With `on`, it finds all rows whose join fields equal those of the queried row.
    */
   readonly by: 'key' | 'on';
   readonly parentFields: readonly Path[];
   /**
-   * The joined table's side of the join condition: the names of its fields, or of the parts of its key. In `on: { order_id: 'id' }`, that is `order_id`. The
-   * list is empty for `key: 'customer_id'`, where one field of the queried row supplies the whole key.
+   * The joined table's side of the join condition: the names of its fields, or of the parts of its key. In
+   * `on: { order_id: 'id' }`, that is `order_id`. The list is empty for `key: 'customer_id'`, where one field of the
+   * queried row supplies the whole key.
    */
   readonly names: readonly string[];
-  /** The fields of the joined table that a one-to-many join compares, such as `order_id` in `on: { order_id: 'id' }`. The list is empty for a join by key. */
+  /**
+   * The fields of the joined table that a one-to-many join compares, such as `order_id` in `on: { order_id: 'id' }`.
+   * The list is empty for a join by key.
+   */
   readonly childFields: readonly Path[];
 }
 
-/** Describes a join with another table. It is one member of a request's `include`, or of a table's setting `relations`. */
+/**
+ * Describes a join with another table. It is one member of a request's `include`, or of a table's setting `relations`.
+ */
 export interface Include {
   readonly name: string;
   /**
-   * The table to join, and the join condition. If it is undefined, both come from the entry in the table's setting `relations` that has this include's name.
+   * The table to join, and the join condition. If it is undefined, both come from the entry in the table's setting
+   * `relations` that has this include's name.
    */
   readonly link?: Link | undefined;
   readonly where?: Filter | undefined;
@@ -53,14 +63,16 @@ export const tooDeep = `Includes may be nested ${includeLimits.depth} levels dee
 export const tooMany = `A request may have up to ${includeLimits.count} includes, with the nested ones.`;
 
 /**
- * Parses a request's parameter `include`, which lists the joins with other tables. Throws `parameter_invalid`. The text has one of three forms:
+ * Parses a request's parameter `include`, which lists the joins with other tables. Throws `parameter_invalid`. The text
+ * has one of three forms:
  * - names of configured joins, separated by commas, such as `customer,lines`;
  * - a JSON array of such names;
  * - a JSON object that maps each name to the options of its join.
  */
 export function parseIncludes(text: string): readonly Include[] {
-  if (Buffer.byteLength(text) > includeLimits.textBytes)
+  if (Buffer.byteLength(text) > includeLimits.textBytes) {
     throw invalid(`"include" may have up to ${includeLimits.textBytes} bytes.`);
+  }
   if (!/^\s*[[{]/.test(text)) return named(text.split(','));
   if (!isValid(documentOf(text))) throw invalid(`"include" is not JSON. Write one like ${example}.`);
   return includesIn(text.trim(), 1);
@@ -75,7 +87,10 @@ function includesIn(json: string, depth: number): readonly Include[] {
   return [...all].map(([name, member]) => includeOf(checkedName(name), member, depth));
 }
 
-/** Turns the names of configured joins into `Include` objects. The name `lines.product` means the join `product` nested in the join `lines`. */
+/**
+ * Turns the names of configured joins into `Include` objects. The name `lines.product` means the join `product` nested
+ * in the join `lines`.
+ */
 function named(names: readonly string[]): readonly Include[] {
   if (names.length > includeLimits.count) throw invalid(tooMany);
   const inner = new Map<string, string[]>();
@@ -102,8 +117,9 @@ function includeOf(name: string, json: string, depth: number): Include {
     order: read('sort', (text) => new Order(namesIn(text, `${place}: "sort"`))),
     limit: read('limit', (text) => {
       const limit: unknown = JSON.parse(text);
-      if (typeof limit === 'number' && Number.isInteger(limit) && limit >= 1 && limit <= includeLimits.limit)
+      if (typeof limit === 'number' && Number.isInteger(limit) && limit >= 1 && limit <= includeLimits.limit) {
         return limit;
+      }
       throw invalid(`${place}: "limit" must be a whole number from 1 to ${includeLimits.limit}.`);
     }),
     include: read('include', (text) => includesIn(text, depth + 1)),
@@ -111,14 +127,18 @@ function includeOf(name: string, json: string, depth: number): Include {
 }
 
 function linkOf(texts: ReadonlyMap<string, string>, place: string): Link | undefined {
-  const [tableJson, key, on] = [texts.get('table'), texts.get('key'), texts.get('on')];
+  const tableJson = texts.get('table');
+  const key = texts.get('key');
+  const on = texts.get('on');
   if (tableJson === undefined && key === undefined && on === undefined) return undefined;
   if (!tableJson?.startsWith('"')) throw invalid(`${place} needs "table", the name of the table to include.`);
-  if ((key === undefined) === (on === undefined))
+  if ((key === undefined) === (on === undefined)) {
     throw invalid(`${place} needs either "key", for one row, or "on", for a list of rows.`);
+  }
   const [table, by, json] = [JSON.parse(tableJson) as string, key === undefined ? 'on' : 'key', (key ?? on)!] as const;
-  if (by === 'key' && json.startsWith('"'))
+  if (by === 'key' && json.startsWith('"')) {
     return { table, by, parentFields: [Path.of(JSON.parse(json) as string)], names: [], childFields: [] };
+  }
   const pairs = json.startsWith('{') ? uniqueMembers(json, `${place}: "${by}"`) : new Map<string, string>();
   const fields = [...pairs.values()];
   if (pairs.size === 0 || pairs.size > includeLimits.fields || !fields.every((field) => field.startsWith('"'))) {
@@ -137,12 +157,16 @@ function namesIn(json: string, place: string): readonly string[] {
   throw invalid(`${place} must be an array of names.`);
 }
 
-/** Maps the name of each member of an object to its JSON. Throws `parameter_invalid` if a name occurs twice, or if `known` is given and lacks the name. */
+/**
+ * Maps the name of each member of an object to its JSON. Throws `parameter_invalid` if a name occurs twice, or if
+ * `known` is given and lacks the name.
+ */
 export function uniqueMembers(json: string, place: string, known?: readonly string[]): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const [name, member] of membersOf(json)) {
-    if (known?.includes(name) === false)
+    if (known?.includes(name) === false) {
       throw invalid(`${place} has no member ${shown(name)}. Known members: ${known.join(', ')}.`);
+    }
     if (texts.has(name)) throw invalid(`${place} has ${shown(name)} twice.`);
     texts.set(name, member);
   }

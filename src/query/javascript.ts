@@ -15,24 +15,30 @@ export interface Where {
 
 export type WhereValue = Constant | Where | readonly WhereValue[];
 
-/** Returns a filter's JSON. Throws a `TypeError` for anything that `JSON.stringify` would drop or change, since the filter would then match other entries. */
+/**
+ * Returns a filter's JSON. Throws a `TypeError` for anything that `JSON.stringify` would drop or change, since the
+ * filter would then match other entries.
+ */
 export function whereJson(where: Where | undefined, path = 'where'): string {
   if (where === undefined) return '{}';
-  if (!isPlainObject(where))
+  if (!isPlainObject(where)) {
     throw new TypeError(`${path} must be an object, such as { price: { $lt: 500 } }, not ${kindOf(where)}`);
+  }
   return jsonOf(where, path, 0);
 }
 
 function jsonOf(value: unknown, path: string, depth: number): string {
   if (depth > depthMax) throw new TypeError('where is nested too deep, or contains itself');
   if (typeof value === 'bigint') return String(value);
-  if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value))
+  if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) {
     return JSON.stringify(value);
+  }
   if (isDate(value) && !Number.isNaN(value.getTime())) return `"${value.toISOString()}"`;
   if (Array.isArray(value)) return `[${Array.from(value, (item, at) => jsonOf(item, `${path}[${at}]`, depth + 1))}]`;
   if (!isPlainObject(value)) throw new TypeError(`${path} is ${kindOf(value)}. ${adviceFor(value)}`);
-  if (Object.getOwnPropertySymbols(value).length > 0)
+  if (Object.getOwnPropertySymbols(value).length > 0) {
     throw new TypeError(`${path} has a symbol as a name. Operators are text, such as $lt`);
+  }
   const members = Object.entries(value).map(
     ([name, member]) => `${JSON.stringify(name)}:${jsonOf(member, `${path}.${name}`, depth + 1)}`,
   );
@@ -41,8 +47,9 @@ function jsonOf(value: unknown, path: string, depth: number): string {
 
 function adviceFor(value: unknown): string {
   if (value === undefined) return 'Leave the condition out, or write null to find values without the field';
-  if (value instanceof RegExp)
+  if (value instanceof RegExp) {
     return 'Filters have no regular expressions; $prefix finds text by its start, and $contains by a part';
+  }
   return 'A filter takes text, finite numbers, bigint, true, false, null, valid dates, arrays and plain objects';
 }
 
@@ -89,7 +96,10 @@ export interface GroupBy<By extends string = string, Values extends Aggregates =
   readonly values?: Values;
 }
 
-/** One group of a result. It has a member for each field of `by` and for each value. A number that JavaScript would round is a string with all its digits. */
+/**
+ * One group of a result. It has a member for each field of `by` and for each value. A number that JavaScript would
+ * round is a string with all its digits.
+ */
 export type Group<By extends string = string, Values extends Aggregates = Aggregates> = {
   readonly [Name in By]: unknown;
 } & { readonly [Name in keyof Values]: Computed<Values[Name]> };
@@ -102,7 +112,10 @@ type Computed<Asked> = Asked extends { readonly $count: unknown }
       ? number | string | null
       : unknown;
 
-/** Returns a grouping's JSON. Throws a `TypeError` for anything that JSON would drop or change. `parseQuery` checks the rest. */
+/**
+ * Returns a grouping's JSON. Throws a `TypeError` for anything that JSON would drop or change. `parseQuery` checks the
+ * rest.
+ */
 export function groupJson({ by, values }: GroupBy): string {
   const example = "such as { rows: { $count: {} }, worth: { $sum: 'price' } }";
   if (values !== undefined && !isPlainObject(values)) throw new TypeError(`values must be an object, ${example}`);
@@ -113,16 +126,17 @@ export function groupJson({ by, values }: GroupBy): string {
     throw new TypeError(`values.${name} must have an operator and its field. Write values ${example}`);
   }
   const isItem = (item: unknown): boolean => typeof item === 'string' || isPlainObject(item);
-  if (by !== undefined && !(Array.isArray(by) && Array.from(by).every(isItem)))
+  if (by !== undefined && !(Array.isArray(by) && Array.from(by).every(isItem))) {
     throw new TypeError(
       "by must be an array of names, such as ['price'], or of ranges, such as { field: 'ts', every: '1h' }",
     );
+  }
   return JSON.stringify({ by, values });
 }
 
 /**
- * Parses the JSON of one group of a query's result. The server computes sums with exact decimals, so a number that JavaScript would not print again with
- * exactly the same value is returned as a string.
+ * Parses the JSON of one group of a query's result. The server computes sums with exact decimals, so a number that
+ * JavaScript would not print again with exactly the same value is returned as a string.
  */
 export function parseGroup(text: string): unknown {
   return parseNumbersAsText(text, isRounded);
@@ -132,19 +146,23 @@ function isRounded(number: string): boolean {
   return !isSameNumber(number, String(Number(number)));
 }
 
-/** Returns a copy of an option such as `sort` or `fields`. Throws a `TypeError` unless the option is an array of strings. */
+/**
+ * Returns a copy of an option such as `sort` or `fields`. Throws a `TypeError` unless the option is an array of
+ * strings.
+ */
 export function fieldNames(option: string, names: readonly string[]): string[] {
   if (Array.isArray(names) && Array.from(names).every((name) => typeof name === 'string')) return [...names];
   throw new TypeError(`${option} must be an array of names, such as ['${option === 'sort' ? '-' : ''}price']`);
 }
 
 /**
- * Throws a `TypeError` if an option is not in `known`. Without this check, a filter passed in place of the options would be ignored, and all rows
- * would match.
+ * Throws a `TypeError` if an option is not in `known`. Without this check, a filter passed in place of the options
+ * would be ignored, and all rows would match.
  */
 export function checkOptions(method: string, options: object, known: readonly string[]): void {
-  if (typeof options !== 'object' || options === null)
+  if (typeof options !== 'object' || options === null) {
     throw new TypeError(`${method} takes an object, such as { where: { price: 5 } }`);
+  }
   const [unknown] = Object.keys(options).filter((name) => !known.includes(name));
   if (unknown === undefined) return;
   throw new TypeError(
@@ -154,7 +172,10 @@ export function checkOptions(method: string, options: object, known: readonly st
 
 const warned = new Set<string>();
 
-/** Warns once of each unknown option. Methods that have always accepted any option use this in place of `checkOptions`, so that programs keep working. */
+/**
+ * Warns once of each unknown option. Methods that have always accepted any option use this in place of `checkOptions`,
+ * so that programs keep working.
+ */
 export function warnOfOptions(method: string, options: object, known: readonly string[]): void {
   const advice = `it takes ${known.join(', ')}. Conditions belong in where`;
   for (const name of Object.keys(options)) if (!known.includes(name)) warnOfOption(method, options, name, advice);
@@ -184,8 +205,8 @@ export function losesDigits(number: string): boolean {
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
-  // Accept any prototype that has no prototype itself, instead of comparing with `Object.prototype`. Test runners make objects in another realm, which has a
-  // different `Object.prototype`.
+  // Accept any prototype that has no prototype itself, instead of comparing with `Object.prototype`. Test runners make
+  // objects in another realm, which has a different `Object.prototype`.
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }

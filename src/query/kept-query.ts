@@ -13,7 +13,8 @@ export function checkKeptQuery(
     ...(filter?.fields.map(({ path }) => path) ?? []),
     ...(grouping?.paths ?? order?.fields.map(({ path }) => path) ?? []),
   ];
-  // Collect the selected fields that must be in `keepFields`. The parent of a kept field is exempt: a query may select `a` even if `keepFields` has only `a.b`.
+  // Collect the selected fields that must be in `keepFields`. The parent of a kept field is exempt: a query may select
+  // `a` even if `keepFields` has only `a.b`.
   const shownNames = fields?.names.filter((name) => !kept.some((field) => field.startsWith(`${name}.`))) ?? [];
   checkKept(keep, [...paths.map(({ name }) => name), ...shownNames]);
 }

@@ -29,8 +29,8 @@ export interface ViewSettings {
 }
 
 /**
- * A view as it is declared in the configuration file. Its filter may have placeholders for claims of a client's JWT, which `bind` fills in. See
- * docs/adr/0046-views.md.
+ * A view as it is declared in the configuration file. Its filter may have placeholders for claims of a client's JWT,
+ * which `bind` fills in. See docs/adr/0046-views.md.
  */
 export class NamedView {
   readonly settings: ViewSettings;
@@ -65,8 +65,8 @@ export class NamedView {
   }
 
   /**
-   * Returns the view for one client, with each `$claim` placeholder in its filter replaced by that claim of the client's JWT. Returns the error `access_denied`
-   * if a claim is missing, or has a value that the filter cannot use.
+   * Returns the view for one client, with each `$claim` placeholder in its filter replaced by that claim of the
+   * client's JWT. Returns the error `access_denied` if a claim is missing, or has a value that the filter cannot use.
    */
   bind(claims: Claims | undefined, types: FieldTypes | undefined): BoundView | BitacoraError {
     const refusal = (need: string): BitacoraError =>
@@ -76,10 +76,11 @@ export class NamedView {
         const claim = claimOf(claims, name);
         const items = takesList(operator) && Array.isArray(claim) ? claim : [claim];
         const isText = operator === '$prefix' || operator === '$contains';
-        // Check that the claim can be the operand of its operator. For `$prefix` and `$contains` (`isText`), refuse an empty string, because it would match
-        // every row.
-        if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue))
+        // Check that the claim can be the operand of its operator. For `$prefix` and `$contains` (`isText`), refuse an
+        // empty string, because it would match every row.
+        if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue)) {
           return JSON.stringify(takesList(operator) ? items : claim);
+        }
         const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
         const need = `whose claim ${shown(name)} is ${kind}${takesList(operator) ? ', or a list of these' : ''}`;
         if (claims === undefined) throw refusal(`${need}. This request has no JWT`);
@@ -139,7 +140,10 @@ export interface InnerPath {
 export class BoundView {
   readonly definition: NamedView;
   readonly filter: Filter;
-  /** A hash of the view's settings and of its filter with the client's claims filled in. Two clients get the same id only if both are equal. */
+  /**
+   * A hash of the view's settings and of its filter with the client's claims filled in. Two clients get the same id
+   * only if both are equal.
+   */
   readonly id: string;
 
   constructor(definition: NamedView, filter: Filter) {
@@ -151,11 +155,12 @@ export class BoundView {
   }
 
   /**
-   * Restricts a client's query to this view. Returns the fields to return, and a filter that combines the view's filter with the client's. Throws
-   * `parameter_invalid` if the query names a field that the view hides.
+   * Restricts a client's query to this view. Returns the fields to return, and a filter that combines the view's filter
+   * with the client's. Throws `parameter_invalid` if the query names a field that the view hides.
    *
-   * `inner` lists the query's paths that lead inside a field of the view, such as `address.zip` inside `address`. Such a path could also read a hidden member
-   * named "address.zip". So unless `inner` is empty, the caller must test each row in three steps:
+   * `inner` lists the query's paths that lead inside a field of the view, such as `address.zip` inside `address`. Such
+   * a path could also read a hidden member named "address.zip". So unless `inner` is empty, the caller must test each
+   * row in three steps:
    * 1. Apply the view's filter to the whole row.
    * 2. Remove the hidden members with `withoutDotted`.
    * 3. Apply the client's filter, which is `filter.second` in the result.
@@ -174,8 +179,8 @@ export class BoundView {
     ];
     const inner = paths.filter(({ name }) => !names.includes(name));
     const innerFields = fields?.names.filter((name) => !names.includes(name)) ?? [];
-    // Allow a path that the view does not list only if it lies below a listed field, as `address.zip` lies below `address`. A name with an empty part, such as
-    // `a..b`, is one literal field name, so it does not lie below `a`.
+    // Allow a path that the view does not list only if it lies below a listed field, as `address.zip` lies below
+    // `address`. A name with an empty part, such as `a..b`, is one literal field name, so it does not lie below `a`.
     const hidden = [...inner, ...innerFields.map(Path.of)].find(
       ({ name, parts }) => parts.length === 1 || !definition.shows(name),
     );
@@ -202,9 +207,10 @@ export class BoundView {
   }
 
   /**
-   * Reduces a row to the view's fields if a query could otherwise read a hidden member with a dot in its name. For example, if the view shows `address`, the
-   * path `address.zip` would also find a hidden top-level member named "address.zip". `inner` lists the query's paths of that kind. Apply the view's own filter
-   * before this call, because that filter may need the hidden fields.
+   * Reduces a row to the view's fields if a query could otherwise read a hidden member with a dot in its name. For
+   * example, if the view shows `address`, the path `address.zip` would also find a hidden top-level member named
+   * "address.zip". `inner` lists the query's paths of that kind. Apply the view's own filter before this call, because
+   * that filter may need the hidden fields.
    */
   withoutDotted(document: Document, inner: readonly InnerPath[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);
@@ -221,14 +227,16 @@ export function cutDocument({ bytes, start, end, isTyped, types }: Document, fie
 }
 
 /**
- * Matches the JSON of a constant that is probably a mistyped `{ $claim: NAME }` in the configuration file. There are three such mistakes: `{ claim: NAME }`,
- * the string `"{NAME}"`, and an unquoted `{NAME}`, which YAML parses as `{"NAME":null}`.
+ * Matches the JSON of a constant that is probably a mistyped `{ $claim: NAME }` in the configuration file. There are
+ * three such mistakes: `{ claim: NAME }`, the string `"{NAME}"`, and an unquoted `{NAME}`, which YAML parses as
+ * `{"NAME":null}`.
  */
 const likeClaim = /^(\{"claim":"[^"]*"\}|"\$?\{+[\w.:/-]+\}+"|\{"[^"]*":null\})$/;
 
 /**
- * Throws `parameter_invalid` if a view's filter has a constant that looks like a mistyped `{ $claim: NAME }`, such as `"{NAME}"`. The operand of an explicit
- * `$eq` is not checked, so that users can still write such a constant on purpose.
+ * Throws `parameter_invalid` if a view's filter has a constant that looks like a mistyped `{ $claim: NAME }`, such as
+ * `"{NAME}"`. The operand of an explicit `$eq` is not checked, so that users can still write such a constant on
+ * purpose.
  */
 function checkConstants({ path, json }: FieldFilter): void {
   const constants = operatorsIn(json)?.flatMap(([name, value]) =>
@@ -245,15 +253,20 @@ function takesList(operator: string): boolean {
   return operator === '$in' || operator === '$nin';
 }
 
-/** Replaces each `{"$claim":NAME}` with the JSON that `constantOf` returns. `operator` is the name of the member whose value is `json`. */
+/**
+ * Replaces each `{"$claim":NAME}` with the JSON that `constantOf` returns. `operator` is the name of the member whose
+ * value is `json`.
+ */
 function withClaims(json: string, constantOf: (claim: string, operator: string) => string, operator = ''): string {
   if (json.startsWith('[')) return `[${itemsOf(json).map((item) => withClaims(item, constantOf))}]`;
   if (!json.startsWith('{')) return json;
   const members = membersOf(json);
   const claim = members.find(([name]) => name === '$claim')?.[1];
-  if (claim === undefined)
+  if (claim === undefined) {
     return `{${members.map(([name, value]) => `${JSON.stringify(name)}:${withClaims(value, constantOf, name)}`)}}`;
-  if (members.length > 1 || !/^"[^"]/.test(claim))
+  }
+  if (members.length > 1 || !/^"[^"]/.test(claim)) {
     throw invalid('$claim stands alone in place of a constant, and takes a name, as in { $claim: company }.');
+  }
   return constantOf(JSON.parse(claim) as string, operator);
 }

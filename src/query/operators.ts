@@ -9,8 +9,8 @@ import { readableText, timeForms } from '../formats/times/time.ts';
 import { type Condition, type Test, type TextRange, timesBeyond } from './expr.ts';
 
 /**
- * Matches a lower-case search text that could be part of a written time. The letters are those of `T`, `Z`, `UTC`, `GMT`, `BC` and `infinity`, and the `e` of
- * an exponent.
+ * Matches a lower-case search text that could be part of a written time. The letters are those of `T`, `Z`, `UTC`,
+ * `GMT`, `BC` and `infinity`, and the `e` of an exponent.
  */
 const timeCharacters = /^[-+:., \dbcefgimntuyz]*$/;
 
@@ -43,12 +43,14 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
   const typedTexts = new Set([...texts, ...constants.flatMap(({ typed }) => typed?.text ?? [])]);
   const timeTexts: Set<string>[] = [];
   for (const { times } of constants) {
-    for (const [mark, time] of times.entries())
+    for (const [mark, time] of times.entries()) {
       if (time !== undefined) timeTexts[mark] = (timeTexts[mark] ?? new Set()).add(time.text);
+    }
   }
   const present = new Set(meanings.map(({ kind }) => kind));
-  // The numbers of the `$in` list as doubles. A stored number that is not in this set is rejected without the slower exact comparison. A number with an
-  // exponent or more than 15 digits is read as NaN, so the set includes NaN to let it through.
+  // The numbers of the `$in` list as doubles. A stored number that is not in this set is rejected without the slower
+  // exact comparison. A number with an exponent or more than 15 digits is read as NaN, so the set includes NaN to let
+  // it through.
   const listedNumbers = new Set([Number.NaN, ...numbers]);
   const lengthMax = Math.max(0, ...points.map(({ length }) => length)) + 1;
   const isListed: Visitor = (document, at) => {
@@ -63,8 +65,9 @@ export function oneOf(path: Path, constants: readonly Constant[]): Test {
 }
 
 export function compared(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {
-  // A constant may have several interpretations, such as a text, a number, or a time in various forms. Each gives its own bound for an index scan. Where
-  // several bounds apply to the same kind of value, keep the one that gives the widest scan.
+  // A constant may have several interpretations, such as a text, a number, or a time in various forms. Each gives its
+  // own bound for an index scan. Where several bounds apply to the same kind of value, keep the one that gives the
+  // widest scan.
   const bounds = new Map<Kind, string>();
   for (const { text, kind } of constant.meanings) {
     const bound = isAbove === includes ? text : successor(text);
@@ -77,16 +80,16 @@ export function compared(path: Path, constant: Constant, isAbove: boolean, inclu
     return order === 0 ? includes : isAbove ? order > 0 : order < 0;
   };
   const condition = constant.kind === kinds.array ? undefined : { path, ranges };
-  // An index scan gives exact results only for numbers. An index stores times among the strings, so a scan of strings may also find times that fail this test.
-  // Each row from such a scan must be tested again.
+  // An index scan gives exact results only for numbers. An index stores times among the strings, so a scan of strings
+  // may also find times that fail this test. Each row from such a scan must be tested again.
   const isExact = constant.kind === kinds.number;
   const times = Number.isInteger(constant.moment) ? timesBeyond(constant.moment, isAbove, includes) : undefined;
   return { op: 'test', path, visit: holds, numbers: numbersIn(constant.meanings), times, condition, isExact };
 }
 
 /**
- * Returns the test of a range operator on a field whose type is a time. A text that does not fit the type, such as "n/a", is neither before
- * nor after a time.
+ * Returns the test of a range operator on a field whose type is a time. A text that does not fit the type, such as
+ * "n/a", is neither before nor after a time.
  */
 export function comparedAsTime(path: Path, constant: Constant, isAbove: boolean, includes: boolean): Test {
   const test = compared(path, constant, isAbove, includes);
@@ -128,13 +131,14 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
 }
 
 /**
- * Returns a test that lets `$prefix` or `$contains` match a time by the text that responses show. The test runs two predicates. `compared` gets the field in
- * the normalized form that queries use, and must reject everything but times. It runs first, so that other rows need not be decoded again. `shown` then gets
- * the field as responses show it, and looks for the operand.
+ * Returns a test that lets `$prefix` or `$contains` match a time by the text that responses show. The test runs two
+ * predicates. `compared` gets the field in the normalized form that queries use, and must reject everything but times.
+ * It runs first, so that other rows need not be decoded again. `shown` then gets the field as responses show it, and
+ * looks for the operand.
  */
 function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
-  // Responses show a MongoDB date as an object such as {"$date":0}, which has no text for `$prefix` or `$contains` to match. Detect such objects, so that the
-  // date's ISO 8601 text in UTC can be matched.
+  // Responses show a MongoDB date as an object such as {"$date":0}, which has no text for `$prefix` or `$contains` to
+  // match. Detect such objects, so that the date's ISO 8601 text in UTC can be matched.
   const isObject: Visitor = (document, at) => kindAt(document, at) === kinds.object;
   const inUtc: Visitor = (document, at) => {
     if (!compared(document, at, false)) return false;
@@ -162,8 +166,8 @@ function isTime(document: Document, at: number): boolean {
 }
 
 /**
- * Whether the value is an ordinary string, and not a time. Queries hold times as strings in an internal format, which `$prefix` and `$contains` must not match
- * because users never see it.
+ * Whether the value is an ordinary string, and not a time. Queries hold times as strings in an internal format, which
+ * `$prefix` and `$contains` must not match because users never see it.
  */
 function isText(document: Document, at: number): boolean {
   return kindAt(document, at) === kinds.string && !isTime(document, at);

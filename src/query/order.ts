@@ -8,7 +8,10 @@ const fieldsMax = 8;
 export class SortField {
   readonly path: Path;
   readonly isDescending: boolean;
-  /** The slower way to find the value to sort by, for a path that leads through an array. It is created when the first such row is seen. */
+  /**
+   * The slower way to find the value to sort by, for a path that leads through an array. It is created when the first
+   * such row is seen.
+   */
   #texts: ((document: Document) => string[]) | undefined;
   #found = '';
 
@@ -17,7 +20,10 @@ export class SortField {
     this.path = Path.of(this.isDescending ? name.slice(1) : name);
   }
 
-  /** Returns the field's value, encoded as a string that sorts as the value does. For an array, it takes the item that comes first in the sort's direction. */
+  /**
+   * Returns the field's value, encoded as a string that sorts as the value does. For an array, it takes the item that
+   * comes first in the sort's direction.
+   */
   textOf(document: Document): string {
     this.path.some(document, this.#visit);
     if (!this.path.hasMetArray) return this.#found;
@@ -25,7 +31,10 @@ export class SortField {
     return this.#texts(document)[0]!;
   }
 
-  /** Inverts the text if the sort descends, so that ascending text order is the sort's order. A second call restores the text. */
+  /**
+   * Inverts the text if the sort descends, so that ascending text order is the sort's order. A second call restores the
+   * text.
+   */
   directed(text: string): string {
     if (!this.isDescending) return text;
     let inverted = '';
@@ -41,16 +50,25 @@ export class SortField {
 
 /** The position of an entry in a query's sort order. A place from one node is valid on every other node. */
 export interface Place {
-  /** The row's values of all sort fields, encoded as sortable strings and followed by its key. Comparing two rows' `text` gives their order in the result. */
+  /**
+   * The row's values of all sort fields, encoded as sortable strings and followed by its key. Comparing two rows'
+   * `text` gives their order in the result.
+   */
   readonly text: string;
-  /** The value of the first sort field, encoded as a string that sorts as the value does. It is empty if the query has no sort. */
+  /**
+   * The value of the first sort field, encoded as a string that sorts as the value does. It is empty if the query has
+   * no sort.
+   */
   readonly first: string;
 }
 
 /** The order of a result: by the sort fields, and then by the bytes of the key. */
 export class Order {
   readonly fields: readonly SortField[];
-  /** Reads the values of all sort fields together, for fields that may lie in the same array. It is set only if two paths begin with the same name. */
+  /**
+   * Reads the values of all sort fields together, for fields that may lie in the same array. It is set only if two
+   * paths begin with the same name.
+   */
   readonly #shared: ((document: Document) => string[]) | undefined;
 
   /** A name that begins with `-` sorts in descending order. Throws `parameter_invalid`. */
@@ -74,7 +92,10 @@ export class Order {
     );
   }
 
-  /** Returns a row's position in this sort order. `texts` has the row's value of each sort field, already encoded as a string that sorts as the value does. */
+  /**
+   * Returns a row's position in this sort order. `texts` has the row's value of each sort field, already encoded as a
+   * string that sorts as the value does.
+   */
   placeOfTexts(texts: readonly string[], key: string): Place {
     let text = '';
     for (let i = 0; i < texts.length; i += 1) text += this.fields[i]!.directed(texts[i]!);

@@ -46,8 +46,9 @@ export function parseQuery(texts: QueryTexts): Query {
     ? (['group', 'sort', 'fields', 'limit', 'after', 'include'] as const).find((name) => texts[name] !== undefined)
     : undefined;
   if (useless !== undefined) throw invalid(`A count returns no entries, so leave "${useless}" out.`);
-  if (!Number.isInteger(limit) || limit < 1 || limit > queryLimitMax)
+  if (!Number.isInteger(limit) || limit < 1 || limit > queryLimitMax) {
     throw invalid(`"limit" must be a whole number from 1 to ${queryLimitMax}.`);
+  }
   const order = new Order(sort);
   const grouping = texts.group === undefined ? undefined : new Grouping(texts.group);
   if (grouping !== undefined) checkGrouped(grouping, order, texts);

@@ -20,16 +20,17 @@ export function relativeMs(json: string, nowMs: number): number {
   const text: unknown = members.length === 1 ? JSON.parse(members[0]![1]) : undefined;
   const span = typeof text === 'string' ? Span.parse(text.replace(/^[+-]/, '')) : undefined;
   // Require a sign unless the span is zero, because "1h" could mean an hour ago or in an hour.
-  if (span !== undefined && (span.ms === 0 || /^[+-]/.test(text as string)))
+  if (span !== undefined && (span.ms === 0 || /^[+-]/.test(text as string))) {
     return span.from(Math.floor(nowMs), (text as string).startsWith('-') ? -1 : 1);
+  }
   throw invalid(
     `$now takes a sign, a whole count and one of the units ${spanUnits}, up to ${spanYearsMax} years. Write {"$now":"-1h"} for an hour ago, or {"$now":"0s"} for now.`,
   );
 }
 
 /**
- * Returns the filter test for a comparison with `$now`, such as `{"$gte":{"$now":"-1h"}}`. Such a comparison implies that the field is a time, so the test
- * also parses plain strings as times.
+ * Returns the filter test for a comparison with `$now`, such as `{"$gte":{"$now":"-1h"}}`. Such a comparison implies
+ * that the field is a time, so the test also parses plain strings as times.
  */
 export function comparedWithTime(path: Path, boundMs: number, isAbove: boolean, includes: boolean): Test {
   const times = { ...timesBeyond(boundMs, isAbove, includes), readsText: true };
@@ -37,8 +38,9 @@ export function comparedWithTime(path: Path, boundMs: number, isAbove: boolean, 
     const moment = momentAt(document, at);
     return moment >= times.low && moment <= times.high;
   };
-  // An index sorts times as strings that begin with their date, so the scan is bounded by a date. Allow a margin of two days. The date in a string may differ
-  // from the UTC date by one day because of its zone, and by another because of the time 24:00.
+  // An index sorts times as strings that begin with their date, so the scan is bounded by a date. Allow a margin of two
+  // days. The date in a string may differ from the UTC date by one day because of its zone, and by another because of
+  // the time 24:00.
   const date = tags.string + new Date(boundMs + (isAbove ? -2 : 2) * dayMs).toISOString().slice(0, 10);
   const range: TextRange = isAbove ? [date, kinds.string.to] : [kinds.string.from, date];
   return { op: 'test', path, visit, numbers: [], times, condition: { path, ranges: [range] } };

@@ -6,8 +6,8 @@ const lengthMax = 1_000;
 const hidden = '"?"';
 
 /**
- * Returns a query's JSON with `"?"` in place of each constant, for people who may not see the data. Pages and limits are left out.
- * A text of more than 1,000 characters is cut, and is then no JSON.
+ * Returns a query's JSON with `"?"` in place of each constant, for people who may not see the data. Pages and limits
+ * are left out. A text of more than 1,000 characters is cut, and is then no JSON.
  */
 export function shapeOf({ filter, grouping, texts, isCount }: Query): string {
   const where = filterShape(filter.json.trim());
@@ -33,7 +33,10 @@ function filterShape(json: string): string {
   );
 }
 
-/** Hides the constants of a condition. An object without operators is one constant, so the names of its members are hidden too. */
+/**
+ * Hides the constants of a condition. An object without operators is one constant, so the names of its members are
+ * hidden too.
+ */
 function conditionShape(json: string): string {
   const operators = operatorsIn(json);
   if (operators === undefined) return hidden;

@@ -3,29 +3,30 @@ import { tags } from '../formats/sort-text.ts';
 import type { Clause } from './expr.ts';
 
 /**
- * `Sieve` rules out rows by searching their raw bytes for a string that the filter requires. One search covers this many bytes, from the current row on into
- * the rows stored after it. A longer row is searched whole.
+ * `Sieve` rules out rows by searching their raw bytes for a string that the filter requires. One search covers this
+ * many bytes, from the current row on into the rows stored after it. A longer row is searched whole.
  */
 const searchBytes = 32 * 1024;
 /**
- * `Sieve` rules out many rows with one search of a buffer, which pays only if the rows are visited in their stored order. So it checks a row only if the row
- * begins at most this many bytes after the end of the previous one.
+ * `Sieve` rules out many rows with one search of a buffer, which pays only if the rows are visited in their stored
+ * order. So it checks a row only if the row begins at most this many bytes after the end of the previous one.
  */
 const gapBytesMax = 1_024;
 /**
- * The initial credit of a `Sieve`, which rules out rows by searching their raw bytes. Each search costs one credit, and each row that is ruled out earns one.
- * When the credit falls below 0, the searches do not pay, and the sieve turns itself off.
+ * The initial credit of a `Sieve`, which rules out rows by searching their raw bytes. Each search costs one credit, and
+ * each row that is ruled out earns one. When the credit falls below 0, the searches do not pay, and the sieve turns
+ * itself off.
  */
 const patience = 64;
 
 /**
- * A quick pre-filter that rules out documents which lack a text that the filter needs. One search covers many adjacent documents in a buffer, which is
- * faster than finding the field in each.
+ * A quick pre-filter that rules out documents which lack a text that the filter needs. One search covers many adjacent
+ * documents in a buffer, which is faster than finding the field in each.
  */
 export class Sieve {
   /**
-   * Two searches in the rows' raw JSON: one for the string that the filter requires, and one for a backslash. A row with a backslash cannot be ruled out,
-   * because it may spell that string with escapes.
+   * Two searches in the rows' raw JSON: one for the string that the filter requires, and one for a backslash. A row
+   * with a backslash cannot be ruled out, because it may spell that string with escapes.
    */
   readonly #searches: readonly Search[];
   #bytes: Buffer | undefined;
@@ -33,8 +34,8 @@ export class Sieve {
   #credit = patience;
 
   /**
-   * Creates a sieve: a quick byte search that rules out rows before they are parsed. The filter must require a field to equal a string, and the sieve searches
-   * for the longest such string. Returns undefined for any other filter.
+   * Creates a sieve: a quick byte search that rules out rows before they are parsed. The filter must require a field to
+   * equal a string, and the sieve searches for the longest such string. Returns undefined for any other filter.
    */
   static of({ conditions }: Clause): Sieve | undefined {
     const texts = conditions.flatMap(({ points }) =>
@@ -76,6 +77,9 @@ export class Sieve {
 
 interface Search {
   readonly sought: Buffer;
-  /** How far the buffer is known not to contain `sought`. A following document that ends by this position needs no new search. */
+  /**
+   * How far the buffer is known not to contain `sought`. A following document that ends by this position needs no new
+   * search.
+   */
   absentTo: number;
 }

@@ -24,7 +24,10 @@ export interface Sorted {
   readonly isDescending: boolean;
 }
 
-/** One field of a query's `sort`, during a walk down a JSON document. The walk has already passed the first `depth` parts of the field's path. */
+/**
+ * One field of a query's `sort`, during a walk down a JSON document. The walk has already passed the first `depth`
+ * parts of the field's path.
+ */
 interface Step {
   readonly field: Sorted;
   /** The field's index in the sort. */
@@ -33,16 +36,16 @@ interface Step {
 }
 
 /**
- * A set of sort fields whose paths are followed through a document together, because they have led to the same JSON value so far. For example, `items.price`
- * and `items.name` stay together as far as `items`. The sets derived from this one are cached, because each item of an array needs them again, and an array may
- * have half a million items.
+ * A set of sort fields whose paths are followed through a document together, because they have led to the same JSON
+ * value so far. For example, `items.price` and `items.name` stay together as far as `items`. The sets derived from this
+ * one are cached, because each item of an array needs them again, and an array may have half a million items.
  */
 class Steps {
   readonly all: readonly Step[];
   readonly ended: readonly Step[];
   /**
-   * The sort fields that have two or more parts of their path left at this level of the JSON document, such as `a.b`. They need an extra check, because the
-   * object may have a single member named "a.b".
+   * The sort fields that have two or more parts of their path left at this level of the JSON document, such as `a.b`.
+   * They need an extra check, because the object may have a single member named "a.b".
    */
   readonly nested: readonly Step[];
   #branches: readonly Branch[] | undefined;
@@ -77,17 +80,20 @@ interface Branch {
   readonly index: number;
   readonly onward: Steps;
   /**
-   * A bit mask of the sort fields whose paths continue into this branch of the JSON document. Bit `n` stands for the field at index `n` of the query's `sort`.
+   * A bit mask of the sort fields whose paths continue into this branch of the JSON document. Bit `n` stands for the
+   * field at index `n` of the query's `sort`.
    */
   readonly bits: number;
 }
 
-/** A row's value for each field of the query's `sort`. Each value is encoded as a string that sorts as the value does. */
+/**
+ * A row's value for each field of the query's `sort`. Each value is encoded as a string that sorts as the value does.
+ */
 type Texts = string[];
 
 /**
- * Rows are sorted by their values encoded as strings, and each such string is cut after this many bytes. That limits the memory for a page of results, and the
- * length of the paging cursor `after`, which contains these strings.
+ * Rows are sorted by their values encoded as strings, and each such string is cut after this many bytes. That limits
+ * the memory for a page of results, and the length of the paging cursor `after`, which contains these strings.
  */
 export const textBytesMax = 1_024;
 /** An empty array sorts before null. */
@@ -99,7 +105,10 @@ export function sortTextAt(document: Document, at: number): string {
   return text.length > textBytesMax ? text.slice(0, textBytesMax) : text;
 }
 
-/** Returns a function that reads a document's value for each sort field. Each value is encoded as a string that sorts as the value does. */
+/**
+ * Returns a function that reads a document's value for each sort field. Each value is encoded as a string that sorts as
+ * the value does.
+ */
 export function sortTextsOf(fields: readonly Sorted[]): (document: Document) => string[] {
   const steps = new Steps(fields.map((field, at) => ({ field, at, depth: 0 })));
   return (document) => {
@@ -117,8 +126,9 @@ function follow(document: Document, at: number, steps: Steps, texts: Texts): voi
 }
 
 /**
- * Reads sort values from the JSON value at byte offset `at`, and stores them in `texts` as sortable strings. `steps` lists the sort fields, each with the rest
- * of its path. A field whose path ends here gets the value itself, even if that is an array. The other fields descend into the value's members.
+ * Reads sort values from the JSON value at byte offset `at`, and stores them in `texts` as sortable strings. `steps`
+ * lists the sort fields, each with the rest of its path. A field whose path ends here gets the value itself, even if
+ * that is an array. The other fields descend into the value's members.
  */
 function inValue(document: Document, at: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
@@ -134,9 +144,9 @@ function inValue(document: Document, at: number, steps: Steps, texts: Texts): vo
 }
 
 /**
- * Reads the sort values that lie in members with dots in their names, and stores them in `texts`. For example, the paths `a.b.x` and `a.b.y` may both lead
- * through a member named "a.b". Fields that share a member are read in one call, because if the member is an array, they must take their values from the same
- * item.
+ * Reads the sort values that lie in members with dots in their names, and stores them in `texts`. For example, the
+ * paths `a.b.x` and `a.b.y` may both lead through a member named "a.b". Fields that share a member are read in one
+ * call, because if the member is an array, they must take their values from the same item.
  */
 function inDottedMembers(document: Document, at: number, { nested }: Steps, texts: Texts): void {
   const byMember = new Map<number, Step[]>();
@@ -148,8 +158,9 @@ function inDottedMembers(document: Document, at: number, { nested }: Steps, text
 }
 
 /**
- * Reads sort values from one member of an object, and stores them in `texts`. `at` is the byte offset of the member's value. If that value is a string with
- * JSON inside, such as a database's JSON column, longer paths descend into that JSON.
+ * Reads sort values from one member of an object, and stores them in `texts`. `at` is the byte offset of the member's
+ * value. If that value is a string with JSON inside, such as a database's JSON column, longer paths descend into that
+ * JSON.
  */
 function inMember(document: Document, at: number, steps: Steps, texts: Texts): void {
   follow(document, at, steps, texts);
@@ -184,8 +195,8 @@ function inArray(document: Document, at: number, steps: Steps, texts: Texts): vo
 }
 
 /**
- * Reads sort values from an array item that a path names by its index, as in `items.0`, and stores them in `texts`. If the path ends there and the item is
- * itself a non-empty array, that whole array is the sort value.
+ * Reads sort values from an array item that a path names by its index, as in `items.0`, and stores them in `texts`. If
+ * the path ends there and the item is itself a non-empty array, that whole array is the sort value.
  */
 function inNumberedItem(document: Document, item: number, steps: Steps, texts: Texts): void {
   const { bytes, end } = document;
@@ -195,8 +206,9 @@ function inNumberedItem(document: Document, item: number, steps: Steps, texts: T
 }
 
 function comesBefore(these: Texts, those: Texts, steps: Steps): boolean {
-  for (const { at, field } of steps.all)
+  for (const { at, field } of steps.all) {
     if (these[at] !== those[at]) return these[at]! < those[at]! !== field.isDescending;
+  }
   return false;
 }
 

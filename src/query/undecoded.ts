@@ -21,11 +21,11 @@ export function isValueField(path: Path): boolean {
 }
 
 /**
- * Whether the row is a record whose value cannot be decoded, and so may have fields that a query cannot see. The caller must have asked for the value's fields
- * (`rowParts.fields`) when it read the document.
+ * Whether the row is a record whose value cannot be decoded, and so may have fields that a query cannot see. The caller
+ * must have asked for the value's fields (`rowParts.fields`) when it read the document.
  *
- * A document without fields may also come from a tombstone, a number or plain text, for which the result is false. To tell these cases apart, this function
- * decodes `stored` again.
+ * A document without fields may also come from a tombstone, a number or plain text, for which the result is false. To
+ * tell these cases apart, this function decodes `stored` again.
  */
 export function isUndecoded(format: Format, { bytes, start }: Document, stored: { copy(): Bytes }): boolean {
   // Only the format of a table of records has `rawOf`.
@@ -38,14 +38,18 @@ export function isUndecoded(format: Format, { bytes, start }: Document, stored: 
   reader.parts = rowParts.fields | rowParts.place;
   const row = reader.of(stored.copy());
   if (typeof row === 'string') return false;
-  // The JSON for queries marks each decoded time with a control character. `JSON.parse` would refuse those characters, so replace them with spaces.
+  // The JSON for queries marks each decoded time with a control character. `JSON.parse` would refuse those characters,
+  // so replace them with spaces.
   const json = row.bytes.toString('latin1', row.start, row.end).replace(/[^ -\xff]/g, ' ');
   const { value, encoding, decodeError } = (JSON.parse(json) as { $record: OwnMembers }).$record;
   // The format `auto` shows damaged JSON as a string, so a string that begins with `{` counts as undecoded too.
   return (decodeError ?? encoding) !== undefined || (typeof value === 'string' && /^\s*\{/.test(value));
 }
 
-/** Whether the filter could evaluate to `verdict` for a record whose value cannot be decoded. Any test on a field of the value could be true or false. */
+/**
+ * Whether the filter could evaluate to `verdict` for a record whose value cannot be decoded. Any test on a field of the
+ * value could be true or false.
+ */
 export function mayBe(verdict: boolean, expr: Expr, row: Document, shownRow?: ShownRow): boolean {
   if (expr.op === 'search') return true;
   if (expr.op === 'test') return isValueField(expr.path) || holds(expr, row, shownRow) === verdict;

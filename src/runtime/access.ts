@@ -8,7 +8,10 @@ import type { Logger } from './logger.ts';
 import { type Trouble, trouble } from './troubles.ts';
 import { isLimit, type Limits, parseLimits } from './user-limits.ts';
 
-/** A kind of access that a client may have. `admin` includes the other rights, and the actions that only operators may take. */
+/**
+ * A kind of access that a client may have. `admin` includes the other rights, and the actions that only operators may
+ * take.
+ */
 export type Right = 'read' | 'write' | 'history' | 'sql' | 'status' | 'admin';
 
 export interface Grant {
@@ -18,15 +21,16 @@ export interface Grant {
   /** The prefix that keys must have, with one character for each byte. */
   readonly prefix: string;
   /**
-   * The claim placeholders of a key prefix such as `user:{sub}:`, in a right for JWTs. `prefix` then holds only the text before the first placeholder, here
-   * `user:`. Each item has a claim's name and the text that follows it, here `{ name: 'sub', after: ':' }`.
+   * The claim placeholders of a key prefix such as `user:{sub}:`, in a right for JWTs. `prefix` then holds only the
+   * text before the first placeholder, here `user:`. Each item has a claim's name and the text that follows it, here
+   * `{ name: 'sub', after: ':' }`.
    */
   readonly claims?: readonly { readonly name: string; readonly after: string }[];
 }
 
 /**
- * A client's name and rights, normally from one line of the access file. Several lines may have the same name, so that a token can be replaced without an
- * interruption.
+ * A client's name and rights, normally from one line of the access file. Several lines may have the same name, so that
+ * a token can be replaced without an interruption.
  */
 export interface Entry {
   readonly name: string;
@@ -34,18 +38,30 @@ export interface Entry {
   readonly key: string;
   readonly grants: readonly Grant[];
   readonly limits?: Limits;
-  /** The client's verified JWT, if it logged in with one. Such a client has the combined rights of all lines of the access file that match the JWT's claims. */
+  /**
+   * The client's verified JWT, if it logged in with one. Such a client has the combined rights of all lines of the
+   * access file that match the JWT's claims.
+   */
   readonly login?: Login;
-  /** A sentence that explains why a JWT has fewer rights than its user may expect. It is appended to the error when access is denied. */
+  /**
+   * A sentence that explains why a JWT has fewer rights than its user may expect. It is appended to the error when
+   * access is denied.
+   */
   readonly lack?: string | undefined;
 }
 
-/** A line of the access file that gives its rights to each JWT that meets the condition. Its `key` is a placeholder that matches no token. */
+/**
+ * A line of the access file that gives its rights to each JWT that meets the condition. Its `key` is a placeholder that
+ * matches no token.
+ */
 export interface JwtLine extends Entry {
   readonly condition: Condition;
 }
 
-/** Selects the JWTs to which a line of the access file applies. The file has it as `jwt:ISSUER/CLAIM` or `jwt:ISSUER/CLAIM=VALUE`. */
+/**
+ * Selects the JWTs to which a line of the access file applies. The file has it as `jwt:ISSUER/CLAIM` or
+ * `jwt:ISSUER/CLAIM=VALUE`.
+ */
 export interface Condition {
   readonly issuer: string;
   readonly claim: string;
@@ -66,19 +82,26 @@ export const membersSuffix = '-members';
 export const grantForm =
   'RIGHT, RIGHT:TABLE or RIGHT:TABLE/PREFIX, where RIGHT is read, write, history or admin; or sql, sql:TABLE or status';
 
-/** The valid names of clients in the access file. They have no colon, because a colon ends the user name in HTTP's Basic authentication. */
+/**
+ * The valid names of clients in the access file. They have no colon, because a colon ends the user name in HTTP's Basic
+ * authentication.
+ */
 const names = /^[\w.@-]{1,64}$/;
 
 /**
- * Returns `sha256:` and the token's hash in hex. A slow hash as for passwords would gain nothing, because nobody can guess 256 random bits. The
- * look-up by hash need not take constant time either: a part of the hash reveals nothing about the token.
+ * Returns `sha256:` and the token's hash in hex. A slow hash as for passwords would gain nothing, because nobody can
+ * guess 256 random bits. The look-up by hash need not take constant time either: a part of the hash reveals nothing
+ * about the token.
  */
 export function hashOf(token: string | Buffer): string {
   // Convert a string to a buffer first, because `hash` takes almost twice as long if it gets a JWT as a string.
   return `sha256:${hash('sha256', typeof token === 'string' ? Buffer.from(token) : token)}`;
 }
 
-/** Returns the id under which the access list finds a client that logs in with a TLS certificate. `name` is the certificate's common name. */
+/**
+ * Returns the id under which the access list finds a client that logs in with a TLS certificate. `name` is the
+ * certificate's common name.
+ */
 export function certificateKey(name: string): string {
   return `certificate:${name}`;
 }
@@ -95,7 +118,10 @@ export function entryLine(name: string, token: string, grants: readonly string[]
   return `${line}\n`;
 }
 
-/** Parses the access file, and returns its lines by `Entry.key`, such as the hash of a token. Throws a `FatalError` that names the first wrong line. */
+/**
+ * Parses the access file, and returns its lines by `Entry.key`, such as the hash of a token. Throws a `FatalError` that
+ * names the first wrong line.
+ */
 export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
@@ -191,19 +217,28 @@ export function allows(entry: Pick<Entry, 'grants'>, right: Right, topic: string
   return prefixesOf(entry, right, topic).some((prefix) => keys.toString('latin1', 0, prefix.length) === prefix);
 }
 
-/** Returns the prefixes of the table's keys to which the client has the right. The list is empty if it has the right to no key. */
+/**
+ * Returns the prefixes of the table's keys to which the client has the right. The list is empty if it has the right to
+ * no key.
+ */
 export function prefixesOf({ grants }: Pick<Entry, 'grants'>, right: Right, topic: string): readonly string[] {
   return grants
     .filter((grant) => includes(grant, right) && (grant.table === undefined || grant.table === topic))
     .map(({ prefix }) => prefix);
 }
 
-/** Whether a grant includes the right. `admin` includes all rights, but `admin` for a key prefix lacks `sql`, because SQL uses the whole node's resources. */
+/**
+ * Whether a grant includes the right. `admin` includes all rights, but `admin` for a key prefix lacks `sql`, because
+ * SQL uses the whole node's resources.
+ */
 function includes(grant: Grant, right: Right): boolean {
   return grant.right === right || (grant.right === 'admin' && (right !== 'sql' || grant.prefix === ''));
 }
 
-/** Returns whether the client may see the node's status. A JWT needs a right for that, because it may belong to an end user. */
+/**
+ * Returns whether the client may see the node's status. A JWT needs a right for that, because it may belong to an end
+ * user.
+ */
 export function seesStatus(entry: Entry | undefined): boolean {
   if (entry?.login === undefined) return true;
   return entry.grants.some(
@@ -216,12 +251,18 @@ export function knowsOf(entry: Entry | undefined, name: string): boolean {
   return seesStatus(entry) || entry!.grants.some(({ table = name }) => table === name);
 }
 
-/** Returns whether a client may use the table in SQL. It needs the right `sql` for the table, and the right `read` for at least some of the table's keys. */
+/**
+ * Returns whether a client may use the table in SQL. It needs the right `sql` for the table, and the right `read` for
+ * at least some of the table's keys.
+ */
 export function maySql(entry: Entry, table: string): boolean {
   return prefixesOf(entry, 'sql', table).length > 0 && prefixesOf(entry, 'read', table).length > 0;
 }
 
-/** Returns a fingerprint of a client's rights in SQL: clients with the same fingerprint see the same rows. It is empty if the client has no right `sql`. */
+/**
+ * Returns a fingerprint of a client's rights in SQL: clients with the same fingerprint see the same rows. It is empty
+ * if the client has no right `sql`.
+ */
 export function sqlRightsOf({ grants }: Entry): string {
   const [sql, read] = (['sql', 'read'] as const).map((right) => {
     const own = grants.filter((grant) => includes(grant, right)).map(({ table = '*', prefix }) => `${table}/${prefix}`);
@@ -269,8 +310,9 @@ export class AccessList implements Service {
   }
 
   /**
-   * Looks up a client's line of the access file. `key` is the `hashOf` its token, or the `certificateKey` of its certificate. If `name` is given, the line must
-   * have that user name. Rights can change, so call this for each request, even on an open connection.
+   * Looks up a client's line of the access file. `key` is the `hashOf` its token, or the `certificateKey` of its
+   * certificate. If `name` is given, the line must have that user name. Rights can change, so call this for each
+   * request, even on an open connection.
    */
   find(key: string, name?: string): Entry | undefined {
     const entry = this.#entries.get(key);

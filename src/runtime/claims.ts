@@ -5,8 +5,9 @@ export type Claims = Readonly<Record<string, unknown>>;
 export type ClaimValue = string | number | boolean;
 
 /**
- * Returns the claim with this name, or undefined. A dot selects a nested member, as in `realm_access.roles`. A member's own name may contain dots too, as
- * in `https://example.com/company`. If several members match, the one with the longest name wins.
+ * Returns the claim with this name, or undefined. A dot selects a nested member, as in `realm_access.roles`. A member's
+ * own name may contain dots too, as in `https://example.com/company`. If several members match, the one with the
+ * longest name wins.
  */
 export function claimOf(claims: unknown, name: string): unknown {
   if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
@@ -18,13 +19,19 @@ export function claimOf(claims: unknown, name: string): unknown {
   return undefined;
 }
 
-/** Whether rights and views can use the value. A number beyond 2^53 was rounded when the token was parsed, and could be somebody else's id. */
+/**
+ * Whether rights and views can use the value. A number beyond 2^53 was rounded when the token was parsed, and could be
+ * somebody else's id.
+ */
 export function isClaimValue(value: unknown): value is ClaimValue {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
   return typeof value === 'string' || typeof value === 'boolean';
 }
 
-/** Describes a claim for an error message, such as "missing" or "a list". The description never includes the claim's value. */
+/**
+ * Describes a claim for an error message, such as "missing" or "a list". The description never includes the claim's
+ * value.
+ */
 export function kindOfClaim(value: unknown): string {
   if (value === undefined) return 'missing';
   if (value === null) return 'null';

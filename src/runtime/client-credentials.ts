@@ -20,7 +20,10 @@ interface Answer {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** The size limit of a response. It allows for several tokens, because a response may have others besides the access token. */
+/**
+ * The size limit of a response. It allows for several tokens, because a response may have others besides the access
+ * token.
+ */
 const responseBytesMax = 4 * tokenBytesMax;
 const unstatedLifetimeMs = 5 * 60_000;
 /** The error codes of RFC 6749, section 5.2. No other text of a response is shown, because it may quote the request. */
@@ -47,7 +50,8 @@ async function requestToken(client: ClientCredentials, clock: Clock, signal: Abo
   const encoded = `${encodeURIComponent(username)}:${encodeURIComponent(password)}`;
   const literal = `${username}:${password}`;
   let answer = await post(client, encoded, signal);
-  // The RFC requires the id and the secret to be URL-encoded. Some servers do not decode them, so retry without the encoding.
+  // The RFC requires the id and the secret to be URL-encoded. Some servers do not decode them, so retry without the
+  // encoding.
   if (isRefusal(answer) && literal !== encoded) answer = await post(client, literal, signal);
   const { access_token: value, expires_in: seconds, error } = answer.fields;
   if (answer.status !== 200) {

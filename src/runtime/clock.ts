@@ -10,15 +10,16 @@ export interface Clock {
    */
   after(delayMs: number, callback: () => void): () => void;
   /**
-   * A simulated clock for work, for tests. It adds `units` to the work done so far, and returns the total as milliseconds. A unit is the work on one byte
-   * of a row. This makes queries behave the same on a busy machine. Without this method, work is measured by `monotonicMs`.
+   * A simulated clock for work, for tests. It adds `units` to the work done so far, and returns the total as
+   * milliseconds. A unit is the work on one byte of a row. This makes queries behave the same on a busy machine.
+   * Without this method, work is measured by `monotonicMs`.
    */
   workMs?(units: number): number;
 }
 
 /**
- * Returns the current time for measuring how long a task has worked. Normally, this is the monotonic time. A test's clock may instead add up the `units` of
- * work that callers report, and return their total.
+ * Returns the current time for measuring how long a task has worked. Normally, this is the monotonic time. A test's
+ * clock may instead add up the `units` of work that callers report, and return their total.
  */
 export function workMs(clock: Clock, units = 0): number {
   return clock.workMs === undefined ? clock.monotonicMs() : clock.workMs(units);
@@ -41,7 +42,10 @@ export class DeadlineTimer {
   #setForMs = Number.POSITIVE_INFINITY;
   #cancel: () => void = () => {};
 
-  /** The callback `expire` handles all deadlines up to `nowMs`. It returns the next deadline, or Infinity if there is none. Times are monotonic. */
+  /**
+   * The callback `expire` handles all deadlines up to `nowMs`. It returns the next deadline, or Infinity if there is
+   * none. Times are monotonic.
+   */
   constructor(clock: Clock, expire: (nowMs: number) => number) {
     this.#clock = clock;
     this.#expire = expire;
@@ -80,8 +84,8 @@ export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /**
- * Resolves like `promise`, or with undefined as soon as `signal` aborts. Use it instead of `Promise.race` with a long-lived promise, which leaks memory at
- * each call.
+ * Resolves like `promise`, or with undefined as soon as `signal` aborts. Use it instead of `Promise.race` with a
+ * long-lived promise, which leaks memory at each call.
  */
 export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
@@ -127,9 +131,9 @@ export class Backoff {
 }
 
 /**
- * Estimates by how many milliseconds another machine's clock is ahead of this one's. The first pair bounds the time that the machine reported. The second
- * pair is the start and end of the request for that time, by this machine's clock. Returns the gap between the two intervals: 0 if they overlap, and negative
- * if the other clock is behind.
+ * Estimates by how many milliseconds another machine's clock is ahead of this one's. The first pair bounds the time
+ * that the machine reported. The second pair is the start and end of the request for that time, by this machine's
+ * clock. Returns the gap between the two intervals: 0 if they overlap, and negative if the other clock is behind.
  */
 export function clockAhead(
   [shownFromMs, shownToMs]: readonly [number, number],

@@ -1,6 +1,6 @@
 /**
- * Every error that users can see: its stable code, its HTTP status (RFC 9110), a title, and what to do about it. docs/OPERATIONS.md is
- * made from this table, so `cure` is Markdown with links as they are in that page.
+ * Every error that users can see: its stable code, its HTTP status (RFC 9110), a title, and what to do about it.
+ * docs/OPERATIONS.md is made from this table, so `cure` is Markdown with links as they are in that page.
  */
 export const errorTable = {
   request_malformed: {
@@ -365,7 +365,10 @@ interface ErrorFacts {
 export class BitacoraError extends Error {
   readonly code: ErrorCode;
   readonly detail: string;
-  /** Set with `position_unknown`. It has the current end of each partition for which the session's position was too high. */
+  /**
+   * Set with `position_unknown`. It has the current end of each partition for which the session's position was too
+   * high.
+   */
   readonly ends: ReadonlyMap<number, number> | undefined;
   /** With `condition_failed`, the key's current version, or undefined if the key has no value. */
   readonly current: { readonly partition: number; readonly offset: number } | undefined;
@@ -384,7 +387,10 @@ export function hasCode<Code extends ErrorCode>(error: unknown, code: Code): err
   return error instanceof BitacoraError && error.code === code;
 }
 
-/** Calls `work` and returns its result. If it throws a `BitacoraError`, that error is returned instead. Any other error is rethrown. */
+/**
+ * Calls `work` and returns its result. If it throws a `BitacoraError`, that error is returned instead. Any other error
+ * is rethrown.
+ */
 export function orError<T>(work: () => T): T | BitacoraError {
   try {
     return work();

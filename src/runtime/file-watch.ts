@@ -13,9 +13,9 @@ export interface FileWatcher {
 const checkEveryMs = 1_000;
 
 /**
- * Reads the files that options name, and reloads them when they change. It polls every second, because editors and Kubernetes replace a file with a new
- * one, which file system events miss. A change counts only when two reads in a row agree. The first read may see a half-written file, or an update of only
- * one of two related files.
+ * Reads the files that options name, and reloads them when they change. It polls every second, because editors and
+ * Kubernetes replace a file with a new one, which file system events miss. A change counts only when two reads in a row
+ * agree. The first read may see a half-written file, or an update of only one of two related files.
  */
 export class WatchedFiles {
   readonly #paths: ReadonlyArray<readonly [env: string, path: string]>;
@@ -24,7 +24,10 @@ export class WatchedFiles {
   #cancel: () => void = () => {};
   #isStopped = false;
 
-  /** `paths` maps the name of each option to its file. Throws a `FatalError` if a file cannot be read, or if it is empty and `mayBeEmpty` is false. */
+  /**
+   * `paths` maps the name of each option to its file. Throws a `FatalError` if a file cannot be read, or if it is empty
+   * and `mayBeEmpty` is false.
+   */
   constructor(paths: Readonly<Record<string, string>>, { mayBeEmpty = false } = {}) {
     this.#paths = Object.entries(paths);
     this.#decode = mayBeEmpty ? (_env, _path, bytes) => decodeLoosely(bytes) : optionText;

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const renamePausesMs = [10, 20, 40, 80, 150, 300, 600, 800];
 
 /**
- * Flushes a folder's entries to disk, so that created, renamed and deleted files survive a crash. It does nothing on Windows and on those shared folders
- * that do not support this.
+ * Flushes a folder's entries to disk, so that created, renamed and deleted files survive a crash. It does nothing on
+ * Windows and on those shared folders that do not support this.
  */
 export async function syncFolder(path: string, disk: Pick<typeof files, 'open'> = files): Promise<void> {
   try {
@@ -19,7 +19,10 @@ export async function syncFolder(path: string, disk: Pick<typeof files, 'open'> 
   }
 }
 
-/** Renames a file or a folder, and replaces a file that has the new name. On Windows, it waits up to two seconds while one of them is in use. */
+/**
+ * Renames a file or a folder, and replaces a file that has the new name. On Windows, it waits up to two seconds while
+ * one of them is in use.
+ */
 export async function move(from: string, to: string, disk: Pick<typeof files, 'rename'> = files): Promise<void> {
   for (let attempt = 0; ; attempt += 1) {
     try {
@@ -43,8 +46,9 @@ export function moveSync(from: string, to: string, rename = renameSync): void {
 }
 
 /**
- * Returns the pause before a failed rename is retried, or throws the error if it is not worth a retry. Windows refuses to replace an open file, or to
- * rename a folder that contains one. That is often temporary, because virus scanners open each new file for a moment.
+ * Returns the pause before a failed rename is retried, or throws the error if it is not worth a retry. Windows refuses
+ * to replace an open file, or to rename a folder that contains one. That is often temporary, because virus scanners
+ * open each new file for a moment.
  */
 function pauseMsAfter(error: unknown, attempt: number): number {
   const isInUse = process.platform === 'win32' && hasCode(error, 'EPERM', 'EACCES', 'EBUSY');
@@ -54,8 +58,8 @@ function pauseMsAfter(error: unknown, attempt: number): number {
 }
 
 /**
- * Creates a hard link, and rejects with EEXIST if `to` exists. FAT and many shared folders have no hard links, so the file is copied there. Other
- * processes may then see an incomplete copy.
+ * Creates a hard link, and rejects with EEXIST if `to` exists. FAT and many shared folders have no hard links, so the
+ * file is copied there. Other processes may then see an incomplete copy.
  */
 export async function linkOrCopy(from: string, to: string): Promise<void> {
   try {

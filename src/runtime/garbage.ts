@@ -2,13 +2,19 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Clock } from './clock.ts';
 
-/** The delay before the garbage collection. Requests in progress still hold the memory at first, and more memory may be freed soon. */
+/**
+ * The delay before the garbage collection. Requests in progress still hold the memory at first, and more memory may be
+ * freed soon.
+ */
 const delayMs = 1_000;
 
 let collect: (() => void) | undefined;
 let isDue = false;
 
-/** Makes this thread return unused buffers to the system soon. V8 alone would keep them for as long as its own heap has room. */
+/**
+ * Makes this thread return unused buffers to the system soon. V8 alone would keep them for as long as its own heap has
+ * room.
+ */
 export function collectGarbageSoon(clock: Clock): void {
   if (isDue) return;
   isDue = true;

@@ -16,7 +16,10 @@ export interface HttpResponse {
   readonly body: Buffer | undefined;
 }
 
-/** Sends one request with node:http, and reads the whole response. It follows no redirects, because they could send a secret to another server. */
+/**
+ * Sends one request with node:http, and reads the whole response. It follows no redirects, because they could send a
+ * secret to another server.
+ */
 export async function sendRequest(url: string, what: HttpRequest): Promise<HttpResponse> {
   const { body, responseBytesMax, mayRepeat, ...options } = what;
   const target = new URL(url);
@@ -25,7 +28,8 @@ export async function sendRequest(url: string, what: HttpRequest): Promise<HttpR
   try {
     response = await new Promise((resolve, reject) => sent.on('response', resolve).on('error', reject).end(body));
   } catch (error) {
-    // Load balancers silently drop idle connections. So a reset of a reused connection does not mean that the server is down.
+    // Load balancers silently drop idle connections. So a reset of a reused connection does not mean that the server is
+    // down.
     const isStale = sent.reusedSocket && ['ECONNRESET', 'EPIPE'].includes((error as NodeJS.ErrnoException).code!);
     if (isStale && mayRepeat?.()) return sendRequest(url, what);
     throw error;

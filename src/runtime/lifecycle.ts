@@ -17,12 +17,18 @@ export interface Service {
   stop(): Promise<void>;
 }
 
-/** The time limits of `Services.stop`, all counted from its call. When a limit has passed, it stops waiting for that service, and moves on to the next. */
+/**
+ * The time limits of `Services.stop`, all counted from its call. When a limit has passed, it stops waiting for that
+ * service, and moves on to the next.
+ */
 export interface StopLimits {
   readonly clock: Clock;
   /** How long `stop` waits for a service that is still starting. */
   readonly startMs: number;
-  /** The time limit for draining and stopping each service, by the service's name. A service that is not listed gets `othersMs`. */
+  /**
+   * The time limit for draining and stopping each service, by the service's name. A service that is not listed gets
+   * `othersMs`.
+   */
   readonly byNameMs: Readonly<Record<string, number>>;
   readonly othersMs: number;
 }

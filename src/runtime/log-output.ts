@@ -9,7 +9,9 @@ const retryEveryMs = 20;
 const lastLinesWithinMs = 300;
 const lineEnd = Buffer.from('\n');
 
-/** Writes lines without waiting for their reader and without throwing. It drops and counts those that cannot be written. */
+/**
+ * Writes lines without waiting for their reader and without throwing. It drops and counts those that cannot be written.
+ */
 export class LogOutput {
   /** Called when lines get through again, with the number that were dropped meanwhile. */
   onResumed: (dropped: number) => void = () => {};
@@ -92,12 +94,15 @@ export class LogOutput {
 
 const outputs = new Map<'stdout' | 'stderr', LogOutput>();
 
-/** Returns the shared `LogOutput` of stdout or stderr. There is only one for each stream, so that lines do not mix. Only the main thread may call this. */
+/**
+ * Returns the shared `LogOutput` of stdout or stderr. There is only one for each stream, so that lines do not mix. Only
+ * the main thread may call this.
+ */
 export function standardOutput(name: 'stdout' | 'stderr' = 'stdout'): LogOutput {
   const known = outputs.get(name);
   if (known !== undefined) return known;
-  // Accessing `process.stdout` or `process.stderr` has a wanted side effect: Node.js switches a pipe or socket to non-blocking mode. `nonBlocking` handles the
-  // remaining cases, such as a terminal.
+  // Accessing `process.stdout` or `process.stderr` has a wanted side effect: Node.js switches a pipe or socket to
+  // non-blocking mode. `nonBlocking` handles the remaining cases, such as a terminal.
   const fd = nonBlocking(process[name].fd);
   const output = new LogOutput((bytes) => writeSync(fd, bytes), systemClock);
   process.on('exit', () => output.flushSync(lastLinesWithinMs));
@@ -111,12 +116,14 @@ export function droppedLogLines(): number {
 }
 
 /**
- * Returns a non-blocking descriptor for a terminal or pipe, by reopening it on Linux. Returns `fd` itself if that is not possible. Node.js blocks on
- * writes to a terminal, and another process that shares a pipe can switch it to blocking mode.
+ * Returns a non-blocking descriptor for a terminal or pipe, by reopening it on Linux. Returns `fd` itself if that is
+ * not possible. Node.js blocks on writes to a terminal, and another process that shares a pipe can switch it to
+ * blocking mode.
  */
 function nonBlocking(fd: number): number {
   try {
-    // `bigint` avoids a bug: after an ordinary stat of a pipe, Node.js resolves no symbolic links for the next import, which breaks a linked node_modules.
+    // `bigint` avoids a bug: after an ordinary stat of a pipe, Node.js resolves no symbolic links for the next import,
+    // which breaks a linked node_modules.
     if (process.platform !== 'linux' || !(isatty(fd) || fstatSync(fd, { bigint: true }).isFIFO())) return fd;
     return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {

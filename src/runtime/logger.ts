@@ -12,7 +12,10 @@ const require = createRequire(import.meta.url);
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
-/** Returns a logger that passes each message to `lines`, without its time and its fields. Without `lines`, nothing is logged. */
+/**
+ * Returns a logger that passes each message to `lines`, without its time and its fields. Without `lines`, nothing is
+ * logged.
+ */
 export function loggerTo(
   lines?: Readonly<Record<'error' | 'warn' | 'info' | 'debug', (line: string) => void>>,
 ): Logger {
@@ -30,7 +33,10 @@ export function jsonLogger(level: LogLevel, write: (json: string) => void): Logg
   return pino({ level, base: null }, { write });
 }
 
-/** Logs JSON lines to the standard output, or colored lines on a terminal. It drops lines rather than wait: see `LogOutput`. */
+/**
+ * Logs JSON lines to the standard output, or colored lines on a terminal. It drops lines rather than wait: see
+ * `LogOutput`.
+ */
 export function createLogger(level: LogLevel, options: { terminal: boolean }): Logger {
   if (level === 'silent') return loggerTo();
   const lines = new RepeatedLines(logWriter(options), systemClock);
@@ -50,8 +56,8 @@ export function logWriter(options: { terminal: boolean }): (json: string) => voi
 }
 
 /**
- * Returns a function that formats a JSON log line: colored for a terminal, and otherwise as JSON. Both formats escape control characters, because messages
- * and fields may quote users' keys, values and names.
+ * Returns a function that formats a JSON log line: colored for a terminal, and otherwise as JSON. Both formats escape
+ * control characters, because messages and fields may quote users' keys, values and names.
  */
 export function logFormat({ terminal }: { terminal: boolean }): (json: string) => string {
   if (!terminal) return (json) => `${printable(json.trimEnd())}\n`;
@@ -63,7 +69,8 @@ export function logFormat({ terminal }: { terminal: boolean }): (json: string) =
 
 function printableField(name: string, value: unknown): unknown {
   if (typeof value === 'string') {
-    // In a stack trace, keep the line break before each frame, so that the trace stays readable. All other line breaks are escaped.
+    // In a stack trace, keep the line break before each frame, so that the trace stays readable. All other line breaks
+    // are escaped.
     return name === 'stack'
       ? value
           .split(/\n(?= {4}at )/)

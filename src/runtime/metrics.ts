@@ -8,8 +8,8 @@ const prometheus = packageOnDemand<typeof import('prom-client')>('prom-client');
 type Sample = { readonly labels: Record<string, string>; readonly value: number };
 
 /**
- * The current value of a metric. It is a number if there are no labels, an object by label value if there is one label, or a list of samples with their
- * labels.
+ * The current value of a metric. It is a number if there are no labels, an object by label value if there is one label,
+ * or a list of samples with their labels.
  */
 export type Samples = number | Readonly<Record<string, number>> | Sample[];
 
@@ -21,13 +21,15 @@ export interface HistogramOptions {
   readonly help: string;
   /** The upper bound of each bucket, in ascending order. */
   readonly bounds: readonly number[];
-  /** Returns a sample for each set of labels, with the number of observations, the number in each bucket, and their sum. */
+  /**
+   * Returns a sample for each set of labels, with the number of observations, the number in each bucket, and their sum.
+   */
   read: () => readonly (Sample & { readonly buckets: readonly number[]; readonly seconds: number })[];
 }
 
 /**
- * The Prometheus registry. Modules count in plain numbers, which cost nothing on a hot path, and register a function that reads them
- * when Prometheus scrapes.
+ * The Prometheus registry. Modules count in plain numbers, which cost nothing on a hot path, and register a function
+ * that reads them when Prometheus scrapes.
  */
 export class Metrics {
   /** While this is true, the gauges and counters that were registered through this object have no samples. */
@@ -36,8 +38,8 @@ export class Metrics {
   readonly #registry: () => Registry;
   readonly #unregistered: ((registry: Registry) => unknown)[];
   /**
-   * For each metric's name, the functions that read its samples, each with the `Metrics` object through which it was registered. A metric can have several such
-   * functions with different labels, for example one for each table.
+   * For each metric's name, the functions that read its samples, each with the `Metrics` object through which it was
+   * registered. A metric can have several such functions with different labels, for example one for each table.
    */
   readonly #reads: Map<string, Map<() => readonly Sample[], Metrics>>;
   readonly #labels: Readonly<Record<string, string>>;
@@ -59,12 +61,18 @@ export class Metrics {
     );
   }
 
-  /** Returns a `Metrics` that shares this registry and adds `labels` to its samples. Several components, such as tables, can then register the same metric. */
+  /**
+   * Returns a `Metrics` that shares this registry and adds `labels` to its samples. Several components, such as tables,
+   * can then register the same metric.
+   */
   labelled(labels: Readonly<Record<string, string>>): Metrics {
     return new Metrics({ process: false }, this, labels);
   }
 
-  /** Removes the gauges and counters that were registered through this object. Call it when their component, such as a table, has closed. */
+  /**
+   * Removes the gauges and counters that were registered through this object. Call it when their component, such as a
+   * table, has closed.
+   */
   remove(): void {
     for (const reads of this.#reads.values()) for (const [read, owner] of reads) if (owner === this) reads.delete(read);
   }
@@ -159,7 +167,8 @@ function newRegistry(hasProcess: boolean): Registry {
   if (!hasProcess) return registry;
   prometheus().collectDefaultMetrics({ register: registry });
   for (const [name] of processorTimes) registry.removeSingleMetric(name);
-  // prom-client's lag metrics include their timer's 10 ms, which hides short stalls. `eventLoopDelay` measures the lag without that time.
+  // prom-client's lag metrics include their timer's 10 ms, which hides short stalls. `eventLoopDelay` measures the lag
+  // without that time.
   for (const what of ['min', 'max', 'mean', 'stddev', 'p50', 'p90', 'p99']) {
     registry.removeSingleMetric(`nodejs_eventloop_lag_${what}_seconds`);
   }
@@ -171,8 +180,8 @@ const delayResolutionMs = 5;
 const nanosecondsPerSecond = 1e9;
 
 /**
- * How long work waits because something else blocks the event loop. `monitorEventLoopDelay` includes the interval of its timer, which is
- * subtracted here, so an idle process is at 0. Each scrape starts a new measurement.
+ * How long work waits because something else blocks the event loop. `monitorEventLoopDelay` includes the interval of
+ * its timer, which is subtracted here, so an idle process is at 0. Each scrape starts a new measurement.
  */
 function eventLoopDelay(): Definition {
   const histogram = monitorEventLoopDelay({ resolution: delayResolutionMs });

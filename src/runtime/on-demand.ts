@@ -7,7 +7,10 @@ export function onDemand<T>(make: () => T): () => T {
   return () => (made ??= make());
 }
 
-/** Returns a function that loads a package at its first call. Use it for packages that many nodes never need, and that would slow every start. */
+/**
+ * Returns a function that loads a package at its first call. Use it for packages that many nodes never need, and that
+ * would slow every start.
+ */
 export function packageOnDemand<T>(name: string): () => T {
   return onDemand(() => createRequire(packageFile('package.json'))(name) as T);
 }

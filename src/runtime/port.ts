@@ -6,7 +6,10 @@ export interface ListenOptions {
   readonly host: string;
   /** The port to open, or 0 for any free port. */
   readonly port: number;
-  /** Whether other threads listen on the port too. The system then gives each some of the connections. This needs Node.js 22.12. */
+  /**
+   * Whether other threads listen on the port too. The system then gives each some of the connections. This needs
+   * Node.js 22.12.
+   */
   readonly reusePort?: boolean;
   /** The option that sets the port, named in the error when it is in use. */
   readonly portOption: string;

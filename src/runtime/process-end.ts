@@ -1,17 +1,26 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { standardOutput } from './log-output.ts';
 
-/** The time limit for stopping. Even with the final flush of the log, a process ends within 15 s of a signal, unless `delayExit` holds it. */
+/**
+ * The time limit for stopping. Even with the final flush of the log, a process ends within 15 s of a signal, unless
+ * `delayExit` holds it.
+ */
 const endWithinMs = 14_000;
 const lookEveryMs = 20;
 
-/** The signals that ask a process to stop. Windows sends no SIGTERM, but SIGBREAK for Ctrl-Break, and SIGHUP when the console is closed. */
+/**
+ * The signals that ask a process to stop. Windows sends no SIGTERM, but SIGBREAK for Ctrl-Break, and SIGHUP when the
+ * console is closed.
+ */
 export const stopSignals: readonly NodeJS.Signals[] =
   process.platform === 'win32' ? ['SIGINT', 'SIGBREAK', 'SIGHUP'] : ['SIGINT', 'SIGTERM'];
 
 const delays = new Set<Promise<unknown>>();
 
-/** Keeps `limitStopping` and `exitWhenIdle` from ending the process until `work` settles. The work needs a time limit of its own. */
+/**
+ * Keeps `limitStopping` and `exitWhenIdle` from ending the process until `work` settles. The work needs a time limit of
+ * its own.
+ */
 export function delayExit(work: Promise<unknown>): void {
   if (delays.has(work)) return;
   const end = (): void => void delays.delete(work);
@@ -29,7 +38,10 @@ export function limitStopping(timeoutMs = endWithinMs): NodeJS.Timeout {
   return timer.unref();
 }
 
-/** Exits once no file operation or DNS look-up is pending. Call `limitStopping` first, because such an operation may never finish. */
+/**
+ * Exits once no file operation or DNS look-up is pending. Call `limitStopping` first, because such an operation may
+ * never finish.
+ */
 export async function exitWhenIdle(code: number): Promise<void> {
   while (delays.size > 0 || waitsForSystem()) await sleep(lookEveryMs);
   process.exit(code);
@@ -40,7 +52,10 @@ function exitNow(code: number): void {
   process.exit(code);
 }
 
-/** Whether a call is in Node.js' thread pool. `process.exit` would wait for it, even if a disk or a name server never answers. */
+/**
+ * Whether a call is in Node.js' thread pool. `process.exit` would wait for it, even if a disk or a name server never
+ * answers.
+ */
 function waitsForSystem(): boolean {
   return process.getActiveResourcesInfo().some((name) => /^(FSReq|GetAddrInfoReq|CloseReq)/.test(name));
 }

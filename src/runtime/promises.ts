@@ -12,7 +12,10 @@ export function deferred<T = void>(): Deferred<T> {
   return { promise, resolve };
 }
 
-/** Runs one asynchronous task at a time. A caller of `join` gets the promise of the running task, or starts a new task if none is running. */
+/**
+ * Runs one asynchronous task at a time. A caller of `join` gets the promise of the running task, or starts a new task
+ * if none is running.
+ */
 export class SharedWork {
   /** The promise of the work that is under way, if there is any. */
   running: Promise<void> | undefined;

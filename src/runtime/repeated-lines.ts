@@ -19,20 +19,27 @@ interface Kind {
 
 const info = 30;
 const warn = 40;
-/** Log lines that are held back for merging are written once no further line about a table or topic has come for this long. */
+/**
+ * Log lines that are held back for merging are written once no further line about a table or topic has come for this
+ * long.
+ */
 const quietMs = 500;
 const waitMsMax = 3_000;
 /** If at most this many tables or topics log the same message, their lines are written separately and not merged. */
 const separateMax = 2;
-/** A merged line names at most this many tables or topics in its message. If there are more, its field `tables` or `topics` lists them all. */
+/**
+ * A merged line names at most this many tables or topics in its message. If there are more, its field `tables` or
+ * `topics` lists them all.
+ */
 const namedMax = 20;
 const topicPattern = /\b[Tt]opic "([\w.-]+)"/;
 
 /**
- * Merges log lines that have the same message for many tables or topics into one line that names them all. To find such lines, it delays them briefly:
+ * Merges log lines that have the same message for many tables or topics into one line that names them all. To find such
+ * lines, it delays them briefly:
  * - A warning with the field `table` is always delayed.
- * - Any other warning or info line is delayed once two tables or topics have logged its message. It is also delayed if an earlier line about its table or topic
- * is still waiting.
+ * - Any other warning or info line is delayed once two tables or topics have logged its message. It is also delayed if
+ *   an earlier line about its table or topic is still waiting.
  * - An error is never delayed.
  */
 export class RepeatedLines {
@@ -56,7 +63,10 @@ export class RepeatedLines {
     if (!this.#hold(line, json)) this.#write(json);
   }
 
-  /** Writes all log lines that are held back. If more than two of them have the same message for different tables or topics, they become one line. */
+  /**
+   * Writes all log lines that are held back. If more than two of them have the same message for different tables or
+   * topics, they become one line.
+   */
   flush(): void {
     const kinds = [...this.#kinds.values()];
     this.#kinds.clear();
@@ -73,7 +83,8 @@ export class RepeatedLines {
     const { level, time, msg, table, ...fields } = line;
     if ((level !== info && level !== warn) || typeof msg !== 'string') return false;
     const topic = topicPattern.exec(msg)?.[1];
-    // Find the table or topic that the line is about. The Kafka client's reports of outages have no field `table`, so use the topic in their message.
+    // Find the table or topic that the line is about. The Kafka client's reports of outages have no field `table`, so
+    // use the topic in their message.
     const name = typeof table === 'string' ? table : level === warn || msg.startsWith('reading ') ? topic : undefined;
     if (name === undefined) return false;
     const text = topic === undefined ? msg : withoutTopic(msg, topic);
@@ -102,8 +113,9 @@ export class RepeatedLines {
 }
 
 /**
- * Replaces the topic's name in a log message with TOPIC, so that messages about different topics can be compared. It replaces the name only in quotes or after
- * `topics alter`, because a name such as "a" or "copy" may also occur as an ordinary word.
+ * Replaces the topic's name in a log message with TOPIC, so that messages about different topics can be compared. It
+ * replaces the name only in quotes or after `topics alter`, because a name such as "a" or "copy" may also occur as an
+ * ordinary word.
  */
 function withoutTopic(text: string, topic: string): string {
   return text.replaceAll(`"${topic}"`, '"TOPIC"').replaceAll(`topics alter ${topic} `, 'topics alter TOPIC ');

@@ -1,10 +1,13 @@
-/** Matches the control characters (C0, DEL and C1), the controls of text direction, and Unicode's line and paragraph separators. */
+/**
+ * Matches the control characters (C0, DEL and C1), the controls of text direction, and Unicode's line and paragraph
+ * separators.
+ */
 const controls = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 /**
- * Escapes control characters and line breaks, so that `text` is safe to print on a terminal. It uses the escapes of JSON and leaves backslashes unchanged,
- * so a line of JSON keeps its meaning.
+ * Escapes control characters and line breaks, so that `text` is safe to print on a terminal. It uses the escapes of
+ * JSON and leaves backslashes unchanged, so a line of JSON keeps its meaning.
  */
 export function printable(text: string): string {
   return text.replace(

@@ -31,7 +31,10 @@ export function decodeText(bytes: Buffer): string {
   return toUtf8(bytes).toString('utf8');
 }
 
-/** Like `decodeText`, but a byte that is not text becomes U+FFFD. Use it for files whose comments may be in any encoding. */
+/**
+ * Like `decodeText`, but a byte that is not text becomes U+FFFD. Use it for files whose comments may be in any
+ * encoding.
+ */
 export function decodeLoosely(bytes: Buffer): string {
   return new TextDecoder(encodingOf(bytes).encoding).decode(bytes);
 }
@@ -64,7 +67,10 @@ function checkUtf8(bytes: Buffer): void {
   throw new TextError(`line ${line} is not UTF-8 (it may be Windows-1252 or Latin-1): save the text as UTF-8`);
 }
 
-/** Converts UTF-16 to UTF-8, or throws a `TextError` that names the invalid line. `firstLine` is the number of the line at which the bytes begin. */
+/**
+ * Converts UTF-16 to UTF-8, or throws a `TextError` that names the invalid line. `firstLine` is the number of the line
+ * at which the bytes begin.
+ */
 function fromUtf16(bytes: Buffer, encoding: Encoding, firstLine: number): Buffer {
   const units = bytes.subarray(0, bytes.length - (bytes.length % 2));
   const text = (encoding === 'utf-16be' ? Buffer.from(units).swap16() : units).toString('utf16le');
@@ -81,17 +87,23 @@ function lineFeedsIn(bytes: Buffer): number {
 }
 
 /**
- * Converts a stream to UTF-8 as it arrives. UTF-16 is validated and converted, and any other bytes pass unchecked. A leading BOM is always removed, also
- * that of UTF-8.
+ * Converts a stream to UTF-8 as it arrives. UTF-16 is validated and converted, and any other bytes pass unchecked. A
+ * leading BOM is always removed, also that of UTF-8.
  */
 export class Utf8Converter {
   readonly #mayBeBinary: boolean;
   #encoding: Encoding | undefined;
-  /** The bytes that are held back: the start of the stream until the encoding is known, and later an incomplete character. */
+  /**
+   * The bytes that are held back: the start of the stream until the encoding is known, and later an incomplete
+   * character.
+   */
   #held: Buffer = Buffer.alloc(0);
   #line = 1;
 
-  /** Set `mayBeBinary` if the stream may not be text. It is then treated as UTF-16 only if it begins with a BOM, and not because of zero bytes. */
+  /**
+   * Set `mayBeBinary` if the stream may not be text. It is then treated as UTF-16 only if it begins with a BOM, and not
+   * because of zero bytes.
+   */
   constructor({ mayBeBinary }: { readonly mayBeBinary: boolean }) {
     this.#mayBeBinary = mayBeBinary;
   }
@@ -115,21 +127,29 @@ export class Utf8Converter {
     return converted;
   }
 
-  /** Whether more bytes are needed to detect the encoding. It needs as few as possible, so that a line typed at a terminal is not held back until the next. */
+  /**
+   * Whether more bytes are needed to detect the encoding. It needs as few as possible, so that a line typed at a
+   * terminal is not held back until the next.
+   */
   #isTooShort(start: Buffer): boolean {
     if (!this.#mayBeBinary && start.length < 2) return true;
     return marks.some(([, mark]) => start.length < mark.length && start.equals(mark.subarray(0, start.length)));
   }
 }
 
-/** Returns how many of these UTF-16 bytes form whole characters. It excludes half a code unit, or half a surrogate pair, at the end. */
+/**
+ * Returns how many of these UTF-16 bytes form whole characters. It excludes half a code unit, or half a surrogate pair,
+ * at the end.
+ */
 function wholeCharacterBytes(bytes: Buffer, encoding: Encoding): number {
   const end = bytes.length - (bytes.length % 2);
   const highByte = bytes[encoding === 'utf-16be' ? end - 2 : end - 1] ?? 0;
   return highByte >= 0xd8 && highByte <= 0xdb ? end - 2 : end;
 }
 
-/** Removes a trailing CR and a leading BOM from a line of UTF-8. A BOM can occur on any line if files were concatenated. */
+/**
+ * Removes a trailing CR and a leading BOM from a line of UTF-8. A BOM can occur on any line if files were concatenated.
+ */
 export function bareLine(line: Buffer): Buffer {
   const start = line[0] === 0xef && line[1] === 0xbb && line[2] === 0xbf ? 3 : 0;
   const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;

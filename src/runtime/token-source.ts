@@ -12,7 +12,10 @@ export interface Token {
 /** Gets a new token. `signal` aborts when nobody waits for it any longer. */
 export type TokenFunction = (signal: AbortSignal) => Promise<Token | string> | Token | string;
 
-/** Reports that no token could be obtained. The message contains no secret, and there is no `cause`, because a cause might contain one. */
+/**
+ * Reports that no token could be obtained. The message contains no secret, and there is no `cause`, because a cause
+ * might contain one.
+ */
 export class TokenError extends Error {
   /** Whether the settings are wrong, so that a retry does not help. */
   readonly isRefusal: boolean;
@@ -32,11 +35,14 @@ interface Held {
   readonly expiresAtMs: number;
 }
 
-/** The time limit for getting a token. It is shorter than the timeout of a login at Kafka, so that users see this error and not a general timeout. */
+/**
+ * The time limit for getting a token. It is shorter than the timeout of a login at Kafka, so that users see this error
+ * and not a general timeout.
+ */
 const timeoutMs = 7_000;
 /**
- * How long `get` waits for a renewal before it returns the old token that is still valid, or throws the last renewal's error. If it has neither, it waits
- * until the renewal ends.
+ * How long `get` waits for a renewal before it returns the old token that is still valid, or throws the last renewal's
+ * error. If it has neither, it waits until the renewal ends.
  */
 const patienceMs = 500;
 const renewalGapMs = 1_000;
@@ -46,13 +52,19 @@ const retryCapMs = 5_000;
 const timerMaxMs = 2 ** 31 - 1;
 export const tokenBytesMax = 64 * 1024;
 
-/** Keeps a token, and renews it after half of its life. A token whose expiry is unknown is renewed at each use, at most once a second. */
+/**
+ * Keeps a token, and renews it after half of its life. A token whose expiry is unknown is renewed at each use, at most
+ * once a second.
+ */
 export class TokenSource {
   readonly #name: string;
   readonly #fetch: TokenFunction;
   readonly #clock: Clock;
   readonly #backoff = new Backoff(retryFirstMs, retryCapMs);
-  /** One item for each caller of `keepFresh` that still wants background renewals. Only the first caller's logger is used, so that no line is logged twice. */
+  /**
+   * One item for each caller of `keepFresh` that still wants background renewals. Only the first caller's logger is
+   * used, so that no line is logged twice.
+   */
   readonly #keepers: { readonly logger: Logger }[] = [];
   #held: Held | undefined;
   #failure: TokenError | undefined;
@@ -89,8 +101,8 @@ export class TokenSource {
   }
 
   /**
-   * Keeps renewing the token in the background, once `get` has fetched the first one. It logs one line when renewals begin to fail, and one when they work
-   * again. Returns a function that stops the renewals.
+   * Keeps renewing the token in the background, once `get` has fetched the first one. It logs one line when renewals
+   * begin to fail, and one when they work again. Returns a function that stops the renewals.
    */
   keepFresh(logger: Logger): () => void {
     const keeper = { logger };
@@ -108,7 +120,9 @@ export class TokenSource {
     return held !== undefined && this.#clock.nowMs() < held.expiresAtMs ? held.value : undefined;
   }
 
-  /** Fetches a new token, or joins the fetch in progress. It never rejects, and stores an error in `#failure` instead. */
+  /**
+   * Fetches a new token, or joins the fetch in progress. It never rejects, and stores an error in `#failure` instead.
+   */
   #renew(): Promise<void> {
     this.#renewal ??= this.#ask()
       .then(
@@ -143,7 +157,8 @@ export class TokenSource {
   #failed(error: unknown): void {
     const isRefusal = error instanceof TokenError && error.isRefusal;
     const failure = new TokenError(`no token from ${this.#name}: ${rootMessage(error)}`, { isRefusal });
-    // Log only the first of a series of failures. If there has never been a token, log nothing, because the caller of `get` reports the error.
+    // Log only the first of a series of failures. If there has never been a token, log nothing, because the caller of
+    // `get` reports the error.
     if (this.#failure === undefined && this.#held !== undefined) {
       this.#keepers[0]?.logger.warn(`${failure.message}; trying again, and using the last token until it expires`);
     }

@@ -1,7 +1,10 @@
 import { tidied } from './options/as-typed.ts';
 import { nameIn, prefixed, variablePrefix } from './options/variable-names.ts';
 
-/** The settings from OpenTelemetry's variables (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/). */
+/**
+ * The settings from OpenTelemetry's variables
+ * (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/).
+ */
 export interface TraceSettings {
   /** The URL to which spans are posted, or undefined if they are not posted. */
   readonly url: string | undefined;
@@ -11,8 +14,8 @@ export interface TraceSettings {
   /** 'none', or the lowest level of OpenTelemetry's own messages that is logged. */
   readonly logLevel: (typeof logLevels)[number];
   /**
-   * The environment variables that OpenTelemetry's library reads itself, normalized for it. Remove a variable from the environment if it is undefined
-   * here.
+   * The environment variables that OpenTelemetry's library reads itself, normalized for it. Remove a variable from the
+   * environment if it is undefined here.
    */
   readonly variables: Readonly<Record<string, string | undefined>>;
 }
@@ -44,8 +47,9 @@ const integers = {
 };
 
 /**
- * Reads the tracing settings from OpenTelemetry's environment variables. Returns undefined if tracing is off. As the specification demands, an empty variable
- * counts as unset, and an invalid one only causes a warning. A value that was meant for other programs in the same environment must not stop the node.
+ * Reads the tracing settings from OpenTelemetry's environment variables. Returns undefined if tracing is off. As the
+ * specification demands, an empty variable counts as unset, and an invalid one only causes a warning. A value that was
+ * meant for other programs in the same environment must not stop the node.
  */
 export function traceSettings(
   endpoints: TraceEndpoints,
@@ -99,8 +103,8 @@ function urlOf(endpoints: TraceEndpoints, fallback: string | undefined, warn: (l
 }
 
 /**
- * Normalizes the variables that the library reads itself. The library would accept negative numbers, reject upper case, and not treat a timeout of 0 as
- * "no limit".
+ * Normalizes the variables that the library reads itself. The library would accept negative numbers, reject upper case,
+ * and not treat a timeout of 0 as "no limit".
  */
 function libraryVariables(given: Variables): TraceSettings['variables'] {
   const sampler = given.choice('OTEL_TRACES_SAMPLER', samplers);
@@ -113,8 +117,8 @@ function libraryVariables(given: Variables): TraceSettings['variables'] {
   return {
     [`${otlp}_ENDPOINT`]: undefined,
     [`${otlp}_TRACES_ENDPOINT`]: undefined,
-    // If OTEL_EXPORTER_OTLP_TRACES_HEADERS is set, unset OTEL_EXPORTER_OTLP_HEADERS. OpenTelemetry's library would send the headers of both variables, and the
-    // second may hold a token that is meant for another server.
+    // If OTEL_EXPORTER_OTLP_TRACES_HEADERS is set, unset OTEL_EXPORTER_OTLP_HEADERS. OpenTelemetry's library would send
+    // the headers of both variables, and the second may hold a token that is meant for another server.
     ...(given.text(`${otlp}_TRACES_HEADERS`) !== undefined && { [`${otlp}_HEADERS`]: undefined }),
     OTEL_TRACES_SAMPLER: sampler,
     OTEL_TRACES_SAMPLER_ARG: ratio?.toString(),
@@ -126,7 +130,10 @@ function libraryVariables(given: Variables): TraceSettings['variables'] {
   };
 }
 
-/** Reads and validates environment variables. Each method returns undefined if the variable is unset, empty or invalid, and warns if it is invalid. */
+/**
+ * Reads and validates environment variables. Each method returns undefined if the variable is unset, empty or invalid,
+ * and warns if it is invalid.
+ */
 class Variables {
   readonly #environment: NodeJS.ProcessEnv;
   readonly #warn: (line: string) => void;

@@ -51,7 +51,10 @@ export async function startTracing(
   };
 }
 
-/** Returns a logger for OpenTelemetry that logs each error once. The library repeats its error every few seconds while the collector is down. */
+/**
+ * Returns a logger for OpenTelemetry that logs each error once. The library repeats its error every few seconds while
+ * the collector is down.
+ */
 function diagnosticLogger(logger: Logger): DiagLogger {
   const said = new Set<string>();
   const error = (text: string): void => {
@@ -111,8 +114,8 @@ export function describeRequest(attributes: Attributes): void {
 }
 
 /**
- * Traces a call to another server as a part of the current request. `call` gets the header fields by which that server can continue the trace.
- * Outside of a request, there is no span.
+ * Traces a call to another server as a part of the current request. `call` gets the header fields by which that server
+ * can continue the trace. Outside of a request, there is no span.
  */
 export function traced<T>(
   kind: 'CLIENT' | 'PRODUCER',
@@ -139,19 +142,24 @@ export function traced<T>(
   return result;
 }
 
-/** Traces a request of a protocol other than HTTP. The span ends when `call` returns, or when the promise from `pendingOf` settles. */
+/**
+ * Traces a request of a protocol other than HTTP. The span ends when `call` returns, or when the promise from
+ * `pendingOf` settles.
+ */
 export function tracedCall<T>(name: string, call: () => T, pendingOf: (result: T) => unknown = (result) => result): T {
   const span = startRequest(name, {});
   if (span === undefined) return call();
   try {
     const result = span.run(call);
     const pending = pendingOf(result);
-    if (!(pending instanceof Promise)) span.end({}, false);
-    else
+    if (!(pending instanceof Promise)) {
+      span.end({}, false);
+    } else {
       pending.then(
         () => span.end({}, false),
         () => span.end({}, true),
       );
+    }
     return result;
   } catch (error) {
     span.end({}, true);

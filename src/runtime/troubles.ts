@@ -1,10 +1,16 @@
 import type { Metrics } from './metrics.ts';
 
 interface Kind {
-  /** An `error` means that something fails or is ignored now. A `warning` is only a risk, so `bitacora status` shows it as a note. */
+  /**
+   * An `error` means that something fails or is ignored now. A `warning` is only a risk, so `bitacora status` shows it
+   * as a note.
+   */
   readonly severity: 'error' | 'warning';
   readonly title: string;
-  /** This plain text tells the operator what to do. The code that reports the trouble may replace it with more specific advice. */
+  /**
+   * This plain text tells the operator what to do. The code that reports the trouble may replace it with more specific
+   * advice.
+   */
   readonly advice: string;
 }
 

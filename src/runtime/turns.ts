@@ -13,8 +13,8 @@ export function nextTurn(): Promise<void> {
 }
 
 /**
- * Lets a query yield, like `nextTurn`. All waiting queries together take only one place in the queue of `nextTurn`. So another task in that queue waits for
- * at most one step of one query, however many queries are running.
+ * Lets a query yield, like `nextTurn`. All waiting queries together take only one place in the queue of `nextTurn`. So
+ * another task in that queue waits for at most one step of one query, however many queries are running.
  */
 export function nextQueryTurn(): Promise<void> {
   return new Promise((resolve) => {
@@ -22,7 +22,10 @@ export function nextQueryTurn(): Promise<void> {
   });
 }
 
-/** Whether any task is waiting in `nextTurn` or `nextQueryTurn`. If so, one of them resumes before a callback that is passed to `setImmediate` now. */
+/**
+ * Whether any task is waiting in `nextTurn` or `nextQueryTurn`. If so, one of them resumes before a callback that is
+ * passed to `setImmediate` now.
+ */
 export function isTurnDue(): boolean {
   return waiting.length > 0;
 }
@@ -48,10 +51,16 @@ function giveQueryTurn(): void {
 /** How long one task may keep the event loop from others. */
 export const turnMs = 5;
 
-/** The amount of work to report to a `WorkBudget` for a step that has no size in bytes, such as one iteration of a loop. A unit is the work on one byte. */
+/**
+ * The amount of work to report to a `WorkBudget` for a step that has no size in bytes, such as one iteration of a loop.
+ * A unit is the work on one byte.
+ */
 export const stepUnits = 1_024;
 
-/** A time budget for one slice of work, which starts when the object is created. A test's clock may count units of work instead of time. */
+/**
+ * A time budget for one slice of work, which starts when the object is created. A test's clock may count units of work
+ * instead of time.
+ */
 export class WorkBudget {
   readonly #clock: Clock;
   readonly #endMs: number;
@@ -61,16 +70,18 @@ export class WorkBudget {
     this.#endMs = workMs(clock) + sliceMs;
   }
 
-  /** Records `units` of finished work. Returns true if time is left in the budget, and false if the caller should yield. */
+  /**
+   * Records `units` of finished work. Returns true if time is left in the budget, and false if the caller should yield.
+   */
   spend(units: number): boolean {
     return workMs(this.#clock, units) < this.#endMs;
   }
 }
 
 /**
- * Returns a function to await in each iteration of a long loop, such as one over a client's input. It yields to other tasks after each `turnMs` of work. By
- * default, it measures real time. Pass the node's clock if a yield can change the outcome, for example by letting a write in, so that tests can control when it
- * happens.
+ * Returns a function to await in each iteration of a long loop, such as one over a client's input. It yields to other
+ * tasks after each `turnMs` of work. By default, it measures real time. Pass the node's clock if a yield can change the
+ * outcome, for example by letting a write in, so that tests can control when it happens.
  */
 export function paced(clock = systemClock): () => Promise<void> | undefined {
   let budget = new WorkBudget(clock);

@@ -3,7 +3,10 @@ import { BitacoraError, FatalError } from './errors.ts';
 import type { Logger } from './logger.ts';
 import { getOrAdd } from './maps.ts';
 
-/** The activities of which a user may have only a limited number at a time: running queries, or live results and watches. */
+/**
+ * The activities of which a user may have only a limited number at a time: running queries, or live results and
+ * watches.
+ */
 export type Place = 'queries' | 'live';
 type Kind = 'requests' | Place;
 
@@ -47,7 +50,10 @@ export function parseLimits(words: readonly string[]): Limits {
   return limits;
 }
 
-/** Returns the highest limit of each kind among the lines that match one JWT. A line that does not set a limit is ignored for that limit. */
+/**
+ * Returns the highest limit of each kind among the lines that match one JWT. A line that does not set a limit is
+ * ignored for that limit.
+ */
 export function highestLimits(lines: readonly { readonly limits?: Limits }[]): Limits {
   const highest: Partial<Record<Kind, number>> = {};
   for (const { limits = {} } of lines) {
@@ -63,7 +69,9 @@ export function limitOf({ limits, login }: User, kind: Kind): number | undefined
 }
 
 interface Usage extends Record<Place, number> {
-  /** The level of a leaky bucket. Each request adds 1,000 ms divided by the limit, and the level falls as time passes. */
+  /**
+   * The level of a leaky bucket. Each request adds 1,000 ms divided by the limit, and the level falls as time passes.
+   */
   owedMs: number;
   /** `owedMs` was computed at this time. */
   atMs: number;
@@ -71,7 +79,10 @@ interface Usage extends Record<Place, number> {
   quietUntilMs: number;
 }
 
-/** Enforces each user's limits at one node. All tokens with the same user name share the counts, so a new token does not reset them. */
+/**
+ * Enforces each user's limits at one node. All tokens with the same user name share the counts, so a new token does not
+ * reset them.
+ */
 export class UserLimits {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -97,8 +108,8 @@ export class UserLimits {
   }
 
   /**
-   * Counts one more running query or live result, or throws `too_many_requests`. Returns a function that releases it, and that is safe to call twice.
-   * Returns undefined if the user has no such limit.
+   * Counts one more running query or live result, or throws `too_many_requests`. Returns a function that releases it,
+   * and that is safe to call twice. Returns undefined if the user has no such limit.
    */
   hold(entry: User, place: Place): (() => void) | undefined {
     const limit = limitOf(entry, place);
@@ -157,7 +168,10 @@ export class UserLimits {
   }
 }
 
-/** Whether one more request is within the limit. A whole second's requests may come in one burst. The 1e-6 allows for floating-point rounding. */
+/**
+ * Whether one more request is within the limit. A whole second's requests may come in one burst. The 1e-6 allows for
+ * floating-point rounding.
+ */
 function fits({ owedMs }: Usage, limit: number): boolean {
   return owedMs + secondMs / limit <= secondMs + 1e-6;
 }

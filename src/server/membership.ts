@@ -15,7 +15,10 @@ import type { Config } from './config/config.ts';
 const zookeeperSessionTimeoutMs = 10_000;
 const defaultClusterName = 'bitacora';
 
-/** Chooses how this node finds other nodes. `onNamed` gets the cluster's name once it is known, or undefined if the cluster has no name. */
+/**
+ * Chooses how this node finds other nodes. `onNamed` gets the cluster's name once it is known, or undefined if the
+ * cluster has no name.
+ */
 export function membershipOf(
   config: Config,
   kafka: KafkaClient,
@@ -28,8 +31,9 @@ export function membershipOf(
   if (peers?.length === 0) {
     logger.info('CLUSTER_SECRET is not set, so this node looks for no others: set it on all nodes of a cluster');
   }
-  if (peers !== undefined || config.zookeeperHost !== undefined)
+  if (peers !== undefined || config.zookeeperHost !== undefined) {
     onNamed(peers?.length === 0 ? undefined : config.clusterName);
+  }
   if (peers !== undefined) return new StaticMembership(peers);
   if (config.zookeeperHost !== undefined) {
     const connect = config.zookeeperHost;
@@ -43,11 +47,11 @@ export function membershipOf(
     return new LogMembership({ log, secret, members, clock, logger: logger.child({ topic }), onFatal });
   };
   if (config.clusterName !== undefined) return named(config.clusterName);
-  // Name the cluster after the first topic in KAFKA_TOPIC. Do not use `config.topics`, which puts the default table first: changing DEFAULT_TABLE would then
-  // move the node to another cluster.
+  // Name the cluster after the first topic in KAFKA_TOPIC. Do not use `config.topics`, which puts the default table
+  // first: changing DEFAULT_TABLE would then move the node to another cluster.
   if (!config.hasTablesFromFile) return named(config.kafkaTopic[0]);
-  // Look for an existing cluster under the names of all tables and topics. A cluster that began with KAFKA_TOPIC and now uses CONFIG_FILE is still
-  // named after one of them.
+  // Look for an existing cluster under the names of all tables and topics. A cluster that began with KAFKA_TOPIC and
+  // now uses CONFIG_FILE is still named after one of them.
   const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
   const names = [...new Set([...former, defaultClusterName])];
   return new DeferredMembership(async ({ id }, members, signal) => {

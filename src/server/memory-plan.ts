@@ -63,8 +63,9 @@ export class MemoryPlan {
 }
 
 function adviceFor(tablesBytes: number, sql: SqlDemand | undefined): string {
-  if (tablesBytes < usefulBytesMin)
+  if (tablesBytes < usefulBytesMin) {
     return `Give it more memory${sql ? ', or lower BITACORA_SQL_PROCESSES_MAX or BITACORA_SQL_MEMORY_MAX' : ''}.`;
+  }
   // The advice fixes SQL's settings too, because in a container their defaults take whatever MEMORY_MAX leaves.
   const ofSql = sql
     ? ` BITACORA_SQL_PROCESSES_MAX=${sql.processes} BITACORA_SQL_MEMORY_MAX=${inMiB(sql.bytesMax)}MiB`

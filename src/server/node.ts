@@ -42,8 +42,9 @@ import { tableOpener } from './table-opener.ts';
 /** After a fatal error, the node has this long to leave Kafka and its peers cleanly. */
 const failWithinMs = 5_000;
 /**
- * The deadlines for the steps of a shutdown. Each leaves time for the later steps, before `limitStopping` ends the process. A step that is cut
- * short loses nothing: acknowledged writes are in Kafka, and a snapshot replaces the previous one only when it is complete.
+ * The deadlines for the steps of a shutdown. Each leaves time for the later steps, before `limitStopping` ends the
+ * process. A step that is cut short loses nothing: acknowledged writes are in Kafka, and a snapshot replaces the
+ * previous one only when it is complete.
  */
 const stopLimits: Omit<StopLimits, 'clock'> = {
   startMs: 5_000,
@@ -57,15 +58,19 @@ export interface Node {
   readonly avro: AvroServer;
   /** Describes which Kafka the node uses, for log lines. */
   kafkaPlace(): string;
-  /** Starts all parts of the node, and resolves without waiting until the tables are ready. Rejects with a `FatalError` if the start fails. */
+  /**
+   * Starts all parts of the node, and resolves without waiting until the tables are ready. Rejects with a `FatalError`
+   * if the start fails.
+   */
   run(): Promise<void>;
   /** Responds to the requests in progress, then stops all parts of the node. */
   stop(): Promise<void>;
 }
 
 /**
- * Creates a node's servers, cluster and tables, and connects them. `onFatal` is called if the node later finds that it cannot continue. Tests can pass a
- * `clock`, which drives the node's timers and the time budgets of queries. Reader threads and the embedded broker's thread always use the system's clock.
+ * Creates a node's servers, cluster and tables, and connects them. `onFatal` is called if the node later finds that it
+ * cannot continue. Tests can pass a `clock`, which drives the node's timers and the time budgets of queries. Reader
+ * threads and the embedded broker's thread always use the system's clock.
  */
 export function createNode(
   config: Config,
@@ -88,9 +93,16 @@ export function createNode(
   const timeoutMs = config.peerTimeoutMs;
   const { clusterSecret } = config;
   const cluster = new Cluster({
-    ...{ membership, self, timeoutMs, valueBytesMax, tls: config.tls !== undefined, secret: clusterSecret },
+    membership,
+    self,
+    timeoutMs,
+    valueBytesMax,
+    tls: config.tls !== undefined,
+    secret: clusterSecret,
     shard: config.shard,
-    ...{ clock, logger, metrics },
+    clock,
+    logger,
+    metrics,
   });
   const hasThreads = config.readThreads > 0;
   const registry = schemaRegistry(config, clock, logger);
@@ -102,13 +114,22 @@ export function createNode(
     open: tableOpener({ config, kafka, broker, registry, cluster, memory, clock, logger, metrics }),
     register: config.hasTablesFromFile
       ? new Register({
-          ...{ kafka, clusterName, secret: clusterSecret, timeoutMs: config.writeTimeoutMs, clock, logger },
+          kafka,
+          clusterName,
+          secret: clusterSecret,
+          timeoutMs: config.writeTimeoutMs,
+          clock,
+          logger,
           self: membership.registry === 'topic' ? undefined : self,
         })
       : undefined,
     isReadOnly: config.readOnly,
     readTimeoutMs: config.readTimeoutMs,
-    ...{ cluster, memory, clock, logger, onFatal },
+    cluster,
+    memory,
+    clock,
+    logger,
+    onFatal,
   });
   const { tables } = keeper;
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
@@ -168,9 +189,18 @@ export function createNode(
   if (postgres !== undefined) sql.warnIfDisabled();
   const threads = hasThreads
     ? new ReaderThreads({
-        ...{ threads: config.readThreads, host, httpPort: apiPort, redisPort: config.redisPort },
-        ...{ tls: config.tls, accessFile: path, guard: { ...guard, nodeId: self.id } },
-        ...{ tables, http, redis, clock, logger },
+        threads: config.readThreads,
+        host,
+        httpPort: apiPort,
+        redisPort: config.redisPort,
+        tls: config.tls,
+        accessFile: path,
+        guard: { ...guard, nodeId: self.id },
+        tables,
+        http,
+        redis,
+        clock,
+        logger,
       })
     : undefined;
   ReaderThreads.register(metrics, threads);
@@ -188,7 +218,8 @@ export function createNode(
       ...traces(config, logger),
       ...(access === undefined ? [] : [access]),
       ...(tls === undefined ? [] : [tls]),
-      // The HTTP port opens first, so that the node detects a port in use, or another node at its address, before it contacts Kafka or its peers.
+      // The HTTP port opens first, so that the node detects a port in use, or another node at its address, before it
+      // contacts Kafka or its peers.
       step('HTTP port', { run: () => http.run(), stop: () => http.stop() }),
       ...(registry === undefined ? [] : [step('schema registry', { stop: async () => registry.stop() })]),
       step('Avro port', { run: () => avro.run(), stop: () => avro.stop() }),
@@ -201,12 +232,13 @@ export function createNode(
       ...(broker === undefined ? [] : [broker]),
       step('memory plan', { run: async () => plan.check(expectedSql(sql, config)) }),
       kafka,
-      // Begin to list Kafka's topics, for the log line that suggests `bitacora explore`. The start does not wait for the list. This step precedes the tables so
-      // that the line normally appears before "ready".
+      // Begin to list Kafka's topics, for the log line that suggests `bitacora explore`. The start does not wait for
+      // the list. This step precedes the tables so that the line normally appears before "ready".
       step('hint', { run: async () => void mentionExplore() }),
       keeper,
-      // Services stop in the reverse order of this list, so read the rest of it from the bottom up. First `membership` tells other nodes to stop sending
-      // requests here. Then `clients` lets the requests in progress finish. Only then do `peers` and the tables stop, which those requests may need.
+      // Services stop in the reverse order of this list, so read the rest of it from the bottom up. First `membership`
+      // tells other nodes to stop sending requests here. Then `clients` lets the requests in progress finish. Only then
+      // do `peers` and the tables stop, which those requests may need.
       step('peers', { stop: () => cluster.stop() }),
       step('SQL', { stop: () => sql.stop() }),
       together('clients', [
@@ -246,12 +278,18 @@ function traces(config: Config, logger: Logger): Service[] {
   return [{ name: 'traces', run, stop: () => end() }];
 }
 
-/** Wraps one step of starting or stopping as a service. This lets other services start or stop between two steps of the same component. */
+/**
+ * Wraps one step of starting or stopping as a service. This lets other services start or stop between two steps of the
+ * same component.
+ */
 function step(name: string, steps: Partial<Omit<Service, 'name'>>): Service {
   return { name, run: async () => {}, stop: async () => {}, ...steps };
 }
 
-/** Provides a broker if the user has configured no Kafka: the embedded broker that already runs on this machine, or else one that this node hosts. */
+/**
+ * Provides a broker if the user has configured no Kafka: the embedded broker that already runs on this machine, or else
+ * one that this node hosts.
+ */
 function localBroker(
   config: Config,
   clock: Clock,
@@ -305,13 +343,17 @@ export async function runNode(config: Config): Promise<void> {
     if (stopping || failed) process.exit(1);
     stopping = true;
     logger.info(`${signal}: finishing current requests, then stopping; a second signal stops at once`);
-    // Let this timer keep the process alive until the shutdown has finished. The clock's timers would not prevent an early exit.
+    // Let this timer keep the process alive until the shutdown has finished. The clock's timers would not prevent an
+    // early exit.
     limitStopping().ref();
     node.stop().then(() => exitWhenIdle(failed ? 1 : 0), endWith);
   };
   for (const signal of stopSignals) process.on(signal, stop);
 
-  /** Reports a fatal error and stops the node cleanly, so that the next node of this consumer group need not wait for Kafka's session timeout. */
+  /**
+   * Reports a fatal error and stops the node cleanly, so that the next node of this consumer group need not wait for
+   * Kafka's session timeout.
+   */
   function fail(error: unknown): void {
     if (failed) return;
     failed = true;

@@ -14,13 +14,16 @@ export function sqlServiceOf({ config, memory, onGrowth, clock, logger, metrics 
     tablesBytesMax: memory.bytesMax,
     timeoutMs: config.sqlTimeoutMs,
     idleMs: config.sqlIdleMs,
-    ...{ onGrowth, clock, logger, metrics },
+    onGrowth,
+    clock,
+    logger,
+    metrics,
   });
 }
 
 /**
- * Returns the SQL processes that a node should expect from its start on. Without a SQL port or a setting for its memory,
- * SQL may never be used. Without an access file, all clients have the same rights and share one process.
+ * Returns the SQL processes that a node should expect from its start on. Without a SQL port or a setting for its
+ * memory, SQL may never be used. Without an access file, all clients have the same rights and share one process.
  */
 export function expectedSql(sql: SqlService, { sqlPort, sqlMemoryMax, accessFile }: Config): SqlDemand | undefined {
   if (sqlPort === undefined && sqlMemoryMax === undefined) return undefined;

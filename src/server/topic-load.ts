@@ -29,11 +29,17 @@ export interface TopicLoadOptions
   readonly schemaRegistry: RegistryConnection | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
   readonly valueBytesMax: number;
-  /** Set this if the caller will list the topic's existing keys with `TopicLoad.storedKeys`. The load then reads the topic into memory and sorts its keys. */
+  /**
+   * Set this if the caller will list the topic's existing keys with `TopicLoad.storedKeys`. The load then reads the
+   * topic into memory and sorts its keys.
+   */
   readonly listsKeys: boolean;
 }
 
-/** A row to write, or a key to delete. For a deletion, `json` is null, and `key` must be one of the strings that `storedKeys` has listed. */
+/**
+ * A row to write, or a key to delete. For a deletion, `json` is null, and `key` must be one of the strings that
+ * `storedKeys` has listed.
+ */
 interface Entry {
   readonly key: string;
   readonly json: string | null;
@@ -64,8 +70,9 @@ export function keyProblem(key: string): string | undefined {
 }
 
 /**
- * Writes rows straight to a topic for `bitacora load --topic`, as a node with these settings would. It reads the topic into memory only when
- * necessary: existing records may decide the partition and the bytes of a key, and the schema of a value.
+ * Writes rows straight to a topic for `bitacora load --topic`, as a node with these settings would. It reads the topic
+ * into memory only when necessary: existing records may decide the partition and the bytes of a key, and the schema of
+ * a value.
  */
 export class TopicLoad {
   readonly name: string;
@@ -137,7 +144,10 @@ export class TopicLoad {
     return keys.map((key) => key.toString('latin1'));
   }
 
-  /** Marks the load as started, so that nodes know that the topic is incomplete. Then creates the topic if it is missing. */
+  /**
+   * Marks the load as started, so that nodes know that the topic is incomplete. Then creates the topic if it is
+   * missing.
+   */
   async begin(): Promise<void> {
     await this.#mark('started');
     if (this.#description !== undefined) return;
@@ -223,13 +233,22 @@ export class TopicLoad {
     const { topic, kafkaPartitions: partitions, partitioner, allowRetention, listsKeys } = this.#options;
     let fault: FatalError | undefined;
     const table = openTable({
-      ...{ topic, format: this.#format, log: this.#log, partitions, partitioner, ordered: listsKeys },
+      topic,
+      format: this.#format,
+      log: this.#log,
+      partitions,
+      partitioner,
+      ordered: listsKeys,
       whyNotCreate: async () => `${this.name} was deleted during the load`,
       retention: { isAllowed: allowRetention, option: 'ALLOW_RETENTION=true' },
       isOwner: false,
       valueBytesMax: this.valueBytesMax,
-      ...{ readTimeoutMs: 20 * timeoutMs, writeTimeoutMs: timeoutMs, readyLagMaxMs: Number.POSITIVE_INFINITY },
-      ...{ clock, logger, metrics: new Metrics({ process: false }) },
+      readTimeoutMs: 20 * timeoutMs,
+      writeTimeoutMs: timeoutMs,
+      readyLagMaxMs: Number.POSITIVE_INFINITY,
+      clock,
+      logger,
+      metrics: new Metrics({ process: false }),
       onFatal: (error) => {
         fault = error;
       },
@@ -262,8 +281,8 @@ export class TopicLoad {
   }
 
   /**
-   * Encodes one row and writes it directly to Kafka. `bitacora load` does not read the topic into memory if the existing records cannot affect how rows are
-   * written. It then has no table to write through, and uses this method.
+   * Encodes one row and writes it directly to Kafka. `bitacora load` does not read the topic into memory if the
+   * existing records cannot affect how rows are written. It then has no table to write through, and uses this method.
    */
   #append({ key: text, json }: Entry, nowMs: number): Promise<unknown> {
     const format = this.#format;
@@ -294,8 +313,9 @@ export class TopicLoad {
     if (json !== null) return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' } };
     const bytes = Buffer.from(key, 'latin1');
     const { keyValues } = this.#format;
-    // This entry deletes a key. If the key was encoded with a schema, give it to the table as text, not as bytes. The table adds the headers that name a key's
-    // schema only when it encodes the key itself, and the tombstone needs those headers.
+    // This entry deletes a key. If the key was encoded with a schema, give it to the table as text, not as bytes. The
+    // table adds the headers that name a key's schema only when it encodes the key itself, and the tombstone needs
+    // those headers.
     const hasSchema = keyValues?.mayHaveValue(bytes) && typeof keyValues.valueOf(bytes, false) === 'string';
     return { key: hasSchema ? { text: Buffer.from(keyValues!.textOf(bytes)) } : bytes, value: null };
   }

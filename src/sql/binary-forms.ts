@@ -1,4 +1,5 @@
-// Converts common types to PostgreSQL's binary form. PGlite can convert any type, but so slowly that a million rows would exceed a statement's time limit.
+// Converts common types to PostgreSQL's binary form. PGlite can convert any type, but so slowly that a million rows
+// would exceed a statement's time limit.
 import type { Cell } from './statement.ts';
 
 const dayMs = 86_400_000;
@@ -21,7 +22,10 @@ function sized(size: number, write: (bytes: Buffer) => void): Buffer {
 const integer = (size: number, value: number): Buffer => sized(size, (bytes) => bytes.writeIntBE(value, 0, size));
 const bigint = (value: bigint): Buffer => sized(8, (bytes) => bytes.writeBigInt64BE(value));
 
-/** Returns the days since 2000-01-01. The calendar repeats every 400 years, so any year of PostgreSQL can be shifted into the range of `Date`. */
+/**
+ * Returns the days since 2000-01-01. The calendar repeats every 400 years, so any year of PostgreSQL can be shifted
+ * into the range of `Date`.
+ */
 function daysOf(parts: RegExpExecArray): number {
   const year = parts[12] === undefined ? Number(parts[1]) : 1 - Number(parts[1]);
   const cycles = Math.floor((year - 2000) / 400);
@@ -43,7 +47,10 @@ function timestamp(text: string): Buffer {
   return bigint(BigInt(seconds) * 1_000_000n + BigInt((parts[7] ?? '').padEnd(6, '0')));
 }
 
-/** Encodes a numeric: the count of its groups of four digits, the exponent of the first group, the sign, the scale, and then the groups. */
+/**
+ * Encodes a numeric: the count of its groups of four digits, the exponent of the first group, the sign, the scale, and
+ * then the groups.
+ */
 function numeric(text: string): Buffer {
   if (text in specialNumbers) return Buffer.from(`00000000${specialNumbers[text]}`, 'hex');
   const [whole = '', fraction = ''] = text.replace('-', '').split('.');
@@ -65,7 +72,10 @@ function numeric(text: string): Buffer {
   return sized(8 + 2 * groups.length, (bytes) => head.concat(groups).reduce((at, n) => bytes.writeUInt16BE(n, at), 0));
 }
 
-/** Maps the OIDs of common types to functions that convert their text form to the binary one. A string result is sent as UTF-8. */
+/**
+ * Maps the OIDs of common types to functions that convert their text form to the binary one. A string result is sent as
+ * UTF-8.
+ */
 export const binaryForms: ReadonlyMap<number, (text: string) => Cell> = new Map<number, (text: string) => Cell>([
   // These are the OIDs of name, text, json, character and varchar.
   ...[19, 25, 114, 1042, 1043].map((oid) => [oid, String] as const),

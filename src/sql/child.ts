@@ -1,5 +1,5 @@
-// The entry point of the child process in which a node runs SQL. When run by itself, without a node, it only creates the cache of PGlite's files and exits. The
-// Dockerfile runs it that way to put the cache into the image.
+// The entry point of the child process in which a node runs SQL. When run by itself, without a node, it only creates
+// the cache of PGlite's files and exits. The Dockerfile runs it that way to put the cache into the image.
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
@@ -15,7 +15,10 @@ import {
   type ToNode,
 } from './link.ts';
 
-/** Represents one running statement (a job) inside the SQL process. It sends the job's requests, such as for rows, to the node, and matches the replies. */
+/**
+ * Represents one running statement (a job) inside the SQL process. It sends the job's requests, such as for rows, to
+ * the node, and matches the replies.
+ */
 class ChildJob implements Task {
   readonly #id: number;
   readonly #ending = new AbortController();

@@ -3,7 +3,10 @@ import type { SqlFault } from './sql-error.ts';
 /** A part of the SQL text that a client has sent, such as one of several statements. */
 export interface Excerpt {
   readonly text: string;
-  /** The number of code points before this part in the client's whole SQL text. Add it to an error's position to get the position in the whole text. */
+  /**
+   * The number of code points before this part in the client's whole SQL text. Add it to an error's position to get the
+   * position in the whole text.
+   */
   readonly offset: number;
 }
 
@@ -14,7 +17,10 @@ export interface TransactionModes {
   readonly isReadOnly?: boolean | undefined;
 }
 
-/** The kind of a statement, with its arguments. `SqlService` runs `query` and `show`. The door that owns the session handles the other kinds. */
+/**
+ * The kind of a statement, with its arguments. `SqlService` runs `query` and `show`. The door that owns the session
+ * handles the other kinds.
+ */
 export type Command =
   | { readonly kind: 'query' }
   /** `name` is the name of a setting, in lower case, here and in `set`. */

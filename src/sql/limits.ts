@@ -1,4 +1,7 @@
-/** The minimum memory of a SQL process. It uses about 500 MiB before the first row, and 730 MiB to start if PGlite's files are not cached. */
+/**
+ * The minimum memory of a SQL process. It uses about 500 MiB before the first row, and 730 MiB to start if PGlite's
+ * files are not cached.
+ */
 export const processBytesMin = 768 * 2 ** 20;
 
 /** Limits a list to `countMax` notices. If it cuts any, the last notice says that some were left out. */

@@ -51,7 +51,10 @@ export interface Replies {
 /** A request from the SQL process to the node, on behalf of a job. */
 export type Question =
   | { readonly kind: 'tables' }
-  /** Asks for rows. `tables` lists the tables that must meet the statement's consistency level. It is empty for a statement on the catalogue. */
+  /**
+   * Asks for rows. `tables` lists the tables that must meet the statement's consistency level. It is empty for a
+   * statement on the catalogue.
+   */
   | { readonly kind: 'feed'; readonly tables: readonly string[]; readonly requests: readonly FeedRequest[] };
 
 export type Outcome =
@@ -67,14 +70,16 @@ export type ToChild =
   | { readonly kind: 'answer'; readonly job: number; readonly id: number; readonly outcome: Outcome };
 
 /**
- * The state of a SQL process. `broken` means that it cannot go on, and the node kills it immediately.
- * `full` means that it lacked memory for a table. The node then kills it after its last job, to free the copies of tables that are no longer used.
+ * The state of a SQL process. `broken` means that it cannot go on, and the node kills it immediately. `full` means that
+ * it lacked memory for a table. The node then kills it after its last job, to free the copies of tables that are no
+ * longer used.
  */
 export type Health = 'well' | 'full' | 'broken';
 
 /**
  * The progress of a call, as the SQL process reports it to the node.
- * - `working`: the process has finished copying the call's tables. The call's time limit, which is suspended during the copying, applies again.
+ * - `working`: the process has finished copying the call's tables. The call's time limit, which is suspended during the
+ *   copying, applies again.
  * - `blocking`: PGlite is about to run the call, and the process can handle nothing else until that is done.
  */
 export type Phase = 'working' | 'blocking';

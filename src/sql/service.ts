@@ -23,8 +23,8 @@ export type { ReadTable, RunOptions, SqlClient };
 export interface SqlResult extends Omit<ResultHead, 'positions'> {
   readonly tables: readonly ReadTable[];
   /**
-   * Returns the next batch of rows, which is never empty, or undefined after the last one.
-   * Values of the types in `binaryForms` may come as text even if the client asked for binary form. The caller must then convert them.
+   * Returns the next batch of rows, which is never empty, or undefined after the last one. Values of the types in
+   * `binaryForms` may come as text even if the client asked for binary form. The caller must then convert them.
    */
   next(): Promise<Cell[][] | undefined>;
   /**
@@ -59,8 +59,8 @@ const parametersMax = 65_535;
 const givesWayAfterMs = 10_000;
 
 /**
- * Runs SQL in child processes, one for each set of read rights. Every door uses only this class. Its methods reject with a `SqlError`, or
- * with the `BitacoraError` of a table or of the client's rights. See docs/adr/0045-sql.md.
+ * Runs SQL in child processes, one for each set of read rights. Every door uses only this class. Its methods reject
+ * with a `SqlError`, or with the `BitacoraError` of a table or of the client's rights. See docs/adr/0045-sql.md.
  */
 export class SqlService {
   readonly #options: SqlServiceOptions;
@@ -102,7 +102,10 @@ export class SqlService {
     this.#checkPackages();
   }
 
-  /** Logs a warning with the cure if this node cannot run SQL. Call it at the start if the user has asked for a SQL port. */
+  /**
+   * Logs a warning with the cure if this node cannot run SQL. Call it at the start if the user has asked for a SQL
+   * port.
+   */
   warnIfDisabled(): void {
     try {
       roomFor(this.#options);
@@ -119,12 +122,18 @@ export class SqlService {
     return { processes: Math.min(rightsCount, room.processesMax), bytesMax: room.bytesMax };
   }
 
-  /** Splits a text into its statements, and omits empty ones. Rejects on a syntax error. A statement that writes is returned with the kind `refused`. */
+  /**
+   * Splits a text into its statements, and omits empty ones. Rejects on a syntax error. A statement that writes is
+   * returned with the kind `refused`.
+   */
   split(client: SqlClient, text: string, signal: AbortSignal): Promise<Parsed[]> {
     return this.#once(client, { kind: 'split', text }, signal);
   }
 
-  /** Checks the value of one of `changeableSettings`, and returns it as PostgreSQL shows it. Only such values may be in `Statement.settings`. */
+  /**
+   * Checks the value of one of `changeableSettings`, and returns it as PostgreSQL shows it. Only such values may be in
+   * `Statement.settings`.
+   */
   setting(client: SqlClient, name: string, value: string, signal: AbortSignal): Promise<string> {
     return this.#once(client, { kind: 'setting', name, value }, signal);
   }
@@ -133,7 +142,10 @@ export class SqlService {
     return this.#once(client, { kind: 'describe', statement }, signal);
   }
 
-  /** Runs one SELECT, VALUES, TABLE or SHOW. Batches are fetched only on request, so the node holds at most one batch for a slow reader. */
+  /**
+   * Runs one SELECT, VALUES, TABLE or SHOW. Batches are fetched only on request, so the node holds at most one batch
+   * for a slow reader.
+   */
   async run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
     const release = client.hold?.();
     const fail = (error: unknown): never => {

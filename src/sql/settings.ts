@@ -6,7 +6,10 @@ interface Rule {
   readonly example: string;
 }
 
-/** The settings that a client may change, by their names in lower case. A setting without a rule may have any value that PostgreSQL accepts. */
+/**
+ * The settings that a client may change, by their names in lower case. A setting without a rule may have any value that
+ * PostgreSQL accepts.
+ */
 export const changeableSettings: ReadonlyMap<string, Rule | undefined> = new Map([
   ['bytea_output', { values: /^hex$/, example: 'hex' }],
   ['client_encoding', { values: /^(UTF8|UNICODE)$/, example: 'UTF8' }],

@@ -20,7 +20,10 @@ export class SqlError extends Error {
   }
 }
 
-/** Returns the error for a PostgreSQL feature that is not supported here. The message is "`what` is not supported.", and `hint` says what to do instead. */
+/**
+ * Returns the error for a PostgreSQL feature that is not supported here. The message is "`what` is not supported.", and
+ * `hint` says what to do instead.
+ */
 export function unsupported(what: string, hint?: string, position?: number): SqlError {
   return new SqlError({ state: '0A000', message: `${what} is not supported.`, hint, position });
 }

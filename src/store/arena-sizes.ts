@@ -16,9 +16,10 @@ export const nodeSizes: ArenaSizes = {
 };
 
 /**
- * Returns the sizes for a store, given the memory limit. A chunk of memory gets the largest of three sizes: 1/64 of the limit, eight times the largest value,
- * and 8 MiB. That size is rounded down to a power of two, and capped at 64 MiB. Chunks must be small compared to the limit, because reclaiming the memory of
- * overwritten entries needs two extra chunks.
+ * Returns the sizes for a store, given the memory limit. A chunk of memory gets the largest of three sizes: 1/64 of the
+ * limit, eight times the largest value, and 8 MiB. That size is rounded down to a power of two, and capped at 64 MiB.
+ * Chunks must be small compared to the limit, because reclaiming the memory of overwritten entries needs two extra
+ * chunks.
  */
 export function sizesFor(memoryBytes: number, valueBytesMax: number): ArenaSizes {
   const bytes = Math.max(memoryBytes / 64, 8 * Math.max(valueBytesMax, 1024 * 1024));

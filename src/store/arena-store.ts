@@ -53,25 +53,27 @@ export interface ArenaStoreOptions {
 const empty = Buffer.alloc(0);
 const emptyView = new DataView(empty.buffer, 0, 0);
 /**
- * The periodic search for expired entries also reclaims memory. It checks this many entries for each one that it lets the compactor process, because moving an
- * entry takes longer than checking it.
+ * The periodic search for expired entries also reclaims memory. It checks this many entries for each one that it lets
+ * the compactor process, because moving an entry takes longer than checking it.
  */
 const sweptPerCompacted = 8;
 const droppedPerStepMax = 512;
 /** A page of `scan` ends after skipping this many keys without a value. Most keys have a value, so that is rare. */
 const passedPerPageMax = 10_000;
 /**
- * A page of `changes` ends after skipping this many unchanged keys, which takes a millisecond or two. Without the limit, one page could scan nearly
- * all keys when little has changed.
+ * A page of `changes` ends after skipping this many unchanged keys, which takes a millisecond or two. Without the
+ * limit, one page could scan nearly all keys when little has changed.
  */
 const unchangedPerPageMax = 2_000;
 
 /**
- * Holds a table outside of V8's heap. The entries lie in an arena of large chunks, a hash table finds them, and an optional index keeps them in order.
- * There is no object for each key, so the garbage collector has nothing to visit. Unlike a Map, the store is not limited to 2^24 keys.
+ * Holds a table outside of V8's heap. The entries lie in an arena of large chunks, a hash table finds them, and an
+ * optional index keeps them in order. There is no object for each key, so the garbage collector has nothing to visit.
+ * Unlike a Map, the store is not limited to 2^24 keys.
  *
- * No call takes long, because all work is done in small steps. The hash table grows by segments, the arena grows by chunks, and the index is built piece by
- * piece. The memory of overwritten entries is reclaimed as new ones are written (see `Compactor`).
+ * No call takes long, because all work is done in small steps. The hash table grows by segments, the arena grows by
+ * chunks, and the index is built piece by piece. The memory of overwritten entries is reclaimed as new ones are written
+ * (see `Compactor`).
  */
 export class ArenaStore implements Store {
   tombstoneRetentionMs: number;
@@ -96,7 +98,10 @@ export class ArenaStore implements Store {
   #sourceBuffer: Buffer = empty;
   #values = 0;
   #tombstones = 0;
-  /** The number of beaten copies, which lose to a copy of their key in another partition. While it is 0, a write needs only one hash look-up. */
+  /**
+   * The number of beaten copies, which lose to a copy of their key in another partition. While it is 0, a write needs
+   * only one hash look-up.
+   */
   #beatenCount = 0;
   #splitKeys = 0;
   #keyBytes = 0;
@@ -251,8 +256,8 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * Drops, in steps, every record whose offset is below its partition's entry in `starts`.
-   * It walks the hash table, not the arena, because a walk over the arena would miss entries that the compactor moves between the steps.
+   * Drops, in steps, every record whose offset is below its partition's entry in `starts`. It walks the hash table, not
+   * the arena, because a walk over the arena would miss entries that the compactor moves between the steps.
    */
   *dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void> {
     for (let hash = 0; hash < 2 ** 32; yield) {
@@ -266,7 +271,9 @@ export class ArenaStore implements Store {
       }
       for (const reference of references) {
         const entry = this.#entries.read(reference);
-        const [key, record, isTombstone] = [entry.copyKey(), entry.copy(false), entry.isTombstone];
+        const key = entry.copyKey();
+        const record = entry.copy(false);
+        const isTombstone = entry.isTombstone;
         const isIdle = isTombstone && this.#copiesOf(this.#hash(key, 0, key.length), key, 0, key.length).length === 1;
         this.#changing(() => this.#drop(reference));
         dropped(key, record, isIdle);
@@ -288,8 +295,8 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * Registers a reader in another thread. The store must have been created with a `Share`. Its hash function must come from `keyHash`, because the reader
-   * rebuilds that function from its seed.
+   * Registers a reader in another thread. The store must have been created with a `Share`. Its hash function must come
+   * from `keyHash`, because the reader rebuilds that function from its seed.
    */
   attach(news: NewsPort): Omit<SharedStore, 'news'> {
     const share = this.#share!;
@@ -338,8 +345,9 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * Each entry has a flag that says whether its record has headers, but entries restored from an old snapshot lack that flag.
-   * For each partition, this is the first offset from which the flag can be trusted. A partition that is missing from the list counts as 0.
+   * Each entry has a flag that says whether its record has headers, but entries restored from an old snapshot lack that
+   * flag. For each partition, this is the first offset from which the flag can be trusted. A partition that is missing
+   * from the list counts as 0.
    */
   get headersKnownFrom(): readonly number[] {
     return [...this.#entries.headersKnownFrom];
@@ -350,7 +358,10 @@ export class ArenaStore implements Store {
     return new StoreDump(this.#entries, this.#table, this.#isIndexed ? this.#index : undefined, this.drops);
   }
 
-  /** Clears the store, and returns a `StoreRestore` that fills it from a dump. `hash` must be the function that made the dump's key hashes. */
+  /**
+   * Clears the store, and returns a `StoreRestore` that fills it from a dump. `hash` must be the function that made the
+   * dump's key hashes.
+   */
   restore(hash: KeyHash, totals: DumpTotals, headersKnownFrom: readonly number[] = []): StoreRestore {
     this.clear();
     for (const offset of headersKnownFrom) this.#entries.headersKnownFrom.push(offset);
@@ -418,7 +429,10 @@ export class ArenaStore implements Store {
     return this.#index;
   }
 
-  /** Returns whether the key has changed since `positions`: whether, in any partition, its last record is at or after that partition's position. */
+  /**
+   * Returns whether the key has changed since `positions`: whether, in any partition, its last record is at or after
+   * that partition's position.
+   */
   #hasChangedSince({ chunk, keyStart, keyEnd, partition, offset }: EntryCursor, positions: readonly number[]): boolean {
     if (offset >= (positions[partition] ?? 0)) return true;
     if (this.#beatenCount === 0) return false;
@@ -430,8 +444,9 @@ export class ArenaStore implements Store {
   }
 
   /**
-   * Writes a value or a tombstone. The winning copy of a key is stored under the key's hash. Beaten copies are stored under `hash ^ 1`, which is in
-   * the same segment of the hash table. Beaten copies have ids, but are not in the ordered index.
+   * Writes a value or a tombstone. The winning copy of a key is stored under the key's hash. Beaten copies are stored
+   * under `hash ^ 1`, which is in the same segment of the hash table. Beaten copies have ids, but are not in the
+   * ordered index.
    */
   #write(record: RecordView, isTombstone: boolean, droppableAtMs: number | undefined): boolean {
     const { buffer, keyStart, keyEnd, partition } = record;
@@ -449,8 +464,8 @@ export class ArenaStore implements Store {
       if (!isBeaten && winner.offset >= record.offset) return false;
       id = winner.id;
       if (isBeaten) {
-        // The key's winning copy is in another partition. So store the new record as a beaten copy for now. `#elect` below makes it the winner if it is
-        // better.
+        // The key's winning copy is in another partition. So store the new record as a beaten copy for now. `#elect`
+        // below makes it the winner if it is better.
         const others = table.findAll(hash ^ 1, buffer, keyStart, keyEnd);
         oldReference = others.find((reference) => entries.read(reference).partition === partition) ?? 0;
         if (oldReference !== 0 && entries.cursor.offset >= record.offset) return false;
@@ -500,7 +515,10 @@ export class ArenaStore implements Store {
     return [winner, ...this.#table.findAll(hash ^ 1, bytes, start, end)];
   }
 
-  /** Makes the best copy of a key the winner. With `isLeaving`, the current winner is about to be dropped and does not compete. */
+  /**
+   * Makes the best copy of a key the winner. With `isLeaving`, the current winner is about to be dropped and does not
+   * compete.
+   */
   #elect(hash: number, bytes: Buffer, start: number, end: number, isLeaving = false): void {
     const entries = this.#entries;
     const [winner, ...others] = this.#copiesOf(hash, bytes, start, end).map((reference) => {
@@ -513,7 +531,8 @@ export class ArenaStore implements Store {
     this.#table.remove(hash ^ 1, best.reference);
     this.#table.add(hash, best.reference);
     this.#table.add(hash ^ 1, winner.reference);
-    // The ordered index lists the key under the old winner's id. So the two copies exchange their ids, and the index need not change.
+    // The ordered index lists the key under the old winner's id. So the two copies exchange their ids, and the index
+    // need not change.
     this.#toggleWinner(winner.reference, best.id);
     this.#toggleWinner(best.reference, winner.id);
   }
@@ -530,7 +549,10 @@ export class ArenaStore implements Store {
     entries.moveId(id, reference);
   }
 
-  /** Updates the store's totals of bytes and entries. Pass a `sign` of 1 for an entry that is added, and -1 for one that is removed. */
+  /**
+   * Updates the store's totals of bytes and entries. Pass a `sign` of 1 for an entry that is added, and -1 for one that
+   * is removed.
+   */
   #count({ isBeaten, isTombstone, keyStart, keyEnd, valueStart, valueEnd }: EntryCursor, sign: 1 | -1): void {
     this.#keyBytes += sign * (keyEnd - keyStart);
     this.#valueBytes += sign * (valueEnd - valueStart);

@@ -50,11 +50,12 @@ export function copyBytes(to: Memory, toStart: number, from: DataView, fromStart
 }
 
 /**
- * Allocates the memory for the store's entries, in chunks that are filled one after the other. Entries are never overwritten: `release` marks one as dead, and
- * a chunk is freed when all its entries are dead. The compactor empties chunks that are mostly dead.
+ * Allocates the memory for the store's entries, in chunks that are filled one after the other. Entries are never
+ * overwritten: `release` marks one as dead, and a chunk is freed when all its entries are dead. The compactor empties
+ * chunks that are mostly dead.
  *
- * An entry's address is called a *reference*. It is `(chunkNumber * chunkBytes + offsetInChunk) / 8`, even for a chunk that is smaller than `chunkBytes`. The
- * reference 0 means no entry.
+ * An entry's address is called a *reference*. It is `(chunkNumber * chunkBytes + offsetInChunk) / 8`, even for a chunk
+ * that is smaller than `chunkBytes`. The reference 0 means no entry.
  */
 export class ChunkArena {
   readonly chunkBytes: number;
@@ -68,8 +69,9 @@ export class ChunkArena {
   #chunks: (Chunk | undefined)[] = [undefined];
   #freeNumbers: number[] = [];
   /**
-   * The memory of freed full-sized chunks, kept for reuse. Normally only one is kept, which is enough for writing and compacting.
-   * An arena that is shared with other threads keeps them all, because V8 frees shared memory late, if ever.
+   * The memory of freed full-sized chunks, kept for reuse. Normally only one is kept, which is enough for writing and
+   * compacting. An arena that is shared with other threads keeps them all, because V8 frees shared memory late, if
+   * ever.
    */
   #spares: ArrayBufferLike[] = [];
   readonly #sparesMax: number;
@@ -132,7 +134,9 @@ export class ChunkArena {
     if (chunk.deadBytes === chunk.end && number !== this.#currentNumber) this.#free(number, chunk);
   }
 
-  /** Returns the number of the full chunk with the largest share of dead bytes, or undefined if no full chunk has any. */
+  /**
+   * Returns the number of the full chunk with the largest share of dead bytes, or undefined if no full chunk has any.
+   */
   mostlyDead(): number | undefined {
     let most: number | undefined;
     let mostPart = 0;
@@ -158,7 +162,10 @@ export class ChunkArena {
     return this.#chunks[number];
   }
 
-  /** Returns the reference (the address within the whole arena) of the byte offset `position` in the chunk with this number. */
+  /**
+   * Returns the reference (the address within the whole arena) of the byte offset `position` in the chunk with this
+   * number.
+   */
   referenceTo(number: number, position: number): number {
     return number * (this.#mask + 1) + position / granuleBytes;
   }
@@ -190,9 +197,13 @@ export class ChunkArena {
     this.#deadBytes = 0;
   }
 
-  /** Starts a new chunk. Each new chunk is about as large as all earlier ones together, up to `chunkBytes`, so a small store takes little memory. */
+  /**
+   * Starts a new chunk. Each new chunk is about as large as all earlier ones together, up to `chunkBytes`, so a small
+   * store takes little memory.
+   */
   #open(bytes: number): Chunk {
-    const [fullNumber, full] = [this.#currentNumber, this.#current];
+    const fullNumber = this.#currentNumber;
+    const full = this.#current;
     let capacity = Math.min(this.chunkBytes, firstChunkBytes);
     while (capacity < this.chunkBytes && (capacity < this.#capacityBytes || capacity < bytes)) capacity *= 2;
     const chunk = new Chunk(this.#memory(capacity));

@@ -2,20 +2,27 @@ import type { Chunk, ChunkArena } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
 import { EntryCursor } from './entry-layout.ts';
 
-/** The store starts to reclaim memory when dead (overwritten or dropped) entries take this share of the used memory, or sooner if memory is short. */
+/**
+ * The store starts to reclaim memory when dead (overwritten or dropped) entries take this share of the used memory, or
+ * sooner if memory is short.
+ */
 const deadShareUsual = 0.2;
 /**
- * When memory is short, the compactor starts at a lower share of dead (overwritten or dropped) entries than `deadShareUsual`, but never below this one. At this
- * share, it already moves about ten bytes for each byte written.
+ * When memory is short, the compactor starts at a lower share of dead (overwritten or dropped) entries than
+ * `deadShareUsual`, but never below this one. At this share, it already moves about ten bytes for each byte written.
  */
 const deadShareMin = 0.05;
-/** The compactor aims to reclaim this many bytes of dead entries for each byte written. With a factor of 1, dead memory would stop growing but never shrink. */
+/**
+ * The compactor aims to reclaim this many bytes of dead entries for each byte written. With a factor of 1, dead memory
+ * would stop growing but never shrink.
+ */
 const reclaimedPerWritten = 1.6;
 /**
- * The next three constants limit the step of reclaiming memory that follows a write, so that it usually takes some tens of microseconds. A step examines at
- * most `entriesPerCall` entries, plus one for every `writtenBytesPerEntry` bytes written. It stops once it has moved `movedBytesPerCall` bytes, or more if
- * memory is short. After a write of one MiB, a step takes a millisecond or two. With records that large, reclaiming may fall behind, and more than a fifth of
- * the memory may be dead for a while.
+ * The next three constants limit the step of reclaiming memory that follows a write, so that it usually takes some tens
+ * of microseconds. A step examines at most `entriesPerCall` entries, plus one for every `writtenBytesPerEntry` bytes
+ * written. It stops once it has moved `movedBytesPerCall` bytes, or more if memory is short. After a write of one MiB,
+ * a step takes a millisecond or two. With records that large, reclaiming may fall behind, and more than a fifth of the
+ * memory may be dead for a while.
  */
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
@@ -30,9 +37,10 @@ export interface Room {
 export type Relocate = (reference: number, entry: EntryCursor) => void;
 
 /**
- * Reclaims the memory of dead entries, which are those that were overwritten or dropped. This is unrelated to Kafka's compaction. The compactor picks the chunk
- * with the largest dead share, and moves its live entries to the current chunk. That frees the old chunk. It works in small steps as entries are written, so no
- * call takes long, and usually at most a fifth of the memory is dead.
+ * Reclaims the memory of dead entries, which are those that were overwritten or dropped. This is unrelated to Kafka's
+ * compaction. The compactor picks the chunk with the largest dead share, and moves its live entries to the current
+ * chunk. That frees the old chunk. It works in small steps as entries are written, so no call takes long, and usually
+ * at most a fifth of the memory is dead.
  */
 export class Compactor {
   readonly #arena: ChunkArena;
@@ -44,12 +52,15 @@ export class Compactor {
   #chunkNumber = 0;
   #position = 0;
   #owedBytes = 0;
-  /** After a search finds no chunk worth compacting, the compactor does not search again until this many bytes are dead. */
+  /**
+   * After a search finds no chunk worth compacting, the compactor does not search again until this many bytes are dead.
+   */
   #deadBytesAtNextLook = 0;
 
   /**
-   * The compactor stays idle until overwritten and dropped entries take `deadBytesMin` bytes. Otherwise it would start whenever a fifth of the memory is dead,
-   * and move the four live fifths to reclaim it. A small table that changes all the time would pay that cost constantly, to save very little memory.
+   * The compactor stays idle until overwritten and dropped entries take `deadBytesMin` bytes. Otherwise it would start
+   * whenever a fifth of the memory is dead, and move the four live fifths to reclaim it. A small table that changes all
+   * the time would pay that cost constantly, to save very little memory.
    */
   constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, room: Room = { freeShare: 1 }) {
     this.#room = room;
@@ -59,7 +70,9 @@ export class Compactor {
     this.#relocate = relocate;
   }
 
-  /** Does the step of reclaiming memory that is due after a write. Call it with the size of each entry that was written. */
+  /**
+   * Does the step of reclaiming memory that is due after a write. Call it with the size of each entry that was written.
+   */
   written(bytes: number): void {
     if (this.#chunk === undefined && !this.#isDue()) return;
     this.owe(bytes);
@@ -67,16 +80,16 @@ export class Compactor {
   }
 
   /**
-   * Schedules the work of reclaiming memory for an entry of `bytes` bytes, without doing any yet. Call it when an entry is dropped. After a write, call
-   * `written` instead, which schedules such work and also does it.
+   * Schedules the work of reclaiming memory for an entry of `bytes` bytes, without doing any yet. Call it when an entry
+   * is dropped. After a write, call `written` instead, which schedules such work and also does it.
    */
   owe(bytes: number): void {
     this.#owedBytes += bytes * (reclaimedPerWritten / this.#deadShareMax);
   }
 
   /**
-   * Does one step of reclaiming memory: examines up to `entriesMax` entries and moves the live ones. Stops early if no more work is due, or if it has moved its
-   * limit of bytes.
+   * Does one step of reclaiming memory: examines up to `entriesMax` entries and moves the live ones. Stops early if no
+   * more work is due, or if it has moved its limit of bytes.
    */
   work(entriesMax: number): void {
     const arena = this.#arena;

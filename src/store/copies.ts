@@ -12,19 +12,25 @@ type Contender = Pick<Copy, 'partition' | 'timestampMs'> & Partial<Copy>;
 /** A time in the year 2109. A later timestamp is taken as a producer's mistake, such as sending microseconds. */
 const timestampMsMax = 2 ** 42;
 
-/** Returns the timestamp to use in deciding which copy of a key wins. An implausibly late one (`timestampMsMax` or more) counts as 0, so its copy loses. */
+/**
+ * Returns the timestamp to use in deciding which copy of a key wins. An implausibly late one (`timestampMsMax` or more)
+ * counts as 0, so its copy loses.
+ */
 export function rankMs(timestampMs: number): number {
   return timestampMs < timestampMsMax ? timestampMs : 0;
 }
 
 /**
- * Returns whether the copy `a` wins over `b`, which is in another partition. The later timestamp wins. On a tie, a value wins over a tombstone, and
- * then the higher partition wins. So all nodes agree, in whatever order they read the partitions.
+ * Returns whether the copy `a` wins over `b`, which is in another partition. The later timestamp wins. On a tie, a
+ * value wins over a tombstone, and then the higher partition wins. So all nodes agree, in whatever order they read the
+ * partitions.
  */
 export function beats(a: Contender, b: Contender): boolean {
-  const [aMs, bMs] = [rankMs(a.timestampMs), rankMs(b.timestampMs)];
+  const aMs = rankMs(a.timestampMs);
+  const bMs = rankMs(b.timestampMs);
   if (aMs !== bMs) return aMs > bMs;
-  const [aIsTombstone, bIsTombstone] = [a.isTombstone ?? false, b.isTombstone ?? false];
+  const aIsTombstone = a.isTombstone ?? false;
+  const bIsTombstone = b.isTombstone ?? false;
   return aIsTombstone === bIsTombstone ? a.partition > b.partition : bIsTombstone;
 }
 
@@ -33,7 +39,10 @@ export function bestOf<T extends Contender>([first, ...others]: readonly T[]): T
   return first && others.reduce((a, b) => (beats(b, a) ? b : a), first);
 }
 
-/** Returns how many keys have a value. That is the number of a store's entries, minus its tombstones and its beaten copies. */
+/**
+ * Returns how many keys have a value. That is the number of a store's entries, minus its tombstones and its beaten
+ * copies.
+ */
 export function valuesAmong(counts: {
   readonly entries: number;
   readonly tombstones: number;
@@ -51,7 +60,10 @@ export class CopyCount {
   #pair = -1;
   readonly #keys = new Set<string>();
 
-  /** Counts one beaten copy of `key`. `hash` is the hash under which the copy is stored, which differs from the key's hash only in the last bit. */
+  /**
+   * Counts one beaten copy of `key`. `hash` is the hash under which the copy is stored, which differs from the key's
+   * hash only in the last bit.
+   */
   add(hash: number, key: string): void {
     const pair = Math.floor(hash / 2);
     if (pair !== this.#pair) this.#keys.clear();

@@ -1,10 +1,13 @@
-/** A store records which entries it has dropped, and when its tombstones are due to be dropped. Snapshots save these facts. */
+/**
+ * A store records which entries it has dropped, and when its tombstones are due to be dropped. Snapshots save these
+ * facts.
+ */
 export interface Drops {
   /** For each partition, the offset after the highest one that the store has dropped. */
   readonly to: number[];
   /**
-   * The retention that the `droppableAtMs` of every tombstone includes. It is the topic's retention at the store's first
-   * tombstone, and never changes, so that the time of each deletion can be computed under any later retention.
+   * The retention that the `droppableAtMs` of every tombstone includes. It is the topic's retention at the store's
+   * first tombstone, and never changes, so that the time of each deletion can be computed under any later retention.
    */
   retentionMs?: number;
   /** The latest timestamp of a tombstone that was dropped before its time. It is absent if there was none. */

@@ -6,8 +6,8 @@ import type { KeyHash } from './key-hash.ts';
 import { slotBytes } from './store-dump.ts';
 
 /**
- * This many zeros are appended to a block's entries, so that reading a damaged varint stops inside the buffer. The padding also covers the fixed-size
- * fields, which have up to 8 bytes each.
+ * This many zeros are appended to a block's entries, so that reading a damaged varint stops inside the buffer. The
+ * padding also covers the fixed-size fields, which have up to 8 bytes each.
  */
 const paddingBytes = 64;
 
@@ -34,7 +34,10 @@ export class DumpCheck {
   readonly #ids = new IdSet();
   #entries = 0;
   #lastHash = 0;
-  /** Detects a key that occurs twice. Entries come sorted by hash, so it holds only the keys seen with the current hash, `#lastHash`. */
+  /**
+   * Detects a key that occurs twice. Entries come sorted by hash, so it holds only the keys seen with the current hash,
+   * `#lastHash`.
+   */
   #keys = new Set<string>();
 
   /** All ids must be below `idEnd`. Without `idEnd`, ids must count up from 0 in the order of the entries. */
@@ -52,9 +55,11 @@ export class DumpCheck {
     const counts = { tombstones: 0, keyBytes: 0, valueBytes: 0 };
     let position = 0;
     for (let at = 0; at < slots.length; at += slotBytes) {
-      const [hash, granule] = [slots.readUInt32LE(at), slots.readUInt32LE(at + 4)];
-      if (granule * granuleBytes !== position)
+      const hash = slots.readUInt32LE(at);
+      const granule = slots.readUInt32LE(at + 4);
+      if (granule * granuleBytes !== position) {
         return { at: position, what: `an entry starts here, but its slot says ${granule * granuleBytes}` };
+      }
       const what = this.#entryFault(chunk, position, entries.length, hash);
       if (what !== undefined) return { at: position, what };
       const entry = this.#entry;
@@ -78,14 +83,16 @@ export class DumpCheck {
     const { keyStart, keyEnd, valueEnd, contentTypeStart, contentTypeEnd } = entry;
     // Check `valueEnd` as well as `entry.bytes`, because `entry.bytes` has only 32 bits and may have overflowed.
     if (!(valueEnd <= end && position + entry.bytes <= end && keyEnd >= keyStart)) return 'the entry is cut short';
-    if (contentTypeStart >= 0 && contentTypeEnd !== keyStart)
+    if (contentTypeStart >= 0 && contentTypeEnd !== keyStart) {
       return 'the content type does not end where the key starts';
+    }
     if (entry.isDead) return 'the entry is marked as deleted';
     if (!Number.isSafeInteger(entry.offset)) return 'the offset is too large';
     const idFault = this.#hasIds ? this.#idFault(entry.id) : undefined;
     if (idFault !== undefined) return idFault;
-    if ((this.#hash(chunk.bytes, keyStart, keyEnd) ^ Number(entry.isBeaten)) >>> 0 !== hash)
+    if ((this.#hash(chunk.bytes, keyStart, keyEnd) ^ Number(entry.isBeaten)) >>> 0 !== hash) {
       return 'the slot’s hash does not match the key';
+    }
     if (hash < this.#lastHash) return 'the hashes are out of order';
     if (hash > this.#lastHash) this.#keys.clear();
     this.#lastHash = hash;
@@ -96,8 +103,9 @@ export class DumpCheck {
   }
 
   #idFault(id: number): string | undefined {
-    if (this.#idEnd === undefined)
+    if (this.#idEnd === undefined) {
       return id === this.#entries ? undefined : `the entry has id ${id}, not ${this.#entries}`;
+    }
     if (id < 0 || id >= this.#idEnd) return `the entry has id ${id}, but ids end at ${this.#idEnd}`;
     if (this.#ids.has(id)) return `the id ${id} occurs twice`;
     this.#ids.add(id);

@@ -6,11 +6,17 @@ import type { Share } from './share.ts';
 
 const firstBit = 1 << 31;
 
-/** The sorted order of the keys that was read from a snapshot. It spares the store from sorting all keys again after a restore. */
+/**
+ * The sorted order of the keys that was read from a snapshot. It spares the store from sorting all keys again after a
+ * restore.
+ */
 export interface SavedOrder {
   /** The ids in the order of their keys, as `keyOrderPieces` wrote them. */
   readonly pieces: readonly Buffer[];
-  /** The row ids whose place in `pieces` is still valid. The set excludes ids that were freed since the snapshot was restored, and the ids of beaten copies. */
+  /**
+   * The row ids whose place in `pieces` is still valid. The set excludes ids that were freed since the snapshot was
+   * restored, and the ids of beaten copies.
+   */
   readonly ids: IdSet;
 }
 
@@ -19,54 +25,77 @@ export interface KeysByReference {
 }
 
 export interface KeysById {
-  /** Returns a negative number if the key of `id` sorts before `bytes[start, end)`, a positive one if it sorts after, and 0 if they are equal. */
+  /**
+   * Returns a negative number if the key of `id` sorts before `bytes[start, end)`, a positive one if it sorts after,
+   * and 0 if they are equal.
+   */
   compareKey(id: number, bytes: Buffer, start: number, end: number): number;
 
-  /** Compares the keys of two ids. Returns a negative number if `left` sorts first, a positive one if `right` does, and 0 if the keys are equal. */
+  /**
+   * Compares the keys of two ids. Returns a negative number if `left` sorts first, a positive one if `right` does, and
+   * 0 if the keys are equal.
+   */
   compareIds(left: number, right: number): number;
 
   /**
-   * Packs three bytes of the key, from offset `depth`, into a 32-bit word for sorting. The lowest two bits say how many of the three bytes exist.
-   * Words sort in the same order as those bytes. They are signed, with the top bit flipped, because V8 may allocate an object for an unsigned 32-bit
-   * number.
+   * Packs three bytes of the key, from offset `depth`, into a 32-bit word for sorting. The lowest two bits say how many
+   * of the three bytes exist. Words sort in the same order as those bytes. They are signed, with the top bit flipped,
+   * because V8 may allocate an object for an unsigned 32-bit number.
    */
   wordAt(id: number, depth: number): number;
 
-  /** Prefetches the keys of `ids[start, end)` into the processor's cache. Reading them in one tight loop lets the cache misses overlap. */
+  /**
+   * Prefetches the keys of `ids[start, end)` into the processor's cache. Reading them in one tight loop lets the cache
+   * misses overlap.
+   */
   touch(ids: PagedUint32, start: number, end: number): void;
 
   /** The key as latin1. */
   textOf(id: number): string;
 }
 
-/** Up to this length, a loop compares keys faster than `Buffer.compare`. For longer keys that begin alike, the call is many times faster. */
+/**
+ * Up to this length, a loop compares keys faster than `Buffer.compare`. For longer keys that begin alike, the call is
+ * many times faster.
+ */
 const shortKeyBytes = 64;
-/** The distance in bytes from an entry's start to the end of a typical key. `touch` prefetches that place too, in case the key spans two cache lines. */
+/**
+ * The distance in bytes from an entry's start to the end of a typical key. `touch` prefetches that place too, in case
+ * the key spans two cache lines.
+ */
 const usualKeyEnd = 32;
 
 /**
- * Gives access to the store's entries. An entry is found by its *reference*, which is its address in the arena, or in an ordered store by its key's *id*.
- * A key keeps its id for as long as it is in the store. The ordered index holds ids, so it need not change when an entry is overwritten or moved.
- * Each entry also stores its own id, which saves a cache miss in each look-up.
+ * Gives access to the store's entries. An entry is found by its *reference*, which is its address in the arena, or in
+ * an ordered store by its key's *id*. A key keeps its id for as long as it is in the store. The ordered index holds
+ * ids, so it need not change when an entry is overwritten or moved. Each entry also stores its own id, which saves a
+ * cache miss in each look-up.
  */
 export class Entries implements KeysByReference, KeysById {
   readonly arena: ChunkArena;
   readonly hasIds: boolean;
   /**
-   * Each entry has a flag that says whether its record has headers, but entries restored from an old snapshot lack that flag.
-   * For each partition, this is the first offset from which the flag can be trusted. All cursors share this array.
+   * Each entry has a flag that says whether its record has headers, but entries restored from an old snapshot lack that
+   * flag. For each partition, this is the first offset from which the flag can be trusted. All cursors share this
+   * array.
    */
   readonly headersKnownFrom: number[] = [];
-  /** The sorted order of the keys that was restored from a snapshot. It is kept here until `buildIndex` starts to build the ordered index from it. */
+  /**
+   * The sorted order of the keys that was restored from a snapshot. It is kept here until `buildIndex` starts to build
+   * the ordered index from it.
+   */
   savedOrder: SavedOrder | undefined;
-  /** The number of running dumps that refer to keys by their ids. While it is above 0, no freed id is reused, so an id means one key throughout a dump. */
+  /**
+   * The number of running dumps that refer to keys by their ids. While it is above 0, no freed id is reused, so an id
+   * means one key throughout a dump.
+   */
   idHolders = 0;
   /** The reference of each id's entry, or 0 if no key has the id. */
   readonly #references = new PagedUint32();
   readonly #freeIds = new PagedUint32();
   /**
-   * The method `touch` reads memory only to load it into the processor's cache. It stores a dummy result in this array, so that the compiler cannot optimize
-   * those reads away.
+   * The method `touch` reads memory only to load it into the processor's cache. It stores a dummy result in this array,
+   * so that the compiler cannot optimize those reads away.
    */
   readonly #touched = new Int32Array(1);
   /** The most recently read entry. Every method that reads an entry overwrites it. */
@@ -109,7 +138,10 @@ export class Entries implements KeysByReference, KeysById {
     return this.#references.length - 1;
   }
 
-  /** Extends the range of ids up to `idEnd`, before a dump is restored. The caller must then assign each new id with `moveId`, or free it with `removeId`. */
+  /**
+   * Extends the range of ids up to `idEnd`, before a dump is restored. The caller must then assign each new id with
+   * `moveId`, or free it with `removeId`.
+   */
   extendIds(idEnd: number): void {
     this.#references.extend(idEnd);
   }
@@ -224,7 +256,8 @@ export class EntryWalk {
   step(): boolean {
     for (;;) {
       const chunk = this.#chunk;
-      // The chunk may have been freed since the last step. Ask the chunk object, not the arena, because a new chunk may have the same number by now.
+      // The chunk may have been freed since the last step. Ask the chunk object, not the arena, because a new chunk may
+      // have the same number by now.
       if (chunk === undefined || chunk.isFree || this.#next >= chunk.end) {
         this.#chunkNumber += 1;
         this.#next = 0;

@@ -13,17 +13,24 @@ import type { RecordView, StoredValue } from './record-types.ts';
  *   traits       1 byte   only if the head says so: the sum of the flags below
  *   timestampMs  6 bytes, unsigned, little-endian; with `wideTimestamp` 8 bytes, a float64
  *   droppableAt  8 bytes, a float64; only with `droppable`
- *   contentType  varint length, then bytes; only with `typed`. In a tombstone, an empty one means that the value has expired
+ *   contentType  varint length, then bytes; only with `typed`. In a tombstone, an empty one means that the value
+ *                has expired
  *   key, value
  *
- * A varint has 7 bits in each byte, low ones first. A typical entry, with a key of 15 bytes and a value of 100, takes 128 bytes (136 in an
- * ordered store).
+ * A varint has 7 bits in each byte, low ones first. A typical entry, with a key of 15 bytes and a value of 100, takes
+ * 128 bytes (136 in an ordered store).
  */
 
-/** The version of the layout above. Snapshots store entries in this layout, so increase it with every change that older versions would misread. */
+/**
+ * The version of the layout above. Snapshots store entries in this layout, so increase it with every change that older
+ * versions would misread.
+ */
 export const entryLayoutVersion = 2;
 
-/** The size of the smallest entry. A key of one byte without a value takes 11 bytes, which are rounded up to a multiple of 8. */
+/**
+ * The size of the smallest entry. A key of one byte without a value takes 11 bytes, which are rounded up to a multiple
+ * of 8.
+ */
 export const entryBytesMin = 16;
 
 const deadBit = 1;
@@ -41,12 +48,17 @@ const idBytes = 4;
 const timestampBytes = 6;
 const timestampMsMax = 2 ** 48;
 const wordsUnit = 2 ** 32;
-/** The value of a 1 in the eighth byte of a varint, which has 7 bits per byte. Eight bytes are enough for every number below 2^53. */
+/**
+ * The value of a 1 in the eighth byte of a varint, which has 7 bits per byte. Eight bytes are enough for every number
+ * below 2^53.
+ */
 const varintUnitMax = 2 ** 49;
 /** A varint below this takes up to four bytes, and can be computed with 32-bit arithmetic. */
 const shortVarintMax = 1 << 28;
 
-/** Returns the size in bytes of a record's entry, rounded up to a multiple of 8. A tombstone's entry stores no value. */
+/**
+ * Returns the size in bytes of a record's entry, rounded up to a multiple of 8. A tombstone's entry stores no value.
+ */
 export function entryBytes(
   record: RecordView,
   isTombstone: boolean,
@@ -260,15 +272,19 @@ export class EntryCursor {
   #at = 0;
 
   /**
-   * `headersKnownFrom` gives, for each partition, the first offset from which an entry's has-headers flag can be trusted. Entries restored from an old snapshot
-   * lack that flag. Without this parameter, no flag is trusted, and `hasHeaders` reports that every record may have headers.
+   * `headersKnownFrom` gives, for each partition, the first offset from which an entry's has-headers flag can be
+   * trusted. Entries restored from an old snapshot lack that flag. Without this parameter, no flag is trusted, and
+   * `hasHeaders` reports that every record may have headers.
    */
   constructor(hasId: boolean, headersKnownFrom?: readonly number[]) {
     this.#hasId = hasId;
     this.#headersKnownFrom = headersKnownFrom;
   }
 
-  /** Whether the record may have headers besides those for its times and its content type. It is also true if that is not known. */
+  /**
+   * Whether the record may have headers besides those for its times and its content type. It is also true if that is
+   * not known.
+   */
   get hasHeaders(): boolean {
     const knownFrom = this.#headersKnownFrom;
     if ((this.#traits & withHeaders) !== 0 || knownFrom === undefined) return true;

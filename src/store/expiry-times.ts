@@ -2,7 +2,10 @@ import type { Chunk, ChunkArena } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
 import { EntryCursor } from './entry-layout.ts';
 
-/** Receives the entry of a value that has expired. It must not change the store, and the entry is valid only during the call. */
+/**
+ * Receives the entry of a value that has expired. It must not change the store, and the entry is valid only during the
+ * call.
+ */
 export type ExpiryReport = (entry: EntryCursor) => void;
 
 /** A chunk is divided into *spans* of 4 KiB. An entry belongs to the span in which it begins. */

@@ -31,7 +31,10 @@ export class IdSet {
     this.#bits[id >>> 3]! |= 1 << (id & 7);
   }
 
-  /** Adds the ids in `[start, end)`, but only if both bounds are multiples of 8 and the set has none of the ids. Returns whether it added them. */
+  /**
+   * Adds the ids in `[start, end)`, but only if both bounds are multiples of 8 and the set has none of the ids. Returns
+   * whether it added them.
+   */
   addRange(start: number, end: number): boolean {
     if (start % 8 !== 0 || end % 8 !== 0) return false;
     this.#makeRoom(end);

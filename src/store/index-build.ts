@@ -6,7 +6,9 @@ import { sortByKey } from './key-sort.ts';
 import type { OrderedIndex } from './ordered-index.ts';
 import { PagedUint32 } from './paged-uint32.ts';
 
-/** Building the index yields after adding `indexStepsPerYield` keys one by one, or after passing over `idsPerYield` ids. */
+/**
+ * Building the index yields after adding `indexStepsPerYield` keys one by one, or after passing over `idsPerYield` ids.
+ */
 const indexStepsPerYield = 64;
 const idsPerYield = 2_048;
 /** Skipping an id that is already in the index takes only a few nanoseconds, so a step can skip this many. */
@@ -14,16 +16,17 @@ const placedIdsPerYield = 65_536;
 /** Adding one key to the index takes about as long as sorting this many. */
 const sortedPerAdded = 2;
 /**
- * The key order that was saved in a snapshot is verified by checking that a sample of its keys ascends. The sample has the first `samplesFirst` keys, and after
- * them one key in every `idsPerSample`.
+ * The key order that was saved in a snapshot is verified by checking that a sample of its keys ascends. The sample has
+ * the first `samplesFirst` keys, and after them one key in every `idsPerSample`.
  */
 const samplesFirst = 1_024;
 const idsPerSample = 256;
 
 /**
- * Builds the ordered index in steps. First it sorts the keys that exist now. It skips the sort if the keys arrived in sorted runs, or if a snapshot
- * saved the order of most of them. Then it adds the remaining keys one by one, including those that arrived meanwhile. New keys always have higher
- * ids, because no id is reused and no key is dropped until the index is built. Beaten copies are left out.
+ * Builds the ordered index in steps. First it sorts the keys that exist now. It skips the sort if the keys arrived in
+ * sorted runs, or if a snapshot saved the order of most of them. Then it adds the remaining keys one by one, including
+ * those that arrived meanwhile. New keys always have higher ids, because no id is reused and no key is dropped until
+ * the index is built. Beaten copies are left out.
  */
 export function* buildIndex(
   index: OrderedIndex,
@@ -73,8 +76,9 @@ function* appendSorted(
 }
 
 /**
- * Appends ids to the index in the key order that a snapshot saved, and returns them as a set. Returns undefined if the keys turn out not to be in that order.
- * It checks only a sample and otherwise trusts the snapshot's checksums, because each comparison costs a cache miss.
+ * Appends ids to the index in the key order that a snapshot saved, and returns them as a set. Returns undefined if the
+ * keys turn out not to be in that order. It checks only a sample and otherwise trusts the snapshot's checksums, because
+ * each comparison costs a cache miss.
  */
 function* appendSaved(
   index: OrderedIndex,
@@ -96,8 +100,8 @@ function* appendSaved(
 }
 
 /**
- * Reads the ids in `piece`, which is a part of the key order saved in a snapshot. Each id that is in the set `from` moves to the set `to`, and the others are
- * skipped. Returns the moved ids in their saved order.
+ * Reads the ids in `piece`, which is a part of the key order saved in a snapshot. Each id that is in the set `from`
+ * moves to the set `to`, and the others are skipped. Returns the moved ids in their saved order.
  */
 function take(piece: Buffer, from: IdSet, to: IdSet): Uint32Array {
   const view = new DataView(piece.buffer, piece.byteOffset, piece.length);

@@ -9,8 +9,8 @@ const pageBytesMax = 256 * 1024;
 const idsPerStep = 1_024;
 
 /**
- * Calls `take` for the keys in the range, in order, and returns one page of its results. A key is skipped if `take` returns undefined. The page also
- * ends after `passedMax` skipped keys.
+ * Calls `take` for the keys in the range, in order, and returns one page of its results. A key is skipped if `take`
+ * returns undefined. The page also ends after `passedMax` skipped keys.
  */
 export function pageOf<T>(
   index: OrderedIndex,
@@ -23,7 +23,8 @@ export function pageOf<T>(
   const isAfter = after !== undefined && Buffer.compare(after, first) >= 0;
   if (isAfter) first = after;
   const entries: T[] = [];
-  let [passed, bytes] = [0, 0];
+  let passed = 0;
+  let bytes = 0;
   for (const id of index.from(first, 0, first.length)) {
     const reference = all.referenceOf(id);
     const entry = all.read(reference);
@@ -46,9 +47,9 @@ export function pageOf<T>(
 }
 
 /**
- * Returns the key hashes of up to `idsPerStep` row ids from `start` on. The next call starts at `end`, which is 2^32 after the last id.
- * Ids roughly follow the order of the topic, so neighboring entries are close in memory, and their values are often sorted. Walking by id therefore avoids most
- * cache misses when a field's index is built.
+ * Returns the key hashes of up to `idsPerStep` row ids from `start` on. The next call starts at `end`, which is 2^32
+ * after the last id. Ids roughly follow the order of the topic, so neighboring entries are close in memory, and their
+ * values are often sorted. Walking by id therefore avoids most cache misses when a field's index is built.
  */
 export function hashesById(
   all: Entries,

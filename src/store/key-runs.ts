@@ -5,25 +5,27 @@ import { PagedUint32 } from './paged-uint32.ts';
 import type { RecordView } from './record-types.ts';
 
 /**
- * A run is a series of keys that arrived in ascending order. `KeyRuns` stops recording runs if they average fewer than `idsPerRun` keys, because short runs
- * save little sorting. The first `spareRuns` runs do not count towards that average.
+ * A run is a series of keys that arrived in ascending order. `KeyRuns` stops recording runs if they average fewer than
+ * `idsPerRun` keys, because short runs save little sorting. The first `spareRuns` runs do not count towards that
+ * average.
  */
 const idsPerRun = 64;
 const spareRuns = 256;
 const idsPerRunMax = 8_192;
 
 /**
- * Notes which keys arrive already sorted while a store is filled, so that sorting all keys later is cheaper. New keys get consecutive row ids. A *run* is a
- * series of consecutive ids from one partition whose keys ascend, as in a table of records. If the runs do not overlap, it is enough to put them in order by
- * their first keys.
+ * Notes which keys arrive already sorted while a store is filled, so that sorting all keys later is cheaper. New keys
+ * get consecutive row ids. A *run* is a series of consecutive ids from one partition whose keys ascend, as in a table
+ * of records. If the runs do not overlap, it is enough to put them in order by their first keys.
  */
 export class KeyRuns {
   readonly #entries: Entries;
   /** The first id of each run of ascending keys. */
   readonly #firsts: number[] = [];
   /**
-   * The next row id that `note` expects. Ids are assigned in the order of arrival, and all lower ids have been grouped into runs of ascending keys. It is -1
-   * once this class has given up, because there were too many runs or a key was dropped.
+   * The next row id that `note` expects. Ids are assigned in the order of arrival, and all lower ids have been grouped
+   * into runs of ascending keys. It is -1 once this class has given up, because there were too many runs or a key was
+   * dropped.
    */
   #end = 0;
   #partition = -1;
@@ -33,8 +35,8 @@ export class KeyRuns {
   }
 
   /**
-   * Records a new entry in a run, which is a series of keys that arrived in ascending order and so need no sorting. The entry extends the last run or starts
-   * another. Call it for each new entry until the store begins to sort its keys.
+   * Records a new entry in a run, which is a series of keys that arrived in ascending order and so need no sorting. The
+   * entry extends the last run or starts another. Call it for each new entry until the store begins to sort its keys.
    */
   note(id: number, { buffer, keyStart, keyEnd, partition }: RecordView): void {
     const entries = this.#entries;
@@ -48,13 +50,15 @@ export class KeyRuns {
   }
 
   /**
-   * Fills the index with all row ids in the order of their keys. It does so by concatenating runs, which are series of ids whose keys arrived already sorted.
-   * Returns false if the key ranges of two runs overlap, or if some ids are in no run. `seed` is passed on to `sortByKey`.
+   * Fills the index with all row ids in the order of their keys. It does so by concatenating runs, which are series of
+   * ids whose keys arrived already sorted. Returns false if the key ranges of two runs overlap, or if some ids are in
+   * no run. `seed` is passed on to `sortByKey`.
    */
   *appendTo(index: OrderedIndex, seed: number): Generator<void, boolean> {
     const entries = this.#entries;
     if (this.#end !== entries.idEnd || entries.freeIdCount > 0) return false;
-    const [firsts, ends] = [new PagedUint32(), new Map<number, number>()];
+    const firsts = new PagedUint32();
+    const ends = new Map<number, number>();
     for (let end = this.#end; end > 0; yield) {
       const first = this.#firsts.pop()!;
       firsts.push(first);

@@ -12,11 +12,13 @@ const keysPerTouch = 128;
 /**
  * Sorts ids by key, in steps of less than a millisecond. Keys must not change meanwhile, but their entries may move.
  *
- * This is multikey quicksort (Bentley and Sedgewick) on *words*. A word is three bytes of a key, packed into a number. The ids are partitioned by the word at
- * one position of their keys, and those with equal words are then sorted by the next word. So a key is read once for each word rather than once for each
- * comparison, which matters because every read is a cache miss.
+ * This is multikey quicksort (Bentley and Sedgewick) on *words*. A word is three bytes of a key, packed into a number.
+ * The ids are partitioned by the word at one position of their keys, and those with equal words are then sorted by the
+ * next word. So a key is read once for each word rather than once for each comparison, which matters because every read
+ * is a cache miss.
  *
- * Ids and words are kept in paged arrays, because allocating tens of megabytes at once makes V8 collect garbage immediately.
+ * Ids and words are kept in paged arrays, because allocating tens of megabytes at once makes V8 collect garbage
+ * immediately.
  */
 export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number): Generator<void, void> {
   const words = new PagedUint32();
@@ -24,8 +26,8 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
     words.push(0);
     if (i % workPerYield === 0) yield;
   }
-  // A stack of the ranges of `ids` that are left to sort. Each takes four numbers: its start, its end, the byte position at which its keys are compared, and 1
-  // if `words` already caches the key bytes at that position.
+  // A stack of the ranges of `ids` that are left to sort. Each takes four numbers: its start, its end, the byte
+  // position at which its keys are compared, and 1 if `words` already caches the key bytes at that position.
   const ranges: number[] = [0, ids.length, 0, 0];
   let work = 0;
   let random = secretSeed;
@@ -84,14 +86,16 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById, secretSeed: number)
       }
     }
     ranges.push(start, lessEnd, depth, 1, greaterStart, end, depth, 1);
-    // The pivot packs up to three key bytes, and its lowest two bits say how many. If it has all three, sort the keys that equal it by their next three bytes.
-    // If it has fewer, the key ends here. Keys are distinct, so only that one key equals the pivot.
+    // The pivot packs up to three key bytes, and its lowest two bits say how many. If it has all three, sort the keys
+    // that equal it by their next three bytes. If it has fewer, the key ends here. Keys are distinct, so only that one
+    // key equals the pivot.
     if ((pivot & 3) === wordBytes) ranges.push(lessEnd, greaterStart, depth + wordBytes, 0);
   }
 }
 
 /**
- * Sorts a short range of `ids` by insertion. `words` caches three bytes of each key as a number, so whole keys are compared only if these numbers are equal.
+ * Sorts a short range of `ids` by insertion. `words` caches three bytes of each key as a number, so whole keys are
+ * compared only if these numbers are equal.
  */
 function sortSmall(ids: PagedUint32, words: PagedUint32, start: number, end: number, keys: KeysById): void {
   for (let i = start + 1; i < end; i += 1) {

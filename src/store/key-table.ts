@@ -6,22 +6,23 @@ const firstSlots = 64;
 const usedTenthsMax = 8;
 const depthMax = 24;
 /**
- * The hash table consists of segments, and a directory array points to them (extendible hashing). Splitting a full segment may double the directory. The
- * directory may have at most this many elements per segment. If a split would exceed that, the full segment is enlarged instead.
+ * The hash table consists of segments, and a directory array points to them (extendible hashing). Splitting a full
+ * segment may double the directory. The directory may have at most this many elements per segment. If a split would
+ * exceed that, the full segment is enlarged instead.
  */
 const placesPerSegmentMax = 8;
 /** The highest average load factor that `presize` aims for, in tenths. */
 const presizedTenths = 7;
 const segmentsPerYield = 64;
 /**
- * The hash table sends its shared buffers to reader threads in messages of up to this many. Node.js compares each shared buffer in a message with all the
- * others, so one large message would take quadratic time.
+ * The hash table sends its shared buffers to reader threads in messages of up to this many. Node.js compares each
+ * shared buffer in a message with all the others, so one large message would take quadratic time.
  */
 const placesPerNews = 128;
 
 /**
- * One segment of the hash table. Slot i has a key's hash at index 2i, and the address (reference) of the key's entry at 2i + 1. The address 0 marks an empty
- * slot.
+ * One segment of the hash table. Slot i has a key's hash at index 2i, and the address (reference) of the key's entry at
+ * 2i + 1. The address 0 marks an empty slot.
  */
 class Segment {
   slots: Int32Array;
@@ -42,12 +43,13 @@ class Segment {
 /**
  * A hash table that maps a key to the *reference* of its entry, which is the entry's address in the store's memory.
  *
- * It uses extendible hashing. The leading bits of a hash are an index into the directory, an array that points to segments. The other bits select a slot in the
- * segment, and collisions are resolved by open addressing. A full segment is split in two by the next bit, so growing takes a fraction of a millisecond at any
- * size. Slots contain whole hashes, so splitting reads no keys, and a look-up almost never reads a wrong key.
+ * It uses extendible hashing. The leading bits of a hash are an index into the directory, an array that points to
+ * segments. The other bits select a slot in the segment, and collisions are resolved by open addressing. A full segment
+ * is split in two by the next bit, so growing takes a fraction of a millisecond at any size. Slots contain whole
+ * hashes, so splitting reads no keys, and a look-up almost never reads a wrong key.
  *
- * If many keys have nearly the same hash, splitting does not separate them. Their segment is then enlarged instead, and look-ups in it are slow. Clients cannot
- * cause this, since they do not know the seed of the hash.
+ * If many keys have nearly the same hash, splitting does not separate them. Their segment is then enlarged instead, and
+ * look-ups in it are slow. Clients cannot cause this, since they do not know the seed of the hash.
  */
 export class KeyTable {
   readonly #keys: KeysByReference;
@@ -58,7 +60,10 @@ export class KeyTable {
   #slotBytes = 0;
   /** Holds the old slots of a segment while it is split. The array never shrinks. */
   #scratch = new Int32Array(0);
-  /** The method `touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot remove those reads. */
+  /**
+   * The method `touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot
+   * remove those reads.
+   */
   readonly #touched = new Int32Array(1);
   readonly #share: Share | undefined;
   /** Whether `show` has published this hash table to other threads, which must then be told of each new segment. */
@@ -99,8 +104,8 @@ export class KeyTable {
   }
 
   /**
-   * Returns the addresses of all entries for the key `bytes[start, end)` that are stored under `hash`. A split key can have several, because all its beaten
-   * copies share one hash.
+   * Returns the addresses of all entries for the key `bytes[start, end)` that are stored under `hash`. A split key can
+   * have several, because all its beaten copies share one hash.
    */
   findAll(hash: number, bytes: Buffer, start: number, end: number): number[] {
     return this.withHash(hash).filter((reference) => this.#keys.hasKey(reference, bytes, start, end));
@@ -116,7 +121,10 @@ export class KeyTable {
     return found;
   }
 
-  /** Inserts `reference`, the address of an entry, under `hash`. The caller must make sure that the hash table does not contain that address yet. */
+  /**
+   * Inserts `reference`, the address of an entry, under `hash`. The caller must make sure that the hash table does not
+   * contain that address yet.
+   */
   add(hash: number, reference: number): void {
     let segment = this.#segmentOf(hash);
     while ((segment.used + 1) * 10 > segment.slotCount * usedTenthsMax) {
@@ -139,7 +147,8 @@ export class KeyTable {
     const { slots } = segment;
     const mask = slots.length - 1;
     let hole = slotOf(slots, hash, reference);
-    // Close the gap by moving later entries back into it. An entry stays if the move would put it before the slot at which its probing starts.
+    // Close the gap by moving later entries back into it. An entry stays if the move would put it before the slot at
+    // which its probing starts.
     for (let at = (hole + 2) & mask; slots[at + 1] !== 0; at = (at + 2) & mask) {
       const first = (slots[at]! << 1) & mask;
       if (((at - first) & mask) < ((at - hole) & mask)) continue;
@@ -151,7 +160,10 @@ export class KeyTable {
     segment.used -= 1;
   }
 
-  /** Returns the slots of the segment that holds `hash`, and as `end` the first hash of the next segment. Both hashes are unsigned. */
+  /**
+   * Returns the slots of the segment that holds `hash`, and as `end` the first hash of the next segment. Both hashes
+   * are unsigned.
+   */
   segmentAt(hash: number): { readonly slots: Int32Array; readonly end: number } {
     const { slots, depth } = this.#segmentOf(hash);
     const span = 2 ** (32 - depth);
@@ -174,7 +186,10 @@ export class KeyTable {
     this.#slotBytes = segments.length * segments[0]!.slots.byteLength;
   }
 
-  /** Publishes this hash table, and its later changes, to readers in other threads. With `only`, the present state goes to that new reader alone. */
+  /**
+   * Publishes this hash table, and its later changes, to readers in other threads. With `only`, the present state goes
+   * to that new reader alone.
+   */
   show(only?: NewsPort): void {
     this.#isShown = true;
     this.#tellAll(only);
@@ -254,7 +269,8 @@ export class KeyTable {
       place(half.slots, old[at]!, old[at + 1]!);
       half.used += 1;
     }
-    // A range of the directory's elements points to the old segment. Point the second half of that range to the new segment.
+    // A range of the directory's elements points to the old segment. Point the second half of that range to the new
+    // segment.
     const places = 2 ** (this.#depth - segment.depth);
     const row = (((hash >>> 1) >>> (31 - this.#depth)) & ~(2 * places - 1)) + places;
     this.#directory.fill(other, row, row + places);
@@ -263,8 +279,8 @@ export class KeyTable {
 }
 
 /**
- * Returns the index of the slot that holds `reference`, the address of an entry. Throws if there is none. The address is converted to a signed number for the
- * comparison, because `slots` is an Int32Array.
+ * Returns the index of the slot that holds `reference`, the address of an entry. Throws if there is none. The address
+ * is converted to a signed number for the comparison, because `slots` is an Int32Array.
  */
 function slotOf(slots: Int32Array, hash: number, reference: number): number {
   const mask = slots.length - 1;

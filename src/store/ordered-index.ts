@@ -5,8 +5,8 @@ class Leaf {
   readonly ids: Uint32Array;
   count = 0;
   /**
-   * The leaf's lower bound, as latin1: no key of this leaf sorts before it, and all keys of the previous leaf do. It is unused in the first leaf.
-   * Comparing these strings saves the cache misses of reading keys.
+   * The leaf's lower bound, as latin1: no key of this leaf sorts before it, and all keys of the previous leaf do. It is
+   * unused in the first leaf. Comparing these strings saves the cache misses of reading keys.
    */
   readonly fence: string;
 
@@ -17,11 +17,11 @@ class Leaf {
 }
 
 /**
- * Keeps row ids sorted by the bytes of their keys. The ids are stored in blocks, called leaves, which are split when full and merged when sparse. The index
- * does not copy the keys, so it needs only 4.5 to 6 bytes per key.
+ * Keeps row ids sorted by the bytes of their keys. The ids are stored in blocks, called leaves, which are split when
+ * full and merged when sparse. The index does not copy the keys, so it needs only 4.5 to 6 bytes per key.
  *
- * All leaves are in one array, so a split shifts all later leaves. With a hundred million keys, that moves one megabyte for every 512 new keys. A tree with
- * more levels would cost more, by slowing each look-up.
+ * All leaves are in one array, so a split shifts all later leaves. With a hundred million keys, that moves one megabyte
+ * for every 512 new keys. A tree with more levels would cost more, by slowing each look-up.
  */
 export class OrderedIndex {
   readonly #keys: KeysById;
@@ -31,7 +31,10 @@ export class OrderedIndex {
   /** `#seek` leaves its result here: the number of a leaf, and the place in it. */
   #leaf = 0;
   #at = 0;
-  /** Whether the last added key sorted after all others. Keys often arrive in order, so `add` then tries the end before it searches. */
+  /**
+   * Whether the last added key sorted after all others. Keys often arrive in order, so `add` then tries the end before
+   * it searches.
+   */
   #isAtEnd = false;
 
   /** `leafIds` is the capacity of a leaf, 4 or more. */
@@ -44,7 +47,9 @@ export class OrderedIndex {
     return this.#count;
   }
 
-  /** The bytes that the index's blocks of ids take. The one key that each block keeps as its lower bound is not counted. */
+  /**
+   * The bytes that the index's blocks of ids take. The one key that each block keeps as its lower bound is not counted.
+   */
   get bytes(): number {
     return this.#leaves.length * (this.#leafIds * Uint32Array.BYTES_PER_ELEMENT + 8);
   }
@@ -123,17 +128,22 @@ export class OrderedIndex {
 
   /** Returns the id of the key at this place in the order, counted from 0. `rank` must be below `count`. */
   idAt(rank: number): number {
-    let [number, at] = [0, rank];
+    let number = 0;
+    let at = rank;
     while (at >= this.#leaves[number]!.count) at -= this.#leaves[number++]!.count;
     return this.#leaves[number]!.ids[at]!;
   }
 
-  /** Fills `target` with the ids of the keys from `first` on, as little-endian numbers of four bytes. Returns how many bytes they take. */
+  /**
+   * Fills `target` with the ids of the keys from `first` on, as little-endian numbers of four bytes. Returns how many
+   * bytes they take.
+   */
   copyFrom(first: Buffer, target: Buffer): number {
     if (this.#leaves.length === 0) return 0;
     this.#seek(first, 0, first.length);
     const view = new DataView(target.buffer, target.byteOffset, target.length);
-    let [at, end] = [this.#at, 0];
+    let at = this.#at;
+    let end = 0;
     for (let number = this.#leaf; number < this.#leaves.length && end < target.length; number += 1) {
       const { ids, count } = this.#leaves[number]!;
       for (; at < count && end < target.length; at += 1, end += 4) view.setUint32(end, ids[at]!, true);
@@ -148,8 +158,8 @@ export class OrderedIndex {
   }
 
   /**
-   * Finds the first key that does not sort before `bytes[start, end)`, and stores its place in `#leaf` and `#at`. If `#at` is the end of the leaf, that
-   * key is the first of the next leaf.
+   * Finds the first key that does not sort before `bytes[start, end)`, and stores its place in `#leaf` and `#at`. If
+   * `#at` is the end of the leaf, that key is the first of the next leaf.
    */
   #seek(bytes: Buffer, start: number, end: number): void {
     const leaves = this.#leaves;
@@ -173,7 +183,10 @@ export class OrderedIndex {
     this.#at = from;
   }
 
-  /** Sets `#leaf` and `#at` to the end of the index. Returns whether the key belongs there, because it sorts after all others. */
+  /**
+   * Sets `#leaf` and `#at` to the end of the index. Returns whether the key belongs there, because it sorts after all
+   * others.
+   */
   #seekEnd(bytes: Buffer, start: number, end: number): boolean {
     this.#leaf = this.#leaves.length - 1;
     const { ids, count } = this.#leaves[this.#leaf]!;
@@ -199,7 +212,8 @@ export class OrderedIndex {
       return;
     }
     const left = number > 0 ? number - 1 : number;
-    const [first, second] = [this.#leaves[left]!, this.#leaves[left + 1]];
+    const first = this.#leaves[left]!;
+    const second = this.#leaves[left + 1];
     if (second === undefined || (first.count + second.count) * 4 > this.#leafIds * 3) return;
     first.ids.set(second.ids.subarray(0, second.count), first.count);
     first.count += second.count;

@@ -6,7 +6,8 @@ export interface StoredValue {
   readonly expiresAtMs: number | undefined;
   readonly contentType: string | undefined;
   /**
-   * If this is false, the record has only headers that nodes set themselves, such as those for expiry, content type and schema. Otherwise it may have others.
+   * If this is false, the record has only headers that nodes set themselves, such as those for expiry, content type and
+   * schema. Otherwise it may have others.
    */
   readonly hasHeaders?: boolean;
   /** The value. Each access makes a new Buffer. */
@@ -29,15 +30,15 @@ export interface RecordView {
   offset: number;
   timestampMs: number;
   /**
-   * The time in the record's `bitacora-expires-at` header. A tombstone has this header if it was written because the value expired, rather than because a
-   * client deleted the key.
+   * The time in the record's `bitacora-expires-at` header. A tombstone has this header if it was written because the
+   * value expired, rather than because a client deleted the key.
    */
   expiresAtMs: number | undefined;
   /** The value of the record's `content-type` header. */
   contentType: string | undefined;
   /**
-   * Whether the record has user headers. Headers that nodes set themselves, such as those for expiry, content type and schema, count only in a table of
-   * records.
+   * Whether the record has user headers. Headers that nodes set themselves, such as those for expiry, content type and
+   * schema, count only in a table of records.
    */
   hasHeaders?: boolean | undefined;
   /** The hash of the key, if the caller already has it from `hashOf`. */

@@ -6,7 +6,10 @@ import type { OrderedIndex } from './ordered-index.ts';
 
 const drawsMax = 1_000;
 
-/** Gives access to the values of an ordered store by the ids of their keys, without copying. A key keeps its id until the store drops it. */
+/**
+ * Gives access to the values of an ordered store by the ids of their keys, without copying. A key keeps its id until
+ * the store drops it.
+ */
 export class Rows {
   readonly listeners: Listeners;
   readonly #entries: Entries;
@@ -32,16 +35,18 @@ export class Rows {
   }
 
   /**
-   * Returns the entry with the key's value. Returns undefined if the key has no value, or is superseded by another spelling with a later record. Use this
-   * method to answer reads. Indexes of fields, in contrast, also hold superseded values.
+   * Returns the entry with the key's value. Returns undefined if the key has no value, or is superseded by another
+   * spelling with a later record. Use this method to answer reads. Indexes of fields, in contrast, also hold superseded
+   * values.
    */
   currentOf(id: number): EntryCursor | undefined {
     return this.#superseded.has(id) ? undefined : this.valueOf(id);
   }
 
   /**
-   * Sets whether the key with this id is superseded, which means that another spelling of the key has a later record. Returns whether the mark changed. This
-   * method notifies the listeners, so it must not be called between a `rowChanging` event and its `rowChanged`. Only `KeyIndex` calls it.
+   * Sets whether the key with this id is superseded, which means that another spelling of the key has a later record.
+   * Returns whether the mark changed. This method notifies the listeners, so it must not be called between a
+   * `rowChanging` event and its `rowChanged`. Only `KeyIndex` calls it.
    */
   setSuperseded(id: number, isSuperseded: boolean): boolean {
     if (this.#superseded.has(id) === isSuperseded) return false;
@@ -68,15 +73,18 @@ export class Rows {
   }
 
   /**
-   * Returns the entry with the key's value, expired or not. It is valid until the next call. Returns undefined if the key has no value, or no key
-   * has the id.
+   * Returns the entry with the key's value, expired or not. It is valid until the next call. Returns undefined if the
+   * key has no value, or no key has the id.
    */
   valueOf(id: number): EntryCursor | undefined {
     const entry = this.entryOf(id);
     return entry === undefined || entry.isTombstone || entry.isBeaten ? undefined : entry;
   }
 
-  /** Returns the id's entry, even if it is a tombstone or a beaten copy. The entry is valid until the next call. Returns undefined if the id is unused. */
+  /**
+   * Returns the id's entry, even if it is a tombstone or a beaten copy. The entry is valid until the next call. Returns
+   * undefined if the id is unused.
+   */
   entryOf(id: number): EntryCursor | undefined {
     const entries = this.#entries;
     const reference = id < entries.idEnd ? entries.referenceOf(id) : 0;
@@ -97,12 +105,18 @@ export class Rows {
     return (end.length === 0 ? this.#index.count : this.#index.rankOf(end)) - this.#index.rankOf(prefix);
   }
 
-  /** Returns the id of the key at `rank`, counted from 0, among the keys with the prefix. `rank` must be below `countWithin(prefix)`. */
+  /**
+   * Returns the id of the key at `rank`, counted from 0, among the keys with the prefix. `rank` must be below
+   * `countWithin(prefix)`.
+   */
   idWithin(prefix: Buffer, rank: number): number {
     return this.#index.idAt(this.#index.rankOf(prefix) + rank);
   }
 
-  /** Returns a uniformly random key that has a value. It tries up to `drawsMax` random ids, and returns undefined if none of them has a value. */
+  /**
+   * Returns a uniformly random key that has a value. It tries up to `drawsMax` random ids, and returns undefined if
+   * none of them has a value.
+   */
   randomKey(nowMs: number): string | undefined {
     for (let draws = 0; draws < drawsMax; draws += 1) {
       const entry = this.valueOf(Math.floor(Math.random() * this.idEnd));

@@ -2,13 +2,15 @@ import type { MessagePort } from 'node:worker_threads';
 import type { HashSeed } from './key-hash.ts';
 
 /*
- * Other threads read a store without locks, using a sequence lock. The store increments a version before and after each change, so the version is odd
- * during a change. If a reader finds the version odd, or changed after its read, it discards what it has read and retries.
+ * Other threads read a store without locks, using a sequence lock. The store increments a version before and after each
+ * change, so the version is odd during a change. If a reader finds the version odd, or changed after its read, it
+ * discards what it has read and retries.
  */
 
 /**
- * The next four constants are indexes into `Share.control`, an array that all threads share. They locate the store's change counter, the number of messages
- * sent to readers, the flag that allows reads, and the number of sleeping readers. Readers write only the last, so it has its own cache line.
+ * The next four constants are indexes into `Share.control`, an array that all threads share. They locate the store's
+ * change counter, the number of messages sent to readers, the flag that allows reads, and the number of sleeping
+ * readers. Readers write only the last, so it has its own cache line.
  */
 export const versionAt = 0;
 export const newsAt = 1;
@@ -16,18 +18,24 @@ export const openAt = 2;
 export const waitingAt = 32;
 const controlWords = 64;
 
-/** A message that tells reader threads which memory the store uses. A thread is sent each piece of memory once, and then sees its changes directly. */
+/**
+ * A message that tells reader threads which memory the store uses. A thread is sent each piece of memory once, and then
+ * sees its changes directly.
+ */
 export type News =
   /** A chunk was added, or was freed if `memory` is undefined. */
   | { readonly chunk: number; readonly memory: ArrayBufferLike | undefined }
   /**
-   * Replaces the hash table's directory, which is the array that points to its segments. `places` is the new array's length. The segments follow in later
-   * messages.
+   * Replaces the hash table's directory, which is the array that points to its segments. `places` is the new array's
+   * length. The segments follow in later messages.
    */
   | { readonly places: number }
   /** The hash table's directory, the array that points to its segments, has doubled: each element is now repeated. */
   | { readonly isDoubled: true }
-  /** Segments of the hash table. The reader stores them in its directory, the array of all segments, starting at the index `from`. */
+  /**
+   * Segments of the hash table. The reader stores them in its directory, the array of all segments, starting at the
+   * index `from`.
+   */
   | { readonly from: number; readonly segments: readonly Int32Array[] }
   | { readonly seed: HashSeed };
 
@@ -45,14 +53,15 @@ export interface SharedStore {
 export type NewsPort = MessagePort;
 
 /**
- * The store shares its position in each partition with the reader threads, but only for partitions numbered below this. For any other partition, a reader
- * thread knows only the offset of the record that it has found.
+ * The store shares its position in each partition with the reader threads, but only for partitions numbered below this.
+ * For any other partition, a reader thread knows only the offset of the record that it has found.
  */
 const positionsMax = 4_096;
 
 /**
- * The writing side of a store that other threads read. It increments a shared counter before and after each change, so that readers can detect concurrent
- * changes. It also sends them a message (`News`) whenever the store allocates or frees shared memory.
+ * The writing side of a store that other threads read. It increments a shared counter before and after each change, so
+ * that readers can detect concurrent changes. It also sends them a message (`News`) whenever the store allocates or
+ * frees shared memory.
  */
 export class Share {
   readonly control = new Int32Array(new SharedArrayBuffer(controlWords * 4));
@@ -64,7 +73,8 @@ export class Share {
   begin(): void {
     if (this.#changes === 0) {
       Atomics.add(this.control, versionAt, 1);
-      // This load is a memory barrier. Without it, some ARM processors could show other threads the following writes before the incremented counter.
+      // This load is a memory barrier. Without it, some ARM processors could show other threads the following writes
+      // before the incremented counter.
       Atomics.load(this.control, versionAt);
     }
     this.#changes += 1;
@@ -87,7 +97,10 @@ export class Share {
     Atomics.store(this.control, openAt, 0);
   }
 
-  /** Sends a message about the store's memory to all threads that read the store. With `only`, it goes to that newly attached thread alone. */
+  /**
+   * Sends a message about the store's memory to all threads that read the store. With `only`, it goes to that newly
+   * attached thread alone.
+   */
   tell(news: News, only?: NewsPort): void {
     if (this.#readers.size === 0) return;
     for (const reader of only === undefined ? this.#readers : [only]) reader.postMessage(news);

@@ -4,11 +4,14 @@ import { EntryCursor } from './entry-layout.ts';
 import { type KeyHash, keyHash } from './key-hash.ts';
 import { type News, newsAt, openAt, type SharedStore, versionAt, waitingAt } from './share.ts';
 
-/** After this many attempts on a store that keeps changing, the reader gives up, and the thread that owns the store has to answer. */
+/**
+ * After this many attempts on a store that keeps changing, the reader gives up, and the thread that owns the store has
+ * to answer.
+ */
 const attemptsMax = 32;
 /**
- * A reader that finds a change under way spins this many times before it sleeps. Spinning takes a few microseconds, which is enough for most changes,
- * and is cheaper than sleeping and being woken.
+ * A reader that finds a change under way spins this many times before it sleeps. Spinning takes a few microseconds,
+ * which is enough for most changes, and is cheaper than sleeping and being woken.
  */
 const spinsBeforeWait = 2_000;
 const waitMs = 1;
@@ -16,7 +19,10 @@ const nothing = new Chunk(new ArrayBuffer(0));
 
 /** Reads a shared store from another thread, without locks. */
 export class SharedReader {
-  /** Set by each `read` that finds a value: the position that the store had reached in the value's partition at that moment. */
+  /**
+   * Set by each `read` that finds a value: the position that the store had reached in the value's partition at that
+   * moment.
+   */
   position = 0;
   readonly #store: SharedStore;
   readonly #chunks: (Chunk | undefined)[] = [];
@@ -26,13 +32,13 @@ export class SharedReader {
   #directoryBits = 0;
   #hash: KeyHash = () => 0;
   /**
-   * How many messages about its shared memory the store had sent when this reader last emptied its message port. If the store's counter differs, new messages
-   * are waiting.
+   * How many messages about its shared memory the store had sent when this reader last emptied its message port. If the
+   * store's counter differs, new messages are waiting.
    */
   #receivedNewsCount = -1;
   /**
-   * A dummy variable that serves as a memory barrier. An atomic write to it makes the thread finish reading the store before it checks whether the store has
-   * changed meanwhile.
+   * A dummy variable that serves as a memory barrier. An atomic write to it makes the thread finish reading the store
+   * before it checks whether the store has changed meanwhile.
    */
   readonly #fence = new Int32Array(new SharedArrayBuffer(4));
 
@@ -46,13 +52,14 @@ export class SharedReader {
   }
 
   /**
-   * Returns the result of `take` for the value of the key `bytes[start, end)`. `take` may be called several times, because the value may change
-   * meanwhile, and only its last result counts. Returns undefined if the key has no value, or if only the thread that owns the store can answer.
+   * Returns the result of `take` for the value of the key `bytes[start, end)`. `take` may be called several times,
+   * because the value may change meanwhile, and only its last result counts. Returns undefined if the key has no value,
+   * or if only the thread that owns the store can answer.
    */
   read<T>(bytes: Buffer, start: number, end: number, nowMs: () => number, take: (entry: EntryCursor) => T) {
     const { control, positions } = this.#store;
-    // While the store is being filled, leave the read to the thread that owns the store. A read here has to retry after each concurrent change, so it would
-    // hardly ever succeed.
+    // While the store is being filled, leave the read to the thread that owns the store. A read here has to retry after
+    // each concurrent change, so it would hardly ever succeed.
     if (Atomics.load(control, openAt) === 0) return undefined;
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       const version = this.#steadyVersion();
@@ -61,11 +68,13 @@ export class SharedReader {
       try {
         if (Atomics.load(control, newsAt) !== this.#receivedNewsCount) this.#receiveNews();
         const entry = this.#find(bytes, start, end);
-        // Check for a concurrent change before `take` copies the value, because such a change may have garbled the value's length.
+        // Check for a concurrent change before `take` copies the value, because such a change may have garbled the
+        // value's length.
         if (this.#hasChanged(version)) continue;
         if (entry === undefined || entry.isTombstone) return undefined;
         if (entry.droppableAtMs !== Number.POSITIVE_INFINITY && !entry.isLive(nowMs())) return undefined;
-        // The main thread stores a record before it advances the partition's shared position. So that position may not yet include the record just found.
+        // The main thread stores a record before it advances the partition's shared position. So that position may not
+        // yet include the record just found.
         this.position = Math.max(positions[entry.partition] ?? 0, entry.offset + 1);
         const taken = take(entry);
         if (!this.#hasChanged(version)) return taken;
@@ -81,8 +90,9 @@ export class SharedReader {
   }
 
   /**
-   * Waits until the writing thread is not changing the store, and returns the store's change counter. The counter is odd during a change. If it stays odd for
-   * too long, this method sleeps briefly and returns undefined, and the caller tries again.
+   * Waits until the writing thread is not changing the store, and returns the store's change counter. The counter is
+   * odd during a change. If it stays odd for too long, this method sleeps briefly and returns undefined, and the caller
+   * tries again.
    */
   #steadyVersion(): number | undefined {
     const { control } = this.#store;
@@ -97,13 +107,19 @@ export class SharedReader {
     return undefined;
   }
 
-  /** Returns whether the store's change counter has moved on from `version`. If it has not, everything that was read before the call is valid. */
+  /**
+   * Returns whether the store's change counter has moved on from `version`. If it has not, everything that was read
+   * before the call is valid.
+   */
   #hasChanged(version: number): boolean {
     Atomics.add(this.#fence, 0, 1);
     return Atomics.load(this.#store.control, versionAt) !== version;
   }
 
-  /** Looks up the key's entry in the hash table. The number of probes is limited, because a concurrent change could otherwise make the loop endless. */
+  /**
+   * Looks up the key's entry in the hash table. The number of probes is limited, because a concurrent change could
+   * otherwise make the loop endless.
+   */
   #find(bytes: Buffer, start: number, end: number): EntryCursor | undefined {
     const hash = this.#hash(bytes, start, end);
     const slots = this.#directory[(hash >>> 1) >>> (31 - this.#directoryBits)]!;

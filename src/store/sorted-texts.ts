@@ -9,8 +9,8 @@ export { TextSorter } from './texts/text-sorter.ts';
 
 const leafBytesMax = 1_024;
 /**
- * The memory overhead of a leaf, which is one block of sorted texts. It covers the leaf's object, its Buffer object, and the lower bound by which searches find
- * the leaf.
+ * The memory overhead of a leaf, which is one block of sorted texts. It covers the leaf's object, its Buffer object,
+ * and the lower bound by which searches find the leaf.
  */
 const leafOverheadBytes = 230;
 /** The set is saved to a snapshot in pieces of about this size. Writing or loading one takes a millisecond or two. */
@@ -30,26 +30,37 @@ interface Leaf {
 export type Visited = Readonly<Pick<LeafReader, 'text' | 'length' | 'id'>>;
 
 /**
- * A sorted set of byte strings, called texts, stored outside V8's heap. Methods that use JavaScript strings have one character for each byte. The texts are
- * stored in one array of blocks, called leaves. Each text omits the prefix that it shares with the previous one, so a text such as a number takes only a few
- * bytes.
+ * A sorted set of byte strings, called texts, stored outside V8's heap. Methods that use JavaScript strings have one
+ * character for each byte. The texts are stored in one array of blocks, called leaves. Each text omits the prefix that
+ * it shares with the previous one, so a text such as a number takes only a few bytes.
  */
 export class SortedTexts {
   /** Set by `add`: the added text shares a prefix of at most this many bytes with any other text in the set. */
   sharedMax = 0;
-  /** The size to which leaves are filled when they are built or merged. Fuller leaves would split as soon as their texts change, and then be half empty. */
+  /**
+   * The size to which leaves are filled when they are built or merged. Fuller leaves would split as soon as their texts
+   * change, and then be half empty.
+   */
   readonly usualLeafBytes: number;
   readonly #leafBytes: number;
   #leaves: Leaf[] = [];
   #fences = new Fences();
   #capacity = 0;
-  /** Caches for each byte value whether a text begins with it: `unknown`, `absent` or `seen`. Deleting a text does not reset `seen`. */
+  /**
+   * Caches for each byte value whether a text begins with it: `unknown`, `absent` or `seen`. Deleting a text does not
+   * reset `seen`.
+   */
   readonly #initials = new Uint8Array(256);
-  /** The text that was added last, its leaf, and where its entry ends. `#addedLeaf` is -1 if the entry may have moved. */
+  /**
+   * The text that was added last, its leaf, and where its entry ends. `#addedLeaf` is -1 if the entry may have moved.
+   */
   readonly #added = new TextList();
   #addedLeaf = -1;
   #addedEnd = 0;
-  /** `#seek` leaves its result here: the leaf, the place in it, and how many bytes the sought text shares with the texts before and at that place. */
+  /**
+   * `#seek` leaves its result here: the leaf, the place in it, and how many bytes the sought text shares with the texts
+   * before and at that place.
+   */
   #leaf = 0;
   #at = 0;
   #sharedBefore = 0;
@@ -95,7 +106,8 @@ export class SortedTexts {
     if (this.#leaves.length === 0) return;
     this.#seekString(first);
     const reader = this.#reader;
-    let [text, at] = [first, this.#at];
+    let text = first;
+    let at = this.#at;
     for (let number = this.#leaf; number < this.#leaves.length; number += 1) {
       const { bytes, end } = this.#leaves[number]!;
       while (at < end) {
@@ -108,7 +120,10 @@ export class SortedTexts {
     }
   }
 
-  /** Visits the texts from `first` on, in order, until the visitor returns false. A visitor that changes the set or starts another walk must return false. */
+  /**
+   * Visits the texts from `first` on, in order, until the visitor returns false. A visitor that changes the set or
+   * starts another walk must return false.
+   */
   walkUp(first: string, visit: (text: Visited) => boolean): void {
     if (this.#leaves.length === 0) return;
     this.#seekString(first);
@@ -124,8 +139,8 @@ export class SortedTexts {
   }
 
   /**
-   * Visits the texts before `last` in descending order, until the visitor returns false. A visitor that changes the set or starts another walk must
-   * return false.
+   * Visits the texts before `last` in descending order, until the visitor returns false. A visitor that changes the set
+   * or starts another walk must return false.
    */
   walkDown(last: string, visit: (text: Visited) => boolean): void {
     if (this.#leaves.length === 0) return;
@@ -159,23 +174,27 @@ export class SortedTexts {
   bytesBetween(from: string, to: string): number {
     if (this.#leaves.length === 0) return 0;
     this.#seekString(from);
-    const [leaf, at] = [this.#leaf, this.#at];
+    const leaf = this.#leaf;
+    const at = this.#at;
     this.#seekString(to);
     if (this.#leaf <= leaf) return Math.max(0, this.#at - at);
     return this.#leaves[leaf]!.end - at + this.usualLeafBytes * (this.#leaf - leaf - 1) + this.#at;
   }
 
   /**
-   * Yields the leaves in pieces, for a snapshot. Each leaf is preceded by its length in four bytes. The set may change between pieces. The pieces
-   * contain, in order, every text that is in the set the whole time. Texts that are added or deleted meanwhile may or may not appear.
+   * Yields the leaves in pieces, for a snapshot. Each leaf is preceded by its length in four bytes. The set may change
+   * between pieces. The pieces contain, in order, every text that is in the set the whole time. Texts that are added or
+   * deleted meanwhile may or may not appear.
    */
   *pieces(): Generator<Buffer, void> {
     for (let next: string | undefined = ''; next !== undefined && this.#leaves.length > 0; ) {
       this.#seekString(next);
-      // The set is saved in pieces, and may change between two of them. Resume exactly where the previous piece ended, even in the middle of a leaf (a block of
-      // texts). Leaves may have merged meanwhile, so copying the whole leaf could repeat texts.
+      // The set is saved in pieces, and may change between two of them. Resume exactly where the previous piece ended,
+      // even in the middle of a leaf (a block of texts). Leaves may have merged meanwhile, so copying the whole leaf
+      // could repeat texts.
       const rest = this.#tailOf(this.#leaves[this.#leaf]!, this.#at);
-      let [end, size] = [this.#leaf + 1, 4 + rest.length];
+      let end = this.#leaf + 1;
+      let size = 4 + rest.length;
       for (; end < this.#leaves.length && size < pieceBytes; end += 1) size += 4 + this.#leaves[end]!.end;
       const piece = Buffer.allocUnsafeSlow(size);
       let at = 0;
@@ -188,7 +207,10 @@ export class SortedTexts {
     }
   }
 
-  /** Calls `appendLeaf` for each leaf in a piece from `pieces`. Pieces must come in their order. Throws if the piece is malformed. */
+  /**
+   * Calls `appendLeaf` for each leaf in a piece from `pieces`. Pieces must come in their order. Throws if the piece is
+   * malformed.
+   */
   appendPiece(piece: Buffer, omitted: IdSet): void {
     for (let at = 0; at < piece.length; ) {
       const start = at + 4;
@@ -199,8 +221,9 @@ export class SortedTexts {
   }
 
   /**
-   * Appends an encoded block of sorted texts (a leaf), to load an index in bulk. The block's texts must sort after all texts in the set. Each must end in a row
-   * id of four bytes, and is skipped if that id is in `omitted`. Until the last block is appended, the caller may delete texts, but must not add any.
+   * Appends an encoded block of sorted texts (a leaf), to load an index in bulk. The block's texts must sort after all
+   * texts in the set. Each must end in a row id of four bytes, and is skipped if that id is in `omitted`. Until the
+   * last block is appended, the caller may delete texts, but must not add any.
    */
   appendLeaf(whole: Buffer, omitted: IdSet): void {
     const stored = omitted.bits.length > 0 && this.#hasAny(whole, omitted) ? this.#without(whole, omitted) : whole;
@@ -231,8 +254,9 @@ export class SortedTexts {
 
   #without(stored: Buffer, ids: IdSet): Buffer {
     const reader = this.#reader;
-    // Removing texts can enlarge a prefix-compressed leaf. A remaining text takes over the bytes that it shared with a removed one, which adds nothing overall.
-    // But its two length fields may each grow from 1 to 5 bytes. So an entry of at least 2 bytes grows by at most 8, which gives the factor 5.
+    // Removing texts can enlarge a prefix-compressed leaf. A remaining text takes over the bytes that it shared with a
+    // removed one, which adds nothing overall. But its two length fields may each grow from 1 to 5 bytes. So an entry
+    // of at least 2 bytes grows by at most 8, which gives the factor 5.
     const kept = Buffer.allocUnsafe(5 * stored.length);
     let end = 0;
     for (let at = 0, shared = 0; at < stored.length; at = reader.restEnd) {
@@ -255,7 +279,8 @@ export class SortedTexts {
     const size = entryBytes(this.#sharedBefore, end - start);
     this.sharedMax = end - start;
     if (at < leaf.end) {
-      // The next text may share a longer prefix with the new text than with its old predecessor, so it is encoded again.
+      // The next text may share a longer prefix with the new text than with its old predecessor, so it is encoded
+      // again.
       const { shared, restStart, restEnd } = this.#reader;
       const kept = restStart + this.#sharedAt - shared;
       this.#resize(leaf, at, kept, size + headBytes(this.#sharedAt, restEnd - kept));
@@ -266,8 +291,8 @@ export class SortedTexts {
       if (at > 0 && number === this.#leaves.length - 1) this.sharedMax = this.#sharedBefore;
     }
     writeEntry(leaf.bytes, at, this.#sharedBefore, text, start, end);
-    // Detect texts that arrive in ascending order, as keys often do. If the leaf overflows, it is then split at the new text, because splitting in the middle
-    // would leave all leaves half empty.
+    // Detect texts that arrive in ascending order, as keys often do. If the leaf overflows, it is then split at the new
+    // text, because splitting in the middle would leave all leaves half empty.
     const isInOrder = number === this.#addedLeaf && at === this.#addedEnd;
     this.#added.push(copyText(this.#added.clear().reserve(end - start), 0, text, start, end));
     this.#addedLeaf = number;
@@ -283,7 +308,8 @@ export class SortedTexts {
     const { shared, restEnd } = reader;
     this.#addedLeaf = -1;
     if (restEnd < leaf.end) {
-      // Texts are prefix-compressed, so the next text must now store the bytes that it shared only with the deleted text.
+      // Texts are prefix-compressed, so the next text must now store the bytes that it shared only with the deleted
+      // text.
       reader.readHead(leaf.bytes, restEnd);
       const left = Math.min(shared, reader.shared);
       const taken = reader.shared - left;
@@ -304,8 +330,9 @@ export class SortedTexts {
   }
 
   /**
-   * Finds the first stored text that does not sort before `text[start, textEnd)`, and returns whether the two are equal. It leaves that text's location in
-   * `#leaf` and `#at`, and the lengths of its shared prefix and its remaining bytes in `#reader`.
+   * Finds the first stored text that does not sort before `text[start, textEnd)`, and returns whether the two are
+   * equal. It leaves that text's location in `#leaf` and `#at`, and the lengths of its shared prefix and its remaining
+   * bytes in `#reader`.
    */
   #seek(text: Buffer, start: number, textEnd: number): boolean {
     const length = textEnd - start;
@@ -324,10 +351,12 @@ export class SortedTexts {
     }
     let isFound = false;
     for (; at < end; at = reader.restEnd) {
-      // Skip texts without comparing them. The previous text matches the first `matched` bytes of the sought one, and its next byte is lower. A text that
-      // shares more than `matched` bytes with it has that lower byte too, and so also sorts before the sought one. `bytes[at]` is that shared length.
-      while (at < end && bytes[at]! > matched && bytes[at] !== longLength && bytes[at + 1] !== longLength)
+      // Skip texts without comparing them. The previous text matches the first `matched` bytes of the sought one, and
+      // its next byte is lower. A text that shares more than `matched` bytes with it has that lower byte too, and so
+      // also sorts before the sought one. `bytes[at]` is that shared length.
+      while (at < end && bytes[at]! > matched && bytes[at] !== longLength && bytes[at + 1] !== longLength) {
         at += 2 + bytes[at + 1]!;
+      }
       if (at === end) break;
       reader.readHead(bytes, at);
       const { shared, restEnd } = reader;
@@ -348,7 +377,9 @@ export class SortedTexts {
     return isFound;
   }
 
-  /** Resizes the leaf's range `[start, end)` to `size` bytes, and shifts the bytes after it. The caller fills the range. */
+  /**
+   * Resizes the leaf's range `[start, end)` to `size` bytes, and shifts the bytes after it. The caller fills the range.
+   */
   #resize(leaf: Leaf, start: number, end: number, size: number): void {
     const newEnd = leaf.end + size - (end - start);
     if (newEnd > leaf.bytes.length) this.#reallocate(leaf, newEnd);
@@ -369,12 +400,14 @@ export class SortedTexts {
     const reader = this.#reader;
     reader.readHead(leaf.bytes, 0);
     let at = reader.restEnd;
-    // Do not split a leaf (a block of prefix-compressed texts) that is large only because of its first text. The other texts may be small only because they
-    // share a long prefix with that text. A new leaf would have to store that prefix in full, and be just as large.
+    // Do not split a leaf (a block of prefix-compressed texts) that is large only because of its first text. The other
+    // texts may be small only because they share a long prefix with that text. A new leaf would have to store that
+    // prefix in full, and be just as large.
     if (leaf.end - at <= this.#leafBytes / 4) return;
     const wanted = Math.max(atLeast, (at + leaf.end) >>> 1);
-    for (reader.readHead(leaf.bytes, at); reader.restEnd <= wanted; reader.readHead(leaf.bytes, at))
+    for (reader.readHead(leaf.bytes, at); reader.restEnd <= wanted; reader.readHead(leaf.bytes, at)) {
       at = reader.restEnd;
+    }
     const tail = this.#tailOf(leaf, at);
     this.#insertLeaf(number + 1, reader.text.toString('latin1', 0, reader.shared + 1), tail, this.#leafBytes);
     leaf.end = at;

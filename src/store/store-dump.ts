@@ -16,16 +16,23 @@ export const slotBytes = 8;
 /** This many bytes of each entry are loaded into the processor's cache in advance. */
 const touchedBytes = 192;
 const cacheLineBytes = 64;
-/** A dump renumbers the ids if more than this many, and more than half of all, are free. Each free id takes 8 bytes of memory. */
+/**
+ * A dump renumbers the ids if more than this many, and more than half of all, are free. Each free id takes 8 bytes of
+ * memory.
+ */
 const freeIdsMax = 1_000_000;
 
-/** The limit of slots in a segment. `hash * slotsMax + slot` combines a hash and a slot number into one number, which sorts by hash. */
+/**
+ * The limit of slots in a segment. `hash * slotsMax + slot` combines a hash and a slot number into one number, which
+ * sorts by hash.
+ */
 const slotsMax = 2 ** 21;
 
 /**
  * A block of entries for a snapshot. It consists of two buffers:
  * - `entries` has the entries, sorted by key hash, in the same layout as in the store's memory.
- * - `slots` has two little-endian 32-bit numbers for each entry: its key hash, and its byte offset in `entries` divided by 8.
+ * - `slots` has two little-endian 32-bit numbers for each entry: its key hash, and its byte offset in `entries` divided
+ *   by 8.
  */
 export class EntryBlock {
   count = 0;
@@ -42,14 +49,17 @@ export class EntryBlock {
   }
 
   /**
-   * The part of this snapshot block that lists each entry's key hash and start, in 8 bytes per entry. The buffer is valid until the block is passed to
-   * `StoreDump.reuse`.
+   * The part of this snapshot block that lists each entry's key hash and start, in 8 bytes per entry. The buffer is
+   * valid until the block is passed to `StoreDump.reuse`.
    */
   get slots(): Buffer {
     return this.#slots.subarray(0, this.count * slotBytes);
   }
 
-  /** The part of this snapshot block that holds the entries themselves. The buffer is valid until the block is passed to `StoreDump.reuse`. */
+  /**
+   * The part of this snapshot block that holds the entries themselves. The buffer is valid until the block is passed to
+   * `StoreDump.reuse`.
+   */
   get entries(): Buffer {
     return this.#chunk.bytes.subarray(0, this.#chunk.end);
   }
@@ -58,7 +68,9 @@ export class EntryBlock {
     return this.count === 0 || (this.count < blockEntriesMax && this.#chunk.end + bytes <= this.#chunk.capacity);
   }
 
-  /** Copies the entry at `position` of its chunk into the block. The copy gets the `id`, or keeps its own if `id` is -1. */
+  /**
+   * Copies the entry at `position` of its chunk into the block. The copy gets the `id`, or keeps its own if `id` is -1.
+   */
   add(hash: number, entry: EntryCursor, position: number, id: number): void {
     if (entry.bytes > this.#chunk.capacity) this.#chunk = new Chunk(new ArrayBuffer(entry.bytes));
     const chunk = this.#chunk;
@@ -88,13 +100,13 @@ export class EntryBlock {
 /**
  * A pass over all entries of a store, in steps, while the store goes on changing.
  *
- * It goes through the hashes from 0 to 2^32. Each step takes the keys in a range of hashes as they are at that moment. Keys never change their
- * hash, so each is visited once even if its entry moves or its segment splits. The result is not the store at one moment: changes behind the
- * current hash are missing, changes ahead of it are included. Reading the log again from where it was before the first step fixes that, because the
- * store keeps the higher offset.
+ * It goes through the hashes from 0 to 2^32. Each step takes the keys in a range of hashes as they are at that moment.
+ * Keys never change their hash, so each is visited once even if its entry moves or its segment splits. The result is
+ * not the store at one moment: changes behind the current hash are missing, changes ahead of it are included. Reading
+ * the log again from where it was before the first step fixes that, because the store keeps the higher offset.
  *
- * If the store's keys are in order, entries keep their ids, and the order of the keys is written after them. Otherwise they get new ids, without
- * gaps.
+ * If the store's keys are in order, entries keep their ids, and the order of the keys is written after them. Otherwise
+ * they get new ids, without gaps.
  */
 export class StoreDump {
   /** Counts the beaten copies among the entries taken so far. */
@@ -104,8 +116,8 @@ export class StoreDump {
   readonly #entries: Entries;
   readonly #table: KeyTable;
   /**
-   * The store's ordered index, which the dump saves as a list of row ids in key order. It is undefined if the dump gives the rows new ids, because the index
-   * lists the old ones.
+   * The store's ordered index, which the dump saves as a list of row ids in key order. It is undefined if the dump
+   * gives the rows new ids, because the index lists the old ones.
    */
   readonly #index: OrderedIndex | undefined;
   readonly #blockBytes: number;
@@ -115,7 +127,10 @@ export class StoreDump {
   #order = new Float64Array(0);
   #nextHash = 0;
   #taken = 0;
-  /** The method `#touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot remove those reads. */
+  /**
+   * The method `#touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot
+   * remove those reads.
+   */
   readonly #touched = new Uint32Array(1);
 
   constructor(entries: Entries, table: KeyTable, index: OrderedIndex | undefined, drops: Drops) {
@@ -140,36 +155,41 @@ export class StoreDump {
   }
 
   /**
-   * The sections to write into the snapshot after all entries. The only such section here is the sorted order of the keys, and it is left out if the dump
-   * renumbers the ids.
+   * The sections to write into the snapshot after all entries. The only such section here is the sorted order of the
+   * keys, and it is left out if the dump renumbers the ids.
    */
   get parts(): readonly DumpPart[] {
     return this.#index === undefined ? [] : [{ ...keyOrderName, pieces: keyOrderPieces(this.#index, this.#entries) }];
   }
 
   /**
-   * Ends the dump. While a dump that saves row ids is open, the store does not reuse the ids of dropped keys. Call this exactly once, whether the dump is
-   * complete or not.
+   * Ends the dump. While a dump that saves row ids is open, the store does not reuse the ids of dropped keys. Call this
+   * exactly once, whether the dump is complete or not.
    */
   close(): void {
     if (this.#index !== undefined) this.#entries.idHolders -= 1;
   }
 
-  /** Copies the next range of keys into blocks, and returns the blocks that are full. The last step also returns the partly filled block. */
+  /**
+   * Copies the next range of keys into blocks, and returns the blocks that are full. The last step also returns the
+   * partly filled block.
+   */
   step(): readonly EntryBlock[] {
     if (this.isDone) return [];
     const { arena, hasIds } = this.#entries;
     const renumbers = hasIds && this.#index === undefined;
     const { slots, end } = this.#table.segmentAt(this.#nextHash);
     const complete: EntryBlock[] = [];
-    let [taken, bytes, lastPair] = [0, 0, -1];
+    let taken = 0;
+    let bytes = 0;
+    let lastPair = -1;
     const order = this.#inOrder(slots);
     this.#touch(order, slots);
     for (const code of order) {
       const hash = Math.floor(code / slotsMax);
       const pair = hash - (hash % 2);
-      // A step must not end between the copies of one key, because the winning and a beaten copy may swap before the next step. The hashes of a key's copies
-      // differ only in the last bit, so they have the same `pair`.
+      // A step must not end between the copies of one key, because the winning and a beaten copy may swap before the
+      // next step. The hashes of a key's copies differ only in the last bit, so they have the same `pair`.
       if (pair !== lastPair && (taken >= entriesPerStep || bytes >= this.#blockBytes)) {
         this.#nextHash = pair;
         return complete;
@@ -200,8 +220,8 @@ export class StoreDump {
   }
 
   /**
-   * Prefetches the start of each entry of this step into the processor's cache. The reads are independent, so their cache misses overlap. That saves
-   * two fifths of the time of a dump.
+   * Prefetches the start of each entry of this step into the processor's cache. The reads are independent, so their
+   * cache misses overlap. That saves two fifths of the time of a dump.
    */
   #touch(order: Float64Array, slots: Int32Array): void {
     const { arena } = this.#entries;
@@ -217,8 +237,8 @@ export class StoreDump {
   }
 
   /**
-   * Lists the occupied slots of one segment of the hash table, sorted by hash. It leaves out slots whose entries are already in the dump. Each item packs the
-   * hash and the slot's index into one number, `hash * slotsMax + slot`.
+   * Lists the occupied slots of one segment of the hash table, sorted by hash. It leaves out slots whose entries are
+   * already in the dump. Each item packs the hash and the slot's index into one number, `hash * slotsMax + slot`.
    */
   #inOrder(slots: Int32Array): Float64Array {
     const slotCount = slots.length / 2;

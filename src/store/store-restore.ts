@@ -8,8 +8,8 @@ import type { KeyTable } from './key-table.ts';
 import { slotBytes } from './store-dump.ts';
 
 /**
- * A restore fails if more keys than this share a hash. Random hashes never collide this often. In a damaged file they might, and each entry would
- * then cost a search through all the others.
+ * A restore fails if more keys than this share a hash. Random hashes never collide this often. In a damaged file they
+ * might, and each entry would then cost a search through all the others.
  */
 const keysOfHashMax = 1_024;
 const idsPerStep = 131_072;
@@ -25,8 +25,8 @@ export interface DumpTotals {
   readonly keyBytes: number;
   readonly valueBytes: number;
   /**
-   * All row ids in the snapshot are below this. It is undefined if the store has no row ids. It is also undefined if the snapshot simply numbers its entries 0,
-   * 1, 2 and so on, in the order of the file.
+   * All row ids in the snapshot are below this. It is undefined if the store has no row ids. It is also undefined if
+   * the snapshot simply numbers its entries 0, 1, 2 and so on, in the order of the file.
    */
   readonly idEnd?: number | undefined;
 }
@@ -48,8 +48,8 @@ export class StoreRestore {
   readonly #presizing: Generator<void, void>;
   readonly #onFinish: () => void;
   /**
-   * The restore rejects a snapshot as damaged if more stored records than this have the same key hash. The limit is raised by the number of beaten copies,
-   * because all beaten copies of one key share a hash.
+   * The restore rejects a snapshot as damaged if more stored records than this have the same key hash. The limit is
+   * raised by the number of beaten copies, because all beaten copies of one key share a hash.
    */
   readonly #entriesOfHashMax: number;
   readonly #idEnd: number | undefined;
@@ -69,7 +69,10 @@ export class StoreRestore {
     this.#winners = new IdSet(this.#idEnd);
   }
 
-  /** Does one step of allocating the id table and the hash table. Call it until it returns true, before adding the first block. */
+  /**
+   * Does one step of allocating the id table and the hash table. Call it until it returns true, before adding the first
+   * block.
+   */
   prepare(): boolean {
     const entries = this.#entries;
     if (entries.idEnd >= (this.#idEnd ?? 0)) return this.#presizing.next().done === true;
@@ -78,8 +81,9 @@ export class StoreRestore {
   }
 
   /**
-   * Reserves memory in the store for one block of the snapshot, which has `count` entries in `entryBytes` bytes. Returns undefined if that size is misaligned,
-   * or if the block has several entries and is larger than one of the store's chunks.
+   * Reserves memory in the store for one block of the snapshot, which has `count` entries in `entryBytes` bytes.
+   * Returns undefined if that size is misaligned, or if the block has several entries and is larger than one of the
+   * store's chunks.
    */
   reserve(count: number, entryBytes: number): BlockPlace | undefined {
     const { arena } = this.#entries;
@@ -90,8 +94,9 @@ export class StoreRestore {
   }
 
   /**
-   * Adds the entries of one snapshot block to the hash table. The caller must already have read them into the memory that `reserve` returned. `slots` is the
-   * block's saved list of each entry's key hash and start. Returns false if that list or an entry's id is invalid.
+   * Adds the entries of one snapshot block to the hash table. The caller must already have read them into the memory
+   * that `reserve` returned. `slots` is the block's saved list of each entry's key hash and start. Returns false if
+   * that list or an entry's id is invalid.
    */
   add({ reference, bytes }: BlockPlace, slots: Buffer): boolean {
     const isNumbered = this.#entries.hasIds && this.#idEnd === undefined;
@@ -105,15 +110,16 @@ export class StoreRestore {
       if (!this.#isNextHash(view.getUint32(at, true))) return false;
       this.#table.add(view.getInt32(at, true), reference + granule);
       this.#expiries.add(reference + granule, readExpiry(bytes, granule * granuleBytes, this.#entries.hasIds));
-      // The dump has numbered its entries from 0, in order. `addId` counts in the same way, so it gives each entry the id that it has in the dump.
+      // The dump has numbered its entries from 0, in order. `addId` counts in the same way, so it gives each entry the
+      // id that it has in the dump.
       if (isNumbered) this.#entries.addId(reference + granule, true);
     }
     return this.#idEnd === undefined || this.#addIds(reference, bytes, view, this.#idEnd);
   }
 
   /**
-   * Registers the ids of a block, and returns false if one is invalid. Each id causes a cache miss, so this is a separate loop in which the misses
-   * can overlap.
+   * Registers the ids of a block, and returns false if one is invalid. Each id causes a cache miss, so this is a
+   * separate loop in which the misses can overlap.
    */
   #addIds(reference: number, bytes: Buffer, slots: DataView, idEnd: number): boolean {
     for (let at = 0; at < slots.byteLength; at += slotBytes) {

@@ -24,26 +24,29 @@ export interface Store {
   get(key: Buffer, nowMs: number): StoredValue | undefined;
 
   /**
-   * Returns the key's value. If the key was deleted or has expired, it returns the partition of the key's winning record instead. Returns undefined only
-   * for an unknown key.
+   * Returns the key's value. If the key was deleted or has expired, it returns the partition of the key's winning
+   * record instead. Returns undefined only for an unknown key.
    */
   look(key: Buffer, nowMs: number): StoredValue | number | undefined;
 
   /**
-   * Finds the value without copying it. The result is only valid until the next call of the store. Returns undefined if the key has no value;
-   * `look` tells why. It calls `nowMs` only if the value may expire.
+   * Finds the value without copying it. The result is only valid until the next call of the store. Returns undefined if
+   * the key has no value; `look` tells why. It calls `nowMs` only if the value may expire.
    */
   view(key: Buffer, nowMs: () => number): ValueView | undefined;
 
   /** Returns the last record of the key in each partition, the winning copy first. */
   copies(key: Buffer, nowMs: number, withValues?: boolean): readonly KeyCopy[];
 
-  /** Returns up to `count` arbitrary keys, in roughly the order of their hashes. Each comes with the partition of its winning copy. */
+  /**
+   * Returns up to `count` arbitrary keys, in roughly the order of their hashes. Each comes with the partition of its
+   * winning copy.
+   */
   sample(count: number): readonly { readonly key: Buffer; readonly partition: number }[];
 
   /**
-   * Does one step of a walk through the keys. Returns the unsigned hashes of up to a few thousand keys, and the `end` at which the next step
-   * starts. The walk goes from 0 to 2^32, and meets every key that exists throughout.
+   * Does one step of a walk through the keys. Returns the unsigned hashes of up to a few thousand keys, and the `end`
+   * at which the next step starts. The walk goes from 0 to 2^32, and meets every key that exists throughout.
    */
   hashesFrom(start: number): { readonly hashes: readonly number[]; readonly end: number };
 
@@ -56,14 +59,15 @@ export interface Store {
   readonly expiries: Pick<ExpiryTimes, 'nextMs' | 'report'>;
 
   /**
-   * Decides which tombstones and expired values `sweep` may drop. It is set if the store has only some partitions (`SHARD`). Another node may then hold an
-   * older value of the same key in another partition. Dropping the tombstone here would make that older value count again.
+   * Decides which tombstones and expired values `sweep` may drop. It is set if the store has only some partitions
+   * (`SHARD`). Another node may then hold an older value of the same key in another partition. Dropping the tombstone
+   * here would make that older value count again.
    */
   guard?: DropGuard | undefined;
 
   /**
-   * Lets queries read rows by row id, a small integer that the store assigns to each key. Only a store that keeps its keys sorted assigns such ids, so other
-   * stores lack this member.
+   * Lets queries read rows by row id, a small integer that the store assigns to each key. Only a store that keeps its
+   * keys sorted assigns such ids, so other stores lack this member.
    */
   readonly rows?: Rows | undefined;
 
@@ -71,22 +75,26 @@ export interface Store {
   hashOf(buffer: Buffer, keyStart: number, keyEnd: number): number;
 
   /**
-   * Prefetches the hash table's slots for the first `count` hashes into the processor's cache, ahead of `put` and `delete`. The cache misses overlap,
-   * which saves a fifth of the time of a replay.
+   * Prefetches the hash table's slots for the first `count` hashes into the processor's cache, ahead of `put` and
+   * `delete`. The cache misses overlap, which saves a fifth of the time of a replay.
    */
   touch(hashes: Int32Array, count: number): void;
 
   /** Stores a record's value, copying the key and the value out of its buffer. Returns whether anything changed. */
   put(record: RecordView): boolean;
 
-  /** Deletes a key by storing a tombstone, which `sweep` keeps for `tombstoneRetentionMs` from `nowMs`. Returns whether anything changed. */
+  /**
+   * Deletes a key by storing a tombstone, which `sweep` keeps for `tombstoneRetentionMs` from `nowMs`. Returns whether
+   * anything changed.
+   */
   delete(record: RecordView, nowMs: number): boolean;
 
   /**
-   * Checks up to `entriesMax` entries, continuing where the last call ended, and drops old tombstones and expired values. It keeps an entry whose
-   * timestamp is after `nowMs`. It also keeps one if dropping it would revive an older copy in another partition. Returns true at the end of the
-   * store, and the next call then starts over. Dropping an entry takes a few microseconds. With `expired`, expired values are reported and kept for a
-   * while, so that a node can write tombstones for them.
+   * Checks up to `entriesMax` entries, continuing where the last call ended, and drops old tombstones and expired
+   * values. It keeps an entry whose timestamp is after `nowMs`. It also keeps one if dropping it would revive an older
+   * copy in another partition. Returns true at the end of the store, and the next call then starts over. Dropping an
+   * entry takes a few microseconds. With `expired`, expired values are reported and kept for a while, so that a node
+   * can write tombstones for them.
    */
   sweep(nowMs: number, entriesMax: number, expired?: ExpiredValues): boolean;
 
@@ -96,12 +104,14 @@ export interface Store {
    */
   forget(forgetting: Forgetting): boolean;
 
-  /** Returns whether the key `bytes[start, end)` of any entry passes the test. It may walk the whole store in one step. */
+  /**
+   * Returns whether the key `bytes[start, end)` of any entry passes the test. It may walk the whole store in one step.
+   */
   hasKeyThat(test: (bytes: Buffer, start: number, end: number) => boolean): boolean;
 
   /**
-   * Drops every copy whose offset is below the start of its partition, in steps of a few milliseconds. The store may change between steps, but must
-   * not be cleared. `dropped` is called for each copy, and must not change the store.
+   * Drops every copy whose offset is below the start of its partition, in steps of a few milliseconds. The store may
+   * change between steps, but must not be cleared. `dropped` is called for each copy, and must not change the store.
    */
   dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void>;
 
@@ -120,8 +130,9 @@ export interface Store {
   readonly keepsOrder: boolean;
 
   /**
-   * Does about a millisecond of sorting the keys. Returns true once they are sorted, or if the store keeps no order. Call it only after the topic has
-   * been read, because each key that is added later costs a search. Sweeps drop nothing while the sort is under way. `clear` discards the order.
+   * Does about a millisecond of sorting the keys. Returns true once they are sorted, or if the store keeps no order.
+   * Call it only after the topic has been read, because each key that is added later costs a search. Sweeps drop
+   * nothing while the sort is under way. `clear` discards the order.
    */
   buildIndex(): boolean;
 
@@ -142,14 +153,15 @@ export interface Store {
   state(key: Buffer, nowMs: number): KeyState | undefined;
 
   /**
-   * Returns a page of the keys in `range` that have changed since the positions `since`, including keys that no longer have a value. A key has changed
-   * if any of its copies is at or after the position of its partition. Without `since`, it returns the keys that have a value.
+   * Returns a page of the keys in `range` that have changed since the positions `since`, including keys that no longer
+   * have a value. A key has changed if any of its copies is at or after the position of its partition. Without `since`,
+   * it returns the keys that have a value.
    */
   changes(range: KeyRange, since: readonly number[] | undefined, nowMs: number): ChangedKeys;
 
   /**
-   * For each partition, the offset after the highest one that the store has dropped. If `changes` is given a lower position, it may
-   * miss some keys.
+   * For each partition, the offset after the highest one that the store has dropped. If `changes` is given a lower
+   * position, it may miss some keys.
    */
   readonly droppedTo: readonly number[];
 
@@ -158,44 +170,50 @@ export interface Store {
   readonly memory: StoreMemory;
 
   /**
-   * Lets another thread read the store with a `SharedReader`. `news` is a `MessagePort` to that thread, on which the store reports the shared memory that it
-   * allocates and frees. A store that cannot be shared lacks this method.
+   * Lets another thread read the store with a `SharedReader`. `news` is a `MessagePort` to that thread, on which the
+   * store reports the shared memory that it allocates and frees. A store that cannot be shared lacks this method.
    */
   attach?(news: NewsPort): Omit<SharedStore, 'news'>;
 }
 
 /**
- * Is called for each copy that the store drops. `isIdle` is true if the drop does not change the key, because the copy is a
- * tombstone and the key's only copy.
+ * Is called for each copy that the store drops. `isIdle` is true if the drop does not change the key, because the copy
+ * is a tombstone and the key's only copy.
  */
 export type Dropped = (key: Buffer, record: StoredValue, isIdle: boolean) => void;
 
 export interface HashedKey {
   readonly key: Buffer;
   readonly copy: KeyCopy;
-  /** The number by which `Store.rows` finds this key. It is meaningless if the store does not keep its keys in order. */
+  /**
+   * The number by which `Store.rows` finds this key. It is meaningless if the store does not keep its keys in order.
+   */
   readonly id: number;
 }
 
 /**
- * A tombstone or an expired value, with its key, that the store wants to drop. With SHARD, a `DropGuard` must first check that it hides no older value in a
- * partition that another node keeps.
+ * A tombstone or an expired value, with its key, that the store wants to drop. With SHARD, a `DropGuard` must first
+ * check that it hides no older value in a partition that another node keeps.
  */
 export interface DeadCopy extends Copy {
   readonly key: Buffer;
 }
 
 /**
- * Decides whether a store that has only some partitions (SHARD) may drop a tombstone or an expired value. The same key may have an older value in a partition
- * that another node keeps. That value is hidden by the newer record here, and would count again once that record is dropped.
+ * Decides whether a store that has only some partitions (SHARD) may drop a tombstone or an expired value. The same key
+ * may have an older value in a partition that another node keeps. That value is hidden by the newer record here, and
+ * would count again once that record is dropped.
  */
 export interface DropGuard {
   /**
-   * Proposes a tombstone or an expired value for dropping. If it turns out to hide no older value at another node, a later `take` returns it. `entry` is only
-   * valid during the call.
+   * Proposes a tombstone or an expired value for dropping. If it turns out to hide no older value at another node, a
+   * later `take` returns it. `entry` is only valid during the call.
    */
   offer(entry: Copy & { copyKey(): Buffer }): void;
-  /** Removes and returns up to `count` of the tombstones and expired values that were passed to `offer`, and that the store may now drop. */
+  /**
+   * Removes and returns up to `count` of the tombstones and expired values that were passed to `offer`, and that the
+   * store may now drop.
+   */
   take(count: number): readonly DeadCopy[];
   cleared(): void;
 }
@@ -204,13 +222,16 @@ export interface DropGuard {
 export interface ExpiredValues {
   readonly nowMs: number;
   /**
-   * An expired value normally stays in the store until a node has written a tombstone for it. A value that expired before this time has waited too long, so the
-   * sweep drops it without a tombstone.
+   * An expired value normally stays in the store until a node has written a tombstone for it. A value that expired
+   * before this time has waited too long, so the sweep drops it without a tombstone.
    */
   readonly givenUpMs: number;
   /** Called for each value that will expire later. */
   pending?(expiresAtMs: number): void;
-  /** Called for each key whose last record is the tombstone of an expired value. The buffer is only valid during the call. */
+  /**
+   * Called for each key whose last record is the tombstone of an expired value. The buffer is only valid during the
+   * call.
+   */
   readonly ended?: ((key: Buffer) => void) | undefined;
   found(
     key: Buffer,
@@ -231,8 +252,8 @@ export interface KeyRange {
   /** The most values that a page may have. It is at least 1. */
   readonly limit: number;
   /**
-   * Orders the keys by their decoded values, and takes `from` and `to` as keys in text form. The table layer above the store shares this type, and implements
-   * this option. The store itself ignores it.
+   * Orders the keys by their decoded values, and takes `from` and `to` as keys in text form. The table layer above the
+   * store shares this type, and implements this option. The store itself ignores it.
    */
   readonly byValue?: boolean | undefined;
   /** If this is true, the page has empty values. */

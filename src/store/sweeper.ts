@@ -20,7 +20,10 @@ interface Swept {
 
 const empty = Buffer.alloc(0);
 
-/** Walks through a store in steps, reports expired values, and drops the tombstones and expired values that are no longer needed. */
+/**
+ * Walks through a store in steps, reports expired values, and drops the tombstones and expired values that are no
+ * longer needed.
+ */
 export class Sweeper {
   readonly #entries: Entries;
   readonly #store: Swept;
@@ -52,8 +55,9 @@ export class Sweeper {
     for (let looked = 0; looked < entriesMax; looked += 1) {
       if (!this.#walk.step()) return true;
       const { partition, offset, isTombstone, isBeaten, droppableAtMs: expiresAtMs } = entry;
-      if (isTombstone && !isBeaten && entry.hasContentType)
+      if (isTombstone && !isBeaten && entry.hasContentType) {
         expired?.ended?.(entry.chunk.bytes.subarray(entry.keyStart, entry.keyEnd));
+      }
       if (expired !== undefined && !isTombstone && !isBeaten && expiresAtMs !== Number.POSITIVE_INFINITY) {
         const { chunk, keyStart, keyEnd } = entry;
         const isDue = expiresAtMs <= expired.nowMs;
@@ -70,7 +74,9 @@ export class Sweeper {
     return false;
   }
 
-  /** Drops tombstones before their time, and notes that in `drops`. Returns true if it has reached the end of the store. */
+  /**
+   * Drops tombstones before their time, and notes that in `drops`. Returns true if it has reached the end of the store.
+   */
   forgetSome({ before, nowMs, entriesMax, countMax, isNeeded }: Forgetting, drops: Drops): boolean {
     const walk = this.#forgettingWalk;
     for (let looked = 0, count = 0; looked < entriesMax && count < countMax; looked += 1) {
@@ -91,15 +97,17 @@ export class Sweeper {
    * - Dropping it would revive an older copy of the key in another partition.
    * - Its timestamp is in the future, so it would still beat a new record of the key in another partition.
    *
-   * In the last case, a freshly started node may read the entry from Kafka and let it win. This node must keep the entry to reach the same result.
+   * In the last case, a freshly started node may read the entry from Kafka and let it win. This node must keep the
+   * entry to reach the same result.
    */
   #isNeeded({ chunk, keyStart, keyEnd, timestampMs, isTombstone, isBeaten }: EntryCursor, nowMs: number): boolean {
     if (rankMs(timestampMs) > nowMs) return true;
     if (
       !isBeaten &&
       this.#store.listeners.with.needs.some((each) => each.needs(chunk.bytes.subarray(keyStart, keyEnd)))
-    )
+    ) {
       return true;
+    }
     if (!this.#store.hasSplitKeys() || (isTombstone && isBeaten)) return false;
     const copies = this.#store.copiesOf(chunk.bytes, keyStart, keyEnd);
     return copies.some((reference) => this.#entries.read(reference).isLive(nowMs));

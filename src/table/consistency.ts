@@ -24,8 +24,8 @@ export class Deadline {
 }
 
 /**
- * Returns the timeout for one wait of a request: the time left until the deadline. A request without a deadline waits only once, and gets all of
- * `readTimeoutMs`.
+ * Returns the timeout for one wait of a request: the time left until the deadline. A request without a deadline waits
+ * only once, and gets all of `readTimeoutMs`.
  */
 export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number): number {
   return Math.max(0, deadline?.leftMs ?? readTimeoutMs);
@@ -38,7 +38,8 @@ export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number):
  * - `session`: the read is at least as new as the positions that the client has seen.
  * - `linearizable`: the read includes everything that was in the topic when the request came.
  *
- * Every wait of the read ends at `deadline`. `signal` stops a running query when the client has left. If `deadline` is given, its own signal is used instead.
+ * Every wait of the read ends at `deadline`. `signal` stops a running query when the client has left. If `deadline` is
+ * given, its own signal is used instead.
  */
 export type Consistency = (
   | { readonly level: 'local' }
@@ -48,7 +49,10 @@ export type Consistency = (
 
 export type Timed = Consistency & { readonly deadline: Deadline };
 
-/** Returns the consistency with a deadline, and creates one if it has none. Requests that wait more than once use this to share one time limit. */
+/**
+ * Returns the consistency with a deadline, and creates one if it has none. Requests that wait more than once use this
+ * to share one time limit.
+ */
 export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
   if (asked.deadline !== undefined) return asked as Timed;
   const deadline = new Deadline(limit.clock, limit.readTimeoutMs, asked.signal);

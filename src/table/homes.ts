@@ -17,14 +17,23 @@ export interface Partitioning {
 }
 
 const names = Object.keys(partitioners) as PartitionerName[];
-/** Limits the number of sampled keys multiplied by the number of partitions, so that checking a sample takes one or two milliseconds. */
+/**
+ * Limits the number of sampled keys multiplied by the number of partitions, so that checking a sample takes one or two
+ * milliseconds.
+ */
 const sampleMax = 200_000;
 const sampleKeysMin = 100;
 const sampleKeysMax = 1_000;
-/** To be chosen over murmur2, a partitioner must fit more keys than murmur2 by this fraction of the sample. Every partitioner fits some keys by chance. */
+/**
+ * To be chosen over murmur2, a partitioner must fit more keys than murmur2 by this fraction of the sample. Every
+ * partitioner fits some keys by chance.
+ */
 const leadMin = 0.05;
 
-/** Computes the home of each key: the partition that this node writes the key to. Other producers may write the key to any partition. */
+/**
+ * Computes the home of each key: the partition that this node writes the key to. Other producers may write the key to
+ * any partition.
+ */
 export class Homes {
   readonly records = new OldRecords();
   /** Returns the agreement that is stored in the side topic, or undefined if there is none. */
@@ -51,7 +60,9 @@ export class Homes {
     this.#store = store;
   }
 
-  /** Returns the partitioner and partition count that all nodes have agreed on, or undefined before the first operation. */
+  /**
+   * Returns the partitioner and partition count that all nodes have agreed on, or undefined before the first operation.
+   */
   get agreed(): AgreedHomes | undefined {
     return this.records.homes ?? this.agreedInSide();
   }
@@ -83,8 +94,8 @@ export class Homes {
   }
 
   /**
-   * Returns whether a key can only be in its home.
-   * That holds if the user has named the partitioner, and so promised that all producers use it, and if no record has shown otherwise.
+   * Returns whether a key can only be in its home. That holds if the user has named the partitioner, and so promised
+   * that all producers use it, and if no record has shown otherwise.
    */
   areKept(partitions: number): boolean {
     // Nodes write a new row to the home of its agreed spelling, which need not be the home of its bytes.
@@ -94,16 +105,17 @@ export class Homes {
   /** Returns whether a key can only be in its home, or in the home of its agreed spelling. */
   isFollowed(partitions: number): boolean {
     const { agreed } = this;
-    // After a rehome, report that keys may be outside their homes. A key may still be in its former home, of which this node may not have read all records yet.
-    // Only a rehome sets the agreement's `markers` field, so that field shows whether one has happened.
+    // After a rehome, report that keys may be outside their homes. A key may still be in its former home, of which this
+    // node may not have read all records yet. Only a rehome sets the agreement's `markers` field, so that field shows
+    // whether one has happened.
     if (this.agreedInSide()?.markers !== undefined) return false;
     const isOther = agreed !== undefined && (agreed.partitioner !== this.#chosen || agreed.partitions !== partitions);
     return this.#chosen !== undefined && !isOther && (this.#keptPartitionCount ?? partitions) === partitions;
   }
 
   /**
-   * Returns whether the node is still checking that every record lies in its key's home. If so, the caller must report each record's key and partition to
-   * `applied`. Call this before applying records, with the topic's partition count.
+   * Returns whether the node is still checking that every record lies in its key's home. If so, the caller must report
+   * each record's key and partition to `applied`. Call this before applying records, with the topic's partition count.
    */
   watches(partitions: number): boolean {
     if (this.#chosen === undefined || this.#keptPartitionCount === 0) return false;
@@ -113,29 +125,30 @@ export class Homes {
   }
 
   applied(key: Buffer, partition: number): void {
-    if (this.#keptPartitionCount && partitioners[this.#chosen!](key, this.#keptPartitionCount) !== partition)
+    if (this.#keptPartitionCount && partitioners[this.#chosen!](key, this.#keptPartitionCount) !== partition) {
       this.#keptPartitionCount = 0;
+    }
   }
 
   /**
-   * Returns the partitioner that the user has named, if all records so far are known to follow it (see `areKept`). Otherwise returns `auto`. Snapshots save
-   * this value.
+   * Returns the partitioner that the user has named, if all records so far are known to follow it (see `areKept`).
+   * Otherwise returns `auto`. Snapshots save this value.
    */
   keptBy(partitions: number): PartitionerChoice {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';
   }
 
   /**
-   * Restores from a snapshot whether all records so far lie in their keys' homes. `keptBy` is the partitioner that all of the snapshot's records followed, or
-   * `auto` if none is known.
+   * Restores from a snapshot whether all records so far lie in their keys' homes. `keptBy` is the partitioner that all
+   * of the snapshot's records followed, or `auto` if none is known.
    */
   resumed(keptBy: string, partitions: number): void {
     this.#keptPartitionCount = keptBy === this.#chosen ? partitions : 0;
   }
 
   /**
-   * Forgets what was learned from the topic's records: the agreement in old records, and whether all keys lie in their homes. Call this when the table's memory
-   * has been cleared.
+   * Forgets what was learned from the topic's records: the agreement in old records, and whether all keys lie in their
+   * homes. Call this when the table's memory has been cleared.
    */
   clear(): void {
     this.records.clear();
@@ -143,8 +156,8 @@ export class Homes {
   }
 
   /**
-   * Returns the partitioner that this node writes with, and how well each known partitioner fits the stored keys. Returns undefined for fewer than two
-   * partitions.
+   * Returns the partitioner that this node writes with, and how well each known partitioner fits the stored keys.
+   * Returns undefined for fewer than two partitions.
    */
   partitioning(partitions: number): Partitioning | undefined {
     if (partitions < 2) return undefined;
@@ -154,7 +167,10 @@ export class Homes {
     return { partitioner, isAgreed, fits: this.#fits, splitKeys: this.#store.size.splitKeys };
   }
 
-  /** Returns the partitioner that fits the keys best. It takes a new sample whenever the number of keys has doubled or halved. */
+  /**
+   * Returns the partitioner that fits the keys best. It takes a new sample whenever the number of keys has doubled or
+   * halved.
+   */
   #fitting(partitions: number): PartitionerName {
     const { values, tombstones } = this.#store.size;
     const keys = values + tombstones;
@@ -171,7 +187,8 @@ export class Homes {
     const fits = names.map((name) => {
       // A partitioner returns `hash % partitions`, so passing 2^32 partitions yields the whole hash.
       const hashes = sample.map(({ key }) => partitioners[name](key, 2 ** 32));
-      // Tries each smaller partition count too. Keys do not move when partitions are added, so they may have been written under an earlier count.
+      // Tries each smaller partition count too. Keys do not move when partitions are added, so they may have been
+      // written under an earlier count.
       let best = 0;
       for (let before = partitions; before > 0; before -= 1) {
         let fitting = 0;

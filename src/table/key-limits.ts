@@ -17,8 +17,10 @@ export function takesEmptyKey(format: KeyRules): boolean {
 
 /** Throws if the key is too long, or if it is empty and the table's format has no such key. */
 export function checkKey({ length }: Buffer, format: KeyRules): void {
-  if (length === 0 && !takesEmptyKey(format))
+  if (length === 0 && !takesEmptyKey(format)) {
     throw new BitacoraError('key_empty', 'A key must have at least one byte.');
-  if (length > keyBytesMax)
+  }
+  if (length > keyBytesMax) {
     throw new BitacoraError('key_too_long', `The key has ${length} bytes; up to ${keyBytesMax} are allowed.`);
+  }
 }

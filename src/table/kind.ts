@@ -7,21 +7,29 @@ import { BitacoraError } from '../runtime/errors.ts';
 import { View } from './view.ts';
 
 /**
- * Decodes each record as the table applies it, to decide what to store. The stored rows then depend on the schemas that were used. If the registry changes one
- * of those schemas, the table must be rebuilt.
+ * Decodes each record as the table applies it, to decide what to store. The stored rows then depend on the schemas that
+ * were used. If the registry changes one of those schemas, the table must be rebuilt.
  */
 export interface Decoding {
   readonly format: Format;
-  /** Describes the records that a schema change may affect. The text completes the log line "the registry has another schema for some ...". */
+  /**
+   * Describes the records that a schema change may affect. The text completes the log line "the registry has another
+   * schema for some ...".
+   */
   readonly dependents: string;
   /**
-   * Decodes a record's value. Returns the row to store if the table keeps only rows, and otherwise the record's kind, such as `deletion`. If the value
-   * names a schema, call `format.prepare` first.
+   * Decodes a record's value. Returns the row to store if the table keeps only rows, and otherwise the record's kind,
+   * such as `deletion`. If the value names a schema, call `format.prepare` first.
    */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | RecordKind;
-  /** Returns whether a record without a key is a truncation event, which says that the database has emptied the table. */
+  /**
+   * Returns whether a record without a key is a truncation event, which says that the database has emptied the table.
+   */
   isTruncation?(value: Buffer, contentType: string | undefined): boolean;
-  /** Returns the columns in which Debezium sent a placeholder instead of the value. `row` is the result of `rowOf` for the same value. */
+  /**
+   * Returns the columns in which Debezium sent a placeholder instead of the value. `row` is the result of `rowOf` for
+   * the same value.
+   */
   unavailableIn?(value: Buffer, contentType: string | undefined, row: KeptRow | 'row'): readonly string[];
 }
 
@@ -30,28 +38,40 @@ export interface TableKind {
   /** Tells users why the table takes no writes. It is undefined if the table takes writes. */
   readonly whyReadOnly?: string;
   /**
-   * For a read-only table: whether a request with several writes is refused as a whole, with `read_only`. Otherwise each of its writes gets that error
-   * separately.
+   * For a read-only table: whether a request with several writes is refused as a whole, with `read_only`. Otherwise
+   * each of its writes gets that error separately.
    */
   readonly refusesRequests?: true;
   readonly decoding?: Decoding;
   /**
-   * With `keep: rows`, the settings that decide what rows contain (`Keeper.settings`). Two nodes exchange values and continue each other's watches only if
-   * this text is the same on both.
+   * With `keep: rows`, the settings that decide what rows contain (`Keeper.settings`). Two nodes exchange values and
+   * continue each other's watches only if this text is the same on both.
    */
   readonly kept?: string;
-  /** The settings that decide what is in memory. A snapshot saves them, so that a node with other settings does not load it. */
+  /**
+   * The settings that decide what is in memory. A snapshot saves them, so that a node with other settings does not load
+   * it.
+   */
   readonly settings: readonly string[];
-  /** Whether this is a table of records: each record is a row that never changes, and its key is its place in the topic. */
+  /**
+   * Whether this is a table of records: each record is a row that never changes, and its key is its place in the topic.
+   */
   readonly hasRecords?: true;
   /**
-   * Returns the rows that exist for a client under one right, such as `read` or `write`. `granted` has the key prefixes for which the client has that right.
-   * Rows under the prefixes in `known` exist for it too, but without the right: for example, rows that a writer may only read.
+   * Returns the rows that exist for a client under one right, such as `read` or `write`. `granted` has the key prefixes
+   * for which the client has that right. Rows under the prefixes in `known` exist for it too, but without the right:
+   * for example, rows that a writer may only read.
    */
   viewOf(granted: readonly Buffer[], known?: readonly Buffer[]): View;
-  /** Throws `parameter_invalid` if the query names a field that the table does not keep. Such a field would seem to be missing from every row. */
+  /**
+   * Throws `parameter_invalid` if the query names a field that the table does not keep. Such a field would seem to be
+   * missing from every row.
+   */
   checkQuery?(query: Parameters<typeof checkKeptQuery>[1]): void;
-  /** Throws `parameter_invalid` if the table lacks the feature. `bytes` means raw keys and values, as Redis, Avro and peers exchange them. */
+  /**
+   * Throws `parameter_invalid` if the table lacks the feature. `bytes` means raw keys and values, as Redis, Avro and
+   * peers exchange them.
+   */
   refuse?(what: 'prefix' | 'history' | 'bytes', table: string): void;
 }
 
@@ -80,8 +100,9 @@ const ofRecords: TableKind = {
 };
 
 /**
- * Returns the `TableKind` for Debezium's change events, which stores delete events as tombstones. If you change which records count as deletions, raise the
- * number in "(rules 2)" below, so that nodes reject snapshots that were made under the old rules.
+ * Returns the `TableKind` for Debezium's change events, which stores delete events as tombstones. If you change which
+ * records count as deletions, raise the number in "(rules 2)" below, so that nodes reject snapshots that were made
+ * under the old rules.
  */
 function ofChangeEvents(deletions: Deletions): TableKind {
   return {
@@ -96,8 +117,8 @@ function ofChangeEvents(deletions: Deletions): TableKind {
       isTruncation: (value, contentType) => deletions.kindOf(value, contentType) === 'other',
       unavailableIn(value, contentType, row) {
         if (row !== 'row') return isFailure(row.note) ? [] : unavailableColumns(row.value.toString());
-        // Debezium sends `__debezium_unavailable_value` for a column whose value it lacks. In a Connect JSON envelope, the schema comes first and takes most of
-        // the bytes, so the search for that placeholder starts at the payload.
+        // Debezium sends `__debezium_unavailable_value` for a column whose value it lacks. In a Connect JSON envelope,
+        // the schema comes first and takes most of the bytes, so the search for that placeholder starts at the payload.
         const start = value.toString('latin1', 0, 10) === '{"schema":' ? Math.max(0, value.indexOf(payloadName)) : 0;
         if (!mayHavePlaceholder(value.toString('latin1', start))) return [];
         return unavailableColumns(deletions.format.documents?.shown(value.toString('latin1'), contentType) ?? '');
@@ -108,9 +129,10 @@ function ofChangeEvents(deletions: Deletions): TableKind {
 
 /** Wraps `kind` so that it stores only the decoded rows (`keep: rows`). */
 function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableKind {
-  // Older releases decoded these formats differently: they stored Debezium's placeholders for unavailable columns as values, and some of Connect's Avro
-  // decimals as base64. Their snapshots must be rejected. So the version marker "(columns 2)" is added below to the settings that a snapshot must match. The
-  // marker is not added to `kept`, the settings that peers compare.
+  // Older releases decoded these formats differently: they stored Debezium's placeholders for unavailable columns as
+  // values, and some of Connect's Avro decimals as base64. Their snapshots must be rejected. So the version marker
+  // "(columns 2)" is added below to the settings that a snapshot must match. The marker is not added to `kept`, the
+  // settings that peers compare.
   const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
   return {
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,

@@ -17,7 +17,10 @@ import { Table, type TableParts } from './table.ts';
 /** The parts that `openTable` makes itself. */
 type Made = 'store' | 'replica' | 'homes' | 'holders' | 'window' | 'settings' | 'snapshots';
 
-/** The options of `openTable`. The table starts and stops `log` itself. `indexes` and `columns` require `ordered`, and `shard` requires `peers`. */
+/**
+ * The options of `openTable`. The table starts and stops `log` itself. `indexes` and `columns` require `ordered`, and
+ * `shard` requires `peers`.
+ */
 export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>, Omit<ReplicaOptions, Made> {
   /** The limits of a table of records. Such a table has no snapshots, peers or `shard`. */
   readonly records?: WindowLimits | undefined;
@@ -31,7 +34,10 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly missLookup?: MissLookupPolicy;
 }
 
-/** The bytes that a record batch needs besides the value: for the batch header, the longest key, and the record's other fields. */
+/**
+ * The bytes that a record batch needs besides the value: for the batch header, the longest key, and the record's other
+ * fields.
+ */
 const batchOverheadBytes = keyBytesMax + 4096;
 
 /** Returns the `max.message.bytes` that a topic needs for values of this size. */
@@ -68,7 +74,8 @@ export function openTable(options: OpenTableOptions): Table {
   const holders = sharded && new Holders(sharded);
   const table = sharded === undefined ? new Table(parts) : new ShardedTable({ ...sharded, holders: holders! });
   store.guard = holders && new ShardGuard({ ...parts, holders, finder: table.keys.finder });
-  if (kept !== undefined && table.indexes !== undefined)
+  if (kept !== undefined && table.indexes !== undefined) {
     kept.file.keeper = new IndexKeeper(table.indexes, table.format);
+  }
   return table;
 }

@@ -8,7 +8,10 @@ import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { Peers } from './peers.ts';
 import type { Shard } from './shard.ts';
 
-/** The settings and services that exist before the parts of a table are made. Each part takes the members that it needs, with `Pick`. */
+/**
+ * The settings and services that exist before the parts of a table are made. Each part takes the members that it needs,
+ * with `Pick`.
+ */
 export interface Basics {
   readonly topic: string;
   /** How keys and values are written, for doors that show them. */

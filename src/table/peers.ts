@@ -22,15 +22,23 @@ export interface Peers {
   readonly ownId: string;
   /** Whether this node's clock differs from those of most other nodes. */
   readonly isClockOff: boolean;
-  /** Returns the nodes that can own the partition now, including this one, the best first. Nodes that know the same peers get the same order. */
+  /**
+   * Returns the nodes that can own the partition now, including this one, the best first. Nodes that know the same
+   * peers get the same order.
+   */
   ranked(topic: string, partition: number): readonly (Peer | 'self')[];
   /** Returns the `host:port` of a node of release 0.1.0 that writes to the topic, or undefined if there is none. */
   oldNode(topic: string): string | undefined;
   /** Whether a node that writes to the topic runs a release before 0.4.0, and so judges conditions by a key's bytes. */
   hasOwnerByBytes?(topic: string): boolean;
-  /** With SHARD, returns the nodes that keep other parts of the topic, in the order in which to ask them. Some may not respond. */
+  /**
+   * With SHARD, returns the nodes that keep other parts of the topic, in the order in which to ask them. Some may not
+   * respond.
+   */
   holders?(topic: string): readonly Holder[];
-  /** Tells users why this node cannot find other nodes. It is undefined if the node can, even if there are no others. */
+  /**
+   * Tells users why this node cannot find other nodes. It is undefined if the node can, even if there are no others.
+   */
   readonly whyIsolated?: string | undefined;
   /** Asks the nodes that were not ready for their status again, since one may have become ready meanwhile. */
   recheck?(): void;
@@ -43,13 +51,19 @@ export interface Holder {
   readonly areHomesKept: boolean;
   /** Whether requests skip this holder because it does not respond. */
   readonly isLeftAlone: boolean;
-  /** Sends the holder a read or a query for partitions that it keeps. Resolves with undefined if the holder did not respond. */
+  /**
+   * Sends the holder a read or a query for partitions that it keeps. Resolves with undefined if the holder did not
+   * respond.
+   */
   hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
 }
 
 /** A request to a holder for keys or values from partitions that the holder keeps. */
 export interface HolderQuestion {
-  /** Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes first (see `Replica.memoryName`). */
+  /**
+   * Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes
+   * first (see `Replica.memoryName`).
+   */
   readonly topic: string;
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
@@ -58,25 +72,31 @@ export interface HolderQuestion {
   /** Asks for the keys in this range that have a value. */
   readonly range?: KeyRange | undefined;
   /**
-   * Asks the holder under which spellings it stores certain keys. `texts` has keys in the text form that a client sent, and the holder returns each stored key
-   * that such a text may refer to. `keys` has keys as bytes, and the holder returns all their stored spellings.
+   * Asks the holder under which spellings it stores certain keys. `texts` has keys in the text form that a client sent,
+   * and the holder returns each stored key that such a text may refer to. `keys` has keys as bytes, and the holder
+   * returns all their stored spellings.
    */
   readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
-  /** A query that the holder is to run on the requested partitions. The holder returns the keys of the matching rows. */
+  /**
+   * A query that the holder is to run on the requested partitions. The holder returns the keys of the matching rows.
+   */
   readonly query?: HolderQuery | undefined;
   /**
-   * Says what the holder does if it is asked for the spellings of keys (`meant`), but is still fetching the schemas of some stored keys at the timeout. If this
-   * flag is set, the request fails. Otherwise the holder leaves those keys out. Writes and local reads do not set the flag.
+   * Says what the holder does if it is asked for the spellings of keys (`meant`), but is still fetching the schemas of
+   * some stored keys at the timeout. If this flag is set, the request fails. Otherwise the holder leaves those keys
+   * out. Writes and local reads do not set the flag.
    */
   readonly needsAllKeys?: boolean | undefined;
   /**
-   * Sent with a key scan that is sorted by decoded keys. Keys that are objects are compared field by field, and each list here is an order of field names that
-   * the sender has seen in keys. The holder needs these lists to sort keys as the sender does.
+   * Sent with a key scan that is sorted by decoded keys. Keys that are objects are compared field by field, and each
+   * list here is an order of field names that the sender has seen in keys. The holder needs these lists to sort keys as
+   * the sender does.
    */
   readonly orders?: FieldNames | undefined;
   /**
-   * An example of a key that is encoded with a schema. It is sent with a key scan that is sorted by decoded keys. A node decodes keys for sorting only after it
-   * has seen such a key. Without the example, a holder that has none in its partitions would sort by plain bytes.
+   * An example of a key that is encoded with a schema. It is sent with a key scan that is sorted by decoded keys. A
+   * node decodes keys for sorting only after it has seen such a key. Without the example, a holder that has none in its
+   * partitions would sort by plain bytes.
    */
   readonly example?: Buffer | undefined;
   /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */
@@ -89,37 +109,53 @@ export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };
 export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after' | 'count'> {
   readonly where: string;
   /**
-   * The query's grouping, as JSON. The sender also sets `count`, so that a node of an older release, which ignores `group`, returns only a count and no rows.
+   * The query's grouping, as JSON. The sender also sets `count`, so that a node of an older release, which ignores
+   * `group`, returns only a count and no rows.
    */
   readonly group?: string | undefined;
   /**
-   * Replaces `group` if the grouping uses `every`. An older node ignores this member and returns no groups, so the sender can tell that the node is too
-   * old.
+   * Replaces `group` if the grouping uses `every`. An older node ignores this member and returns no groups, so the
+   * sender can tell that the node is too old.
    */
   readonly rangeGroup?: string | undefined;
   /** The current time, against which relative times in `where` are resolved. It is set only if `where` has any. */
   readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
-  /** The sender's `types` setting for the fields that occur in the query, formatted by `typesText`. The holder refuses the query if its own setting differs. */
+  /**
+   * The sender's `types` setting for the fields that occur in the query, formatted by `typesText`. The holder refuses
+   * the query if its own setting differs.
+   */
   readonly types?: string | undefined;
 }
 
-/** The part of a holder's query result that has the sort places, counts and groups. The matching keys themselves are in `HolderAnswer.keys`. */
+/**
+ * The part of a holder's query result that has the sort places, counts and groups. The matching keys themselves are in
+ * `HolderAnswer.keys`.
+ */
 export interface HeldMatches {
   /** The place of each key in the sort order, as `Order.format` writes it. */
   readonly places: readonly string[];
   readonly after: string | undefined;
   readonly count: number | undefined;
-  /** The intermediate state of each group, for the sender to merge. The states are in version 1 of the format of `Groups.stateOf`. */
+  /**
+   * The intermediate state of each group, for the sender to merge. The states are in version 1 of the format of
+   * `Groups.stateOf`.
+   */
   readonly groups1?: readonly string[] | undefined;
-  /** The kinds of values that the holder's grouping skipped (`Groups.passedOver`). The sender makes hints from them. Older nodes do not send this member. */
+  /**
+   * The kinds of values that the holder's grouping skipped (`Groups.passedOver`). The sender makes hints from them.
+   * Older nodes do not send this member.
+   */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
   /**
-   * Echoes `HolderQuery.nowMs`, to confirm that the holder understands relative times. Older nodes mistake a relative time for an object, and do not echo
-   * it.
+   * Echoes `HolderQuery.nowMs`, to confirm that the holder understands relative times. Older nodes mistake a relative
+   * time for an object, and do not echo it.
    */
   readonly nowMs?: number | undefined;
-  /** Echoes `HolderQuery.types`, to confirm that the holder has applied the types. Older nodes know no types, and do not echo it. */
+  /**
+   * Echoes `HolderQuery.types`, to confirm that the holder has applied the types. Older nodes know no types, and do not
+   * echo it.
+   */
   readonly types?: string | undefined;
   readonly index: string | undefined;
   readonly examined: number;
@@ -133,18 +169,24 @@ export interface HolderAnswer {
   readonly partitions: number;
   /** The holder's applied position in each requested partition, in the order of the request. */
   readonly positions: readonly number[];
-  /** The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if there is no owner, or none is known. */
+  /**
+   * The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if
+   * there is no owner, or none is known.
+   */
   readonly owners: readonly (string | undefined)[];
   /**
-   * For each requested key, its copies in the requested partitions. If the answer would be too large, the list covers only the first keys, but at least one.
+   * For each requested key, its copies in the requested partitions. If the answer would be too large, the list covers
+   * only the first keys, but at least one.
    */
   readonly copies: readonly (readonly KeyCopy[])[];
   /**
-   * The keys that the holder has found. Depending on the request, they are the keys of a scan in order (`range`), the stored spellings of the given keys
-   * (`meant`), or the matches of a query (`query`).
+   * The keys that the holder has found. Depending on the request, they are the keys of a scan in order (`range`), the
+   * stored spellings of the given keys (`meant`), or the matches of a query (`query`).
    */
   readonly keys: readonly Buffer[];
-  /** The result of the requested query. If the request had a query and this is missing, the node is too old to run it. */
+  /**
+   * The result of the requested query. If the request had a query and this is missing, the node is too old to run it.
+   */
   readonly matches?: HeldMatches | undefined;
   readonly orders?: FieldNames | undefined;
   /** The key after which the range continues, or undefined if the range is complete. */
@@ -154,14 +196,20 @@ export interface HolderAnswer {
 export interface Peer {
   /** The peer's `host:port`. */
   readonly id: string;
-  /** Asks what the peer has in memory under a key. Resolves with undefined if the peer does not know, or sends no valid answer in time. */
+  /**
+   * Asks what the peer has in memory under a key. Resolves with undefined if the peer does not know, or sends no valid
+   * answer in time.
+   */
   ask(question: PeerQuestion): Promise<PeerAnswer | undefined>;
   /**
-   * Whether the peer runs release 0.1.0. As an owner, such a peer accepts only writes and deletions, with or without a condition. It cannot set or keep record
-   * headers, or run other operations such as `INCR`.
+   * Whether the peer runs release 0.1.0. As an owner, such a peer accepts only writes and deletions, with or without a
+   * condition. It cannot set or keep record headers, or run other operations such as `INCR`.
    */
   readonly isOld?: boolean;
-  /** Forwards calls to the peer as the owner of the partition. Returns an outcome for each call, or `unsent` if the peer wrote nothing. */
+  /**
+   * Forwards calls to the peer as the owner of the partition. Returns an outcome for each call, or `unsent` if the peer
+   * wrote nothing.
+   */
   write(request: OwnerCall): Promise<readonly CallOutcome[] | 'unsent'>;
 }
 
@@ -174,8 +222,8 @@ export interface OwnerCall {
   readonly partition: number;
   readonly calls: readonly NamedCall[];
   /**
-   * The ticket that limits when the owner may run the calls, or null to ask for one. A sender of a release before 0.3.0 omits the member, and its calls run
-   * without a ticket.
+   * The ticket that limits when the owner may run the calls, or null to ask for one. A sender of a release before 0.3.0
+   * omits the member, and its calls run without a ticket.
    */
   readonly ticket?: ShownTicket | null | undefined;
   /** How long the sender waits. */
@@ -185,8 +233,8 @@ export interface OwnerCall {
 export interface PeerQuestion {
   readonly key: Buffer;
   /**
-   * Identifies the topic by its Kafka cluster id, its name and a hash of any `keep` settings (see `Replica.memoryName`). An answer about another topic is
-   * ignored.
+   * Identifies the topic by its Kafka cluster id, its name and a hash of any `keep` settings (see
+   * `Replica.memoryName`). An answer about another topic is ignored.
    */
   readonly topic: string;
 }
@@ -213,27 +261,37 @@ export interface Reading {
 }
 
 /**
- * The result of reading one key from this node's memory for a peer. It includes this node's positions, so that the peer can judge how current the result is.
+ * The result of reading one key from this node's memory for a peer. It includes this node's positions, so that the peer
+ * can judge how current the result is.
  */
 export interface Peeked extends Reading, Omit<PeerAnswer, 'value'> {
-  /** Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes first (see `Replica.memoryName`). */
+  /**
+   * Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes
+   * first (see `Replica.memoryName`).
+   */
   readonly topic: string;
 }
 
-/** Returns the topic's name together with its cluster id, because two Kafka clusters may have topics of the same name. */
+/**
+ * Returns the topic's name together with its cluster id, because two Kafka clusters may have topics of the same name.
+ */
 export function topicName({ clusterId, topic }: Pick<TopicDescription, 'clusterId' | 'topic'>): string {
   return `${encodeURIComponent(clusterId ?? '-')}/${topic}`;
 }
 
 /**
- * Returns a prefix that identifies a table's `keep` settings by their hash, or "" if the table has none. Nodes put it before the topic's name in the reads that
- * they send each other. The names must match, so a node takes no values from a peer with other settings.
+ * Returns a prefix that identifies a table's `keep` settings by their hash, or "" if the table has none. Nodes put it
+ * before the topic's name in the reads that they send each other. The names must match, so a node takes no values from
+ * a peer with other settings.
  */
 export function memoryPrefix(kept: string | undefined): string {
   return kept === undefined ? '' : `keep=${createHash('sha256').update(kept).digest('hex').slice(0, 12)};`;
 }
 
-/** Removes the hash of the `keep` settings from a topic's name as nodes exchange it. For example, `keep=1a2b;CLUSTER/orders` becomes `CLUSTER/orders`. */
+/**
+ * Removes the hash of the `keep` settings from a topic's name as nodes exchange it. For example,
+ * `keep=1a2b;CLUSTER/orders` becomes `CLUSTER/orders`.
+ */
 export function topicIn(name: string): string {
   return name.replace(/^keep=\w+;/, '');
 }

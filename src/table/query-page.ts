@@ -36,20 +36,26 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   /** Describes the included tables, if the query has `include`. */
   readonly included?: IncludedTables | undefined;
   /**
-   * How many rows the query has examined, for metrics and the log. The response's `examined` usually has the same number, but for a named view it reports only
-   * the number of matches.
+   * How many rows the query has examined, for metrics and the log. The response's `examined` usually has the same
+   * number, but for a named view it reports only the number of matches.
    */
   readonly walked: number;
 }
 
 export interface PageOptions {
-  /** A page ends when its JSON has this many characters. The limit is needed because decoded values may be much larger than stored ones. */
+  /**
+   * A page ends when its JSON has this many characters. The limit is needed because decoded values may be much larger
+   * than stored ones.
+   */
   readonly lengthMax: number;
   /** Whether to fetch the schemas of the keys, so that the format can show them. */
   readonly showsKeys: boolean;
   /** Whether to also compute the hints that require sampling the table's values. */
   readonly explains?: boolean;
-  /** Whether the page is a live result. Its client cannot ask for a next page, so slow includes must not end the page early. */
+  /**
+   * Whether the page is a live result. Its client cannot ask for a next page, so slow includes must not end the page
+   * early.
+   */
   readonly isLive?: boolean;
   /** The search for hints ends at this deadline, and so does the reading of `pinned`. */
   readonly deadline?: Deadline;
@@ -143,10 +149,12 @@ export function* hintsOf(
     for (const hint of typeHints(table, query, result.examined)) hints.push(hint);
     if (inclusion !== undefined) hints.push(...(yield* inclusion.hints()));
   }
-  if (result.undecodedField !== undefined && query.view.named === undefined)
+  if (result.undecodedField !== undefined && query.view.named === undefined) {
     hints.push(undecodedHint(result.undecodedField));
+  }
   // These hints report counts over the whole table, so a client that may see only some rows must not get them.
-  if (query.after === undefined && !query.view.isPrivate)
+  if (query.after === undefined && !query.view.isPrivate) {
     for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
+  }
   return hints;
 }

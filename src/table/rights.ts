@@ -14,11 +14,14 @@ export interface Client {
   /** Returns the client's current rights, for long-running requests. */
   latestEntry(): Entry;
   /**
-   * Registers `onEnd`, which is called when the token expires or is no longer trusted. Returns a function that unregisters it. Only a client with a JWT has
-   * this member.
+   * Registers `onEnd`, which is called when the token expires or is no longer trusted. Returns a function that
+   * unregisters it. Only a client with a JWT has this member.
    */
   readonly whenLoginEnds?: ((onEnd: (error: BitacoraError) => void) => () => void) | undefined;
-  /** Counts a request against one of the user's concurrency limits, until the returned function is called. Throws `too_many_requests` at the limit. */
+  /**
+   * Counts a request against one of the user's concurrency limits, until the returned function is called. Throws
+   * `too_many_requests` at the limit.
+   */
   hold?(place: Place): (() => void) | undefined;
   /** Logs a refusal. */
   audit(right: Right, table: string, reason?: string): void;
@@ -27,15 +30,22 @@ export interface Client {
 export type RightsSummary = { readonly name: string } & Partial<Record<Right, readonly string[]>>;
 
 const everyKey = Buffer.alloc(0);
-/** Caches the views of each table, by entry of the access file and by right. An entry never changes, so its views stay valid. */
+/**
+ * Caches the views of each table, by entry of the access file and by right. An entry never changes, so its views stay
+ * valid.
+ */
 const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>();
 /**
- * Caches what each client sees of each named view, given the client's rights and the claims of its JWT. The inner map's key is the client's `Entry`, the object
- * that holds its rights. On a node without an access file there is no such object, so the constant `everyKey` serves as the key.
+ * Caches what each client sees of each named view, given the client's rights and the claims of its JWT. The inner map's
+ * key is the client's `Entry`, the object that holds its rights. On a node without an access file there is no such
+ * object, so the constant `everyKey` serves as the key.
  */
 const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
 
-/** Checks what one client may do with one table during one request. It logs at most one refusal, however many keys it refuses. */
+/**
+ * Checks what one client may do with one table during one request. It logs at most one refusal, however many keys it
+ * refuses.
+ */
 export class Rights {
   readonly table: Table;
   /** The client, or undefined if there is no access file and so everybody has all rights. */
@@ -57,7 +67,9 @@ export class Rights {
     this.#hasRefused = isQuiet;
   }
 
-  /** Returns the name to put into the author header of the client's records, or undefined if they get no such header. */
+  /**
+   * Returns the name to put into the author header of the client's records, or undefined if they get no such header.
+   */
   get author(): string | undefined {
     return this.table.recordsAuthors && !this.client?.isNode ? this.#entry?.name : undefined;
   }
@@ -81,8 +93,9 @@ export class Rights {
   }
 
   /**
-   * Returns the rows of the table that exist for the client when it uses this right. Throws `parameter_invalid` if the request addresses a named view instead
-   * of the table. Requests that support named views use the getter `readable` instead.
+   * Returns the rows of the table that exist for the client when it uses this right. Throws `parameter_invalid` if the
+   * request addresses a named view instead of the table. Requests that support named views use the getter `readable`
+   * instead.
    */
   view(right: Right): View {
     this.checkIsTable();
@@ -97,17 +110,18 @@ export class Rights {
   }
 
   /**
-   * Returns a `View` that describes which rows the client may read. Throws `access_denied` if the request addresses a named view that the client may not read.
+   * Returns a `View` that describes which rows the client may read. Throws `access_denied` if the request addresses a
+   * named view that the client may not read.
    *
-   * For a named view, methods such as `View.has` check only the client's key prefixes. The caller must also apply the named view's filter and its choice of
-   * fields, which are in `View.named`.
+   * For a named view, methods such as `View.has` check only the client's key prefixes. The caller must also apply the
+   * named view's filter and its choice of fields, which are in `View.named`.
    */
   get readable(): View {
     if (this.named === undefined) return this.view('read');
     const view = boundViewOf(this.table, this.named, this.#entry);
     if (view instanceof View) return view;
-    // Access is denied. `view` is undefined if the client has no right to the named view, and an error if the client's JWT claims do not fit the view's filter.
-    // Call `refusal` in both cases, because it also writes the audit log.
+    // Access is denied. `view` is undefined if the client has no right to the named view, and an error if the client's
+    // JWT claims do not fit the view's filter. Call `refusal` in both cases, because it also writes the audit log.
     const refusal = this.client && this.refusal('read', view?.detail);
     throw view ?? refusal;
   }
@@ -119,8 +133,9 @@ export class Rights {
   }
 
   /**
-   * Returns a function that tells whether the set of rows that the client may read has changed since this call. That function does not update this `Rights`
-   * object, because a shared live result may still use the object for other clients.
+   * Returns a function that tells whether the set of rows that the client may read has changed since this call. That
+   * function does not update this `Rights` object, because a shared live result may still use the object for other
+   * clients.
    */
   watch(): () => boolean {
     const { table, client, named, readable } = this;
@@ -155,8 +170,9 @@ export class Rights {
   }
 
   /**
-   * Returns the rows about which the status pages may tell this client: those that it may read or write, or all rows for a monitoring client. A monitoring
-   * client has the right `status`, or a token that the access file lists without any right. A JWT without rights does not make a monitoring client.
+   * Returns the rows about which the status pages may tell this client: those that it may read or write, or all rows
+   * for a monitoring client. A monitoring client has the right `status`, or a token that the access file lists without
+   * any right. A JWT without rights does not make a monitoring client.
    */
   get shown(): View {
     const { grants = [], login } = this.#entry ?? {};
@@ -164,7 +180,10 @@ export class Rights {
     return this.table.kind.viewOf([...this.#prefixes('read'), ...this.#prefixes('write')]);
   }
 
-  /** Returns the client's name and, for each of its rights to this table, the percent-encoded prefixes. `admin` includes the other rights. */
+  /**
+   * Returns the client's name and, for each of its rights to this table, the percent-encoded prefixes. `admin` includes
+   * the other rights.
+   */
   get summary(): RightsSummary | undefined {
     if (this.#entry === undefined) return undefined;
     const rights = new Set<Right>(['read', 'write', ...this.#entry.grants.map(({ right }) => right)]);
@@ -176,7 +195,10 @@ export class Rights {
     return { name: this.#entry.name, ...Object.fromEntries(held.filter(([, prefixes]) => prefixes.length > 0)) };
   }
 
-  /** Logs a refusal with `reason`, and returns its error. The error names no key, so it is the same for all keys that the client lacks the right to. */
+  /**
+   * Logs a refusal with `reason`, and returns its error. The error names no key, so it is the same for all keys that
+   * the client lacks the right to.
+   */
   refusal(right: Right, reason?: string): BitacoraError {
     if (this.client!.entry.login !== undefined && this.#entry!.login === undefined) {
       return new BitacoraError('login_required', 'The token is no longer valid. Log in with a new one.');
@@ -203,8 +225,9 @@ function prefixesIn({ name }: Pick<Table, 'name'>, entry: Entry, right: Right): 
 }
 
 /**
- * Returns what this client sees of a named view, and caches the result. The claims of the client's JWT are substituted into the view's filter. Returns
- * undefined if the client has no right to the view, and an error if a claim that the filter needs is missing or unusable.
+ * Returns what this client sees of a named view, and caches the result. The claims of the client's JWT are substituted
+ * into the view's filter. Returns undefined if the client has no right to the view, and an error if a claim that the
+ * filter needs is missing or unusable.
  */
 function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): View | BitacoraError | undefined {
   const byEntry = boundViews.get(named) ?? boundViews.set(named, new WeakMap()).get(named)!;
@@ -217,8 +240,9 @@ function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): 
 }
 
 /**
- * Returns the rows that exist for the client when it uses a right, and caches the result. For `write`, these include the rows that the client may only read,
- * because a write uses the view to find the row that its key names. Whether the client may write that row is checked separately, by `View.grants`.
+ * Returns the rows that exist for the client when it uses a right, and caches the result. For `write`, these include
+ * the rows that the client may only read, because a write uses the view to find the row that its key names. Whether the
+ * client may write that row is checked separately, by `View.grants`.
  */
 function viewOf(table: Table, entry: Entry | undefined, right: Right): View {
   if (entry === undefined) return View.all;

@@ -19,18 +19,22 @@ export class Samples {
     this.#options = options;
   }
 
-  /** Returns a sample of the values. A large table reuses its sample for `sharedMs`, because a few writes hardly change what it looks like. */
+  /**
+   * Returns a sample of the values. A large table reuses its sample for `sharedMs`, because a few writes hardly change
+   * what it looks like.
+   */
   get values(): readonly Bytes[] {
     const { store, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (store.size.values < sharedValuesMin || nowMs >= this.#shared.untilMs)
+    if (store.size.values < sharedValuesMin || nowMs >= this.#shared.untilMs) {
       this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs };
+    }
     return this.#shared.values;
   }
 
   /**
-   * If the table has records of Kafka Connect or Debezium, returns the format settings that would show them as rows. Returns undefined if it has no such
-   * records, or already uses these settings.
+   * If the table has records of Kafka Connect or Debezium, returns the format settings that would show them as rows.
+   * Returns undefined if it has no such records, or already uses these settings.
    */
   get betterFormats(): string | undefined {
     const { format } = this.#options;
@@ -38,8 +42,8 @@ export class Samples {
   }
 
   /**
-   * Logs a warning if the table has records of Kafka Connect or Debezium, but its format does not unwrap them into rows. The warning names the format settings
-   * to use.
+   * Logs a warning if the table has records of Kafka Connect or Debezium, but its format does not unwrap them into
+   * rows. The warning names the format settings to use.
    */
   async advise(topic: string, logger: Logger): Promise<void> {
     const [first] = this.#take();

@@ -1,4 +1,7 @@
-/** Computes from SHARD and REPLICAS which partitions a node keeps in memory. The settings alone decide, so nodes need not coordinate at run time. */
+/**
+ * Computes from SHARD and REPLICAS which partitions a node keeps in memory. The settings alone decide, so nodes need
+ * not coordinate at run time.
+ */
 export class Shard {
   readonly index: number;
   readonly total: number;
@@ -10,14 +13,17 @@ export class Shard {
     this.replicas = replicas;
   }
 
-  /** Returns whether this node keeps the partition. Partition p belongs to node p mod `total` and the nodes after it, `replicas` nodes in all. */
+  /**
+   * Returns whether this node keeps the partition. Partition p belongs to node p mod `total` and the nodes after it,
+   * `replicas` nodes in all.
+   */
   holds(partition: number): boolean {
     return (this.index - (partition % this.total) + this.total) % this.total < this.replicas;
   }
 
   /**
-   * Returns whether this node reads the partition. Every node reads partition 0, even if it does not keep it, because that partition may have records that
-   * nodes write for each other.
+   * Returns whether this node reads the partition. Every node reads partition 0, even if it does not keep it, because
+   * that partition may have records that nodes write for each other.
    */
   reads(partition: number): boolean {
     return partition === 0 || this.holds(partition);
@@ -34,7 +40,10 @@ export class Shard {
     return `${this.index}/${this.total}`;
   }
 
-  /** Returns the settings as text. Comparing two such texts shows whether snapshots or watch positions cover the same partitions. */
+  /**
+   * Returns the settings as text. Comparing two such texts shows whether snapshots or watch positions cover the same
+   * partitions.
+   */
   get coverage(): string {
     return `SHARD=${this}, REPLICAS=${this.replicas}`;
   }

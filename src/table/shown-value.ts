@@ -2,7 +2,10 @@ import { utf8Of } from '../formats/documents/documents.ts';
 import { asItIs, type Format, type TableFormat } from '../formats/format.ts';
 import type { StoredValue } from '../store/store.ts';
 
-/** A value that has only the fields that a named view shows. It replaces the stored value in the view's results, so that no door gets a hidden field. */
+/**
+ * A value that has only the fields that a named view shows. It replaces the stored value in the view's results, so that
+ * no door gets a hidden field.
+ */
 export class ShownValue implements StoredValue {
   readonly partition: number;
   readonly offset: number;
@@ -30,7 +33,10 @@ export class ShownValue implements StoredValue {
 
 const shownValues: Format = { members: (latin1) => `"value":${utf8Of(latin1)}`, bytesOf: asItIs };
 
-/** Returns the format for a named view's results. Keys keep the table's format, and values are the JSON of a `ShownValue`. */
+/**
+ * Returns the format for a named view's results. Keys keep the table's format, and values are the JSON of a
+ * `ShownValue`.
+ */
 export function formatOfViews({ names, key, deletions, hasRecords = false }: TableFormat): TableFormat {
   return {
     names: { key: names.key, value: 'json' },

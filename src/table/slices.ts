@@ -7,14 +7,17 @@ import { nextTurn, paced } from '../runtime/turns.ts';
  */
 const sliceItems = 128;
 /**
- * The most bytes in one slice, which is the part of a long list that is processed in one turn of the event loop. Encoding this much JSON takes tens of
- * milliseconds in the worst case.
+ * The most bytes in one slice, which is the part of a long list that is processed in one turn of the event loop.
+ * Encoding this much JSON takes tens of milliseconds in the worst case.
  */
 const sliceBytes = 64 * 1024;
 
 type SizeOf<In> = (item: In) => number;
 
-/** Runs `work` on all items, one slice at a time, and yields to the event loop between slices. Returns the results in the order of the items. */
+/**
+ * Runs `work` on all items, one slice at a time, and yields to the event loop between slices. Returns the results in
+ * the order of the items.
+ */
 export function inSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Promise<Out[]> {
   const share = (): number => sliceBytes / sliceItems;
   return inSlicesOfBytes(items, share, (slice) => Promise.all(slice.map(work)));
@@ -25,7 +28,10 @@ export function fitOneSlice<In>(items: readonly In[], bytesOf: SizeOf<In>): bool
   return items.length < 2 || sliceEnd(items, bytesOf, 0) === items.length;
 }
 
-/** Runs `work` on slices of limited size, and gives other requests a turn in between. `work` returns one result for each item of its slice. */
+/**
+ * Runs `work` on slices of limited size, and gives other requests a turn in between. `work` returns one result for each
+ * item of its slice.
+ */
 export async function inSlicesOfBytes<In, Out>(
   items: readonly In[],
   bytesOf: SizeOf<In>,
@@ -56,7 +62,10 @@ export interface Batch<Out> {
   readonly results: Promise<Out[]>;
 }
 
-/** Starts `work` for each item without waiting for its result. Yields to the event loop between slices, so that other requests can run. */
+/**
+ * Starts `work` for each item without waiting for its result. Yields to the event loop between slices, so that other
+ * requests can run.
+ */
 export function beginInSlices<In, Out>(items: readonly In[], work: (item: In) => Promise<Out>): Batch<Out> {
   const all: Promise<Out>[] = [];
   const beginAll = async () => {
@@ -65,7 +74,8 @@ export function beginInSlices<In, Out>(items: readonly In[], work: (item: In) =>
       const turn = all.length === 0 ? undefined : all.length % sliceItems === 0 ? nextTurn() : pace();
       if (turn !== undefined) await turn;
       const result = work(item);
-      // The caller gets the rejection from `results`. Until then it must not count as unhandled, which would end the process.
+      // The caller gets the rejection from `results`. Until then it must not count as unhandled, which would end the
+      // process.
       result.catch(() => {});
       all.push(result);
     }
@@ -74,7 +84,9 @@ export function beginInSlices<In, Out>(items: readonly In[], work: (item: In) =>
   return { begun, results: begun.then(() => Promise.all(all)) };
 }
 
-/** Runs the work for one item, and returns its error as the result. An error from a bug still fails the whole request. */
+/**
+ * Runs the work for one item, and returns its error as the result. An error from a bug still fails the whole request.
+ */
 export async function errorAsAnswer<Out>(work: () => Out | Promise<Out>): Promise<Out | BitacoraError> {
   try {
     return await work();

@@ -10,8 +10,8 @@ const placesMax = 8;
 const idsPerTurn = 20_000;
 
 /**
- * Finds examples of keys with records in several partitions. It reports only partitions and offsets, so that only users with access to Kafka
- * can see the keys.
+ * Finds examples of keys with records in several partitions. It reports only partitions and offsets, so that only users
+ * with access to Kafka can see the keys.
  */
 export class SplitKeys {
   readonly #store: Pick<Store, 'rows' | 'size' | 'copies'>;
@@ -24,7 +24,8 @@ export class SplitKeys {
   }
 
   /**
-   * Returns the split keys that have been found so far. With ORDERED_INDEX=off, the list is always empty, because the search needs the row ids of that index.
+   * Returns the split keys that have been found so far. With ORDERED_INDEX=off, the list is always empty, because the
+   * search needs the row ids of that index.
    */
   get examples(): SplitKey[] {
     const store = this.#store;
@@ -38,7 +39,10 @@ export class SplitKeys {
     });
   }
 
-  /** Searches the store until `examples` has `splitExamplesMax` keys, or all split keys if there are fewer. Concurrent callers share one search. */
+  /**
+   * Searches the store until `examples` has `splitExamplesMax` keys, or all split keys if there are fewer. Concurrent
+   * callers share one search.
+   */
   async find(): Promise<void> {
     const wanted = Math.min(splitExamplesMax, this.#store.size.splitKeys);
     if (this.#store.rows === undefined || this.examples.length >= wanted) return;

@@ -1,6 +1,7 @@
 /**
- * A generator for work that can usually finish synchronously. To wait, it yields a promise, and is resumed with the promise's result or error. It may instead
- * yield a function that starts the asynchronous work. A caller that will not wait (`atOnce`) then avoids starting that work at all.
+ * A generator for work that can usually finish synchronously. To wait, it yields a promise, and is resumed with the
+ * promise's result or error. It may instead yield a function that starts the asynchronous work. A caller that will not
+ * wait (`atOnce`) then avoids starting that work at all.
  */
 export type Steps<Result> = Generator<Promise<unknown> | (() => Promise<unknown>), Result, unknown>;
 

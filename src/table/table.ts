@@ -144,7 +144,8 @@ export class Table implements Service {
     });
     this.#lookups = peers && new Lookups({ policy, peers, log, store, replica, clock, metrics });
     const { format, kind, reads, writes } = this;
-    const [values, keyParts] = [format.keyValues, { ...parts, format, reads, writes, latest }];
+    const values = format.keyValues;
+    const keyParts = { ...parts, format, reads, writes, latest };
     this.keys = values
       ? new KeysByValue({ ...keyParts, values, read: this.read.bind(this) })
       : new (kind.hasRecords ? RecordKeys : Keys)(keyParts);
@@ -157,7 +158,11 @@ export class Table implements Service {
     this.columns = indexes && new Columns({ ...parts, ...rowParts, indexes, isOrdered: () => store.isOrdered });
     this.columns?.set(parts.columns ?? []);
     this.#queryParts = {
-      ...{ ...rowParts, indexes: indexes!, columns: this.columns, clock, positions: () => replica.positions },
+      ...rowParts,
+      indexes: indexes!,
+      columns: this.columns,
+      clock,
+      positions: () => replica.positions,
       keyFormat: format,
       paging: indexes && new PagingIndex({ ...parts, ...rowParts, indexes }),
       keys: keys?.values.areUnique ? undefined : keys,
@@ -171,8 +176,8 @@ export class Table implements Service {
       keys?.begin();
       this.indexes?.begin();
       this.columns?.begin();
-      // Log a warning if other format settings would suit the topic better. Skip it in the library and in `bitacora load` (where `isOwner` is false), because
-      // the warning names settings of a node.
+      // Log a warning if other format settings would suit the topic better. Skip it in the library and in
+      // `bitacora load` (where `isOwner` is false), because the warning names settings of a node.
       if (parts.isOwner !== false) void this.samples.advise(this.topic, parts.logger);
     };
     metrics.counter(
@@ -182,7 +187,10 @@ export class Table implements Service {
     );
   }
 
-  /** The table's named views, by name. Tables must not share a view, because a view caches filters that depend on the table's types. */
+  /**
+   * The table's named views, by name. Tables must not share a view, because a view caches filters that depend on the
+   * table's types.
+   */
   get views(): ReadonlyMap<string, NamedView> {
     return this.#views;
   }
@@ -218,7 +226,10 @@ export class Table implements Service {
     await log.stop();
   }
 
-  /** Whether the user has named a partitioner, and every record that this node has read is in the partition that this partitioner chooses for its key. */
+  /**
+   * Whether the user has named a partitioner, and every record that this node has read is in the partition that this
+   * partitioner chooses for its key.
+   */
   get areHomesKept(): boolean {
     const { homes, replica } = this.#parts;
     return homes.areKept(replica.partitions ?? 0);
@@ -240,7 +251,10 @@ export class Table implements Service {
     return this.#parts.homes.of(key, this.check(key));
   }
 
-  /** Returns how many rows have a value, including expired ones that are not removed yet. Returns undefined if only a scan can tell. */
+  /**
+   * Returns how many rows have a value, including expired ones that are not removed yet. Returns undefined if only a
+   * scan can tell.
+   */
   count(): number | undefined {
     return this.shard === undefined && this.replica.hasCaughtUp ? this.rowCount : undefined;
   }
@@ -256,8 +270,9 @@ export class Table implements Service {
   }
 
   /**
-   * Returns a random key, with one character for each byte. It probes a limited number of random rows, and returns undefined if none of them has a value. It
-   * also returns undefined with SHARD, with ORDERED_INDEX=off, or before the node has caught up. The table may still have keys then, which a scan can find.
+   * Returns a random key, with one character for each byte. It probes a limited number of random rows, and returns
+   * undefined if none of them has a value. It also returns undefined with SHARD, with ORDERED_INDEX=off, or before the
+   * node has caught up. The table may still have keys then, which a scan can find.
    */
   randomKey(): string | undefined {
     const key = this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
@@ -278,7 +293,10 @@ export class Table implements Service {
     return this.keys.finder?.isPlain === false;
   }
 
-  /** Whether this node's own part of the table can serve every kind of read at once: it has caught up, and has prepared its keys and columns. */
+  /**
+   * Whether this node's own part of the table can serve every kind of read at once: it has caught up, and has prepared
+   * its keys and columns.
+   */
   get isReadyHere(): boolean {
     const { store } = this;
     const isPrepared = this.keys.finder?.delay === undefined && !this.columns?.isPreparing;
@@ -290,12 +308,18 @@ export class Table implements Service {
     return this.#parts.holders?.orphan;
   }
 
-  /** Returns the age of the data while the node serves a snapshot because Kafka has not answered since the start. Otherwise it returns undefined. */
+  /**
+   * Returns the age of the data while the node serves a snapshot because Kafka has not answered since the start.
+   * Otherwise it returns undefined.
+   */
   get staleMs(): number | undefined {
     return this.replica.staleMs;
   }
 
-  /** The time since which a table of records has all records, as `RecordWindow` reports it. It is undefined for other tables. */
+  /**
+   * The time since which a table of records has all records, as `RecordWindow` reports it. It is undefined for other
+   * tables.
+   */
   get completeSince(): string | undefined {
     return this.#parts.window?.completeSince;
   }
@@ -333,10 +357,11 @@ export class Table implements Service {
   }
 
   /**
-   * Reads a key, and returns at once if there is nothing to wait for. It asks peers for a key that was never in this node's memory.
-   * Throws or rejects with `not_caught_up` if no node knows the key and this node has not yet read the part of the topic that may hold it.
-   * Rejects with `position_not_reached` or `log_unavailable` if the consistency cannot be reached in time.
-   * Rejects with `position_unknown` if it can never be reached, because the topic was recreated or truncated.
+   * Reads a key, and returns at once if there is nothing to wait for. It asks peers for a key that was never in this
+   * node's memory. Throws or rejects with `not_caught_up` if no node knows the key and this node has not yet read the
+   * part of the topic that may hold it. Rejects with `position_not_reached` or `log_unavailable` if the consistency
+   * cannot be reached in time. Rejects with `position_unknown` if it can never be reached, because the topic was
+   * recreated or truncated.
    */
   read(key: Buffer, consistency: Consistency = local): Reading | Promise<Reading> {
     this.check(key);
@@ -347,8 +372,9 @@ export class Table implements Service {
   }
 
   /**
-   * Returns the record headers of a value that `read` has found, except the headers that nodes add themselves. Returns undefined if Kafka has removed the
-   * record. Headers are fetched from Kafka, so it rejects with `log_unavailable` if the record may have headers and Kafka is down.
+   * Returns the record headers of a value that `read` has found, except the headers that nodes add themselves. Returns
+   * undefined if Kafka has removed the record. Headers are fetched from Kafka, so it rejects with `log_unavailable` if
+   * the record may have headers and Kafka is down.
    */
   async headersOf(key: Buffer, { partition, offset, hasHeaders }: StoredValue): Promise<HeaderList | undefined> {
     if (hasHeaders === false) return [];
@@ -356,7 +382,10 @@ export class Table implements Service {
     return headers?.filter(([name]) => !isOwnHeader(name, this));
   }
 
-  /** Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if memory has no value; call `read` then. */
+  /**
+   * Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if
+   * memory has no value; call `read` then.
+   */
   view(key: Buffer): ValueView | undefined {
     return this.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
   }
@@ -367,7 +396,10 @@ export class Table implements Service {
     return found && readingOf(found, 0, this.replica);
   }
 
-  /** Answers a peer's look-up from memory, even if this node has not caught up. The peer judges the answer by its positions. */
+  /**
+   * Answers a peer's look-up from memory, even if this node has not caught up. The peer judges the answer by its
+   * positions.
+   */
   peek(key: Buffer): Peeked {
     const { store, replica, homes, clock } = this.#parts;
     const home = homes.of(key, this.check(key));
@@ -380,9 +412,10 @@ export class Table implements Service {
   }
 
   /**
-   * Reads many keys, and returns a reading or an error for each. All values from this node's memory are read at one moment, so the result never shows a
-   * part of an atomic batch. Once the values exceed `valueBytesMax`, further values get `answer_too_large`, but the first value always fits. If
-   * `valueBytesMax` is 0, values are returned without their bytes.
+   * Reads many keys, and returns a reading or an error for each. All values from this node's memory are read at one
+   * moment, so the result never shows a part of an atomic batch. Once the values exceed `valueBytesMax`, further values
+   * get `answer_too_large`, but the first value always fits. If `valueBytesMax` is 0, values are returned without their
+   * bytes.
    */
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
     const { store, replica, clock } = this.#parts;
@@ -414,8 +447,8 @@ export class Table implements Service {
   }
 
   /**
-   * Waits until this node has applied the values that came from peers. Such a value may belong to an atomic batch, whose other keys would otherwise be read
-   * here in their old state. A healthy node needs only milliseconds.
+   * Waits until this node has applied the values that came from peers. Such a value may belong to an atomic batch,
+   * whose other keys would otherwise be read here in their old state. A healthy node needs only milliseconds.
    */
   async #catchUpWith(readings: readonly (Reading | BitacoraError | undefined)[]): Promise<void> {
     const { replica, peers } = this.#parts;
@@ -427,15 +460,19 @@ export class Table implements Service {
   }
 
   /**
-   * Returns a scan of the keys in their order, once they are sorted and all partitions meet `consistency`. With `rows`, it lists each row once.
-   * It asks no peers. Rejects with `scan_disabled`, `not_caught_up` or `scan_not_ready`, and as `read` does.
-   * The scan's methods throw these three errors too, because the node may have to read the topic again at any time.
+   * Returns a scan of the keys in their order, once they are sorted and all partitions meet `consistency`. With `rows`,
+   * it lists each row once. It asks no peers. Rejects with `scan_disabled`, `not_caught_up` or `scan_not_ready`, and as
+   * `read` does. The scan's methods throw these three errors too, because the node may have to read the topic again at
+   * any time.
    */
   scan(consistency: Consistency, of: 'bytes' | 'rows' = 'bytes'): Promise<Scan> {
     return this.scanHere(consistency, of);
   }
 
-  /** Returns a scan of the partitions that this node keeps, without asking other nodes. By default, it lists each row once. */
+  /**
+   * Returns a scan of the partitions that this node keeps, without asking other nodes. By default, it lists each row
+   * once.
+   */
   async scanHere(consistency: Consistency, of: 'bytes' | 'rows' = 'rows'): Promise<Scan> {
     const scan = of === 'rows' ? this.keys.scan() : new Scan(this.#parts);
     await Promise.all([scan.sorted(undefined, consistency.deadline), this.reads.reach(consistency)]);
@@ -451,20 +488,24 @@ export class Table implements Service {
   /** Runs a query on the partitions that this node keeps, without asking other nodes. */
   async queryHere(query: ViewedQuery, asked: Consistency, end?: GroupsEnd): Promise<QueryResult> {
     const consistency = timed(asked, this);
-    // Wait as a scan does, and then check once more that the keys are complete and sorted. Memory may have been cleared just after the wait ended.
+    // Wait as a scan does, and then check once more that the keys are complete and sorted. Memory may have been cleared
+    // just after the wait ended.
     (await this.scanHere(consistency, 'bytes')).check();
     return runQuery(this.#queryParts, query, consistency.deadline, end);
   }
 
-  /** Runs a local query if an index can answer it without any wait. Otherwise it returns undefined; call `query` then. */
+  /**
+   * Runs a local query if an index can answer it without any wait. Otherwise it returns undefined; call `query` then.
+   */
   queryAtOnce(query: ViewedQuery): QueryResult | undefined {
     const isWhole = this.shard === undefined && this.replica.hasCaughtUp && this.store.isOrdered;
     return isWhole ? runAtOnce(this.#queryParts, query) : undefined;
   }
 
   /**
-   * Waits for changes since a position. Returns them with the position for the next call, which may go to any node. Without `rows`, each spelling is
-   * watched as a key of its own. Rejects as `scan` does, with `position_not_reached`, or with `position_gone`, after which the client must start again.
+   * Waits for changes since a position. Returns them with the position for the next call, which may go to any node.
+   * Without `rows`, each spelling is watched as a key of its own. Rejects as `scan` does, with `position_not_reached`,
+   * or with `position_gone`, after which the client must start again.
    */
   watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const ofBytes = (each: WatchRequest): Promise<ChangePage> => watchStoredKeys(this, each);
@@ -473,18 +514,26 @@ export class Table implements Service {
     return query ? watchSelected(watch, request, this.clock, (all) => changesOfMatches(query, all)) : watch(request);
   }
 
-  /** Calls the listener for each change that this node applies to a key with the prefix, until the returned function is called. */
+  /**
+   * Calls the listener for each change that this node applies to a key with the prefix, until the returned function is
+   * called.
+   */
   listen(prefix: Buffer, listener: KeyListener): () => void {
     return listenToKeys(this.store.listeners, prefix, listener);
   }
 
-  /** Answers a question from a node that keeps other partitions. Only `ShardedTable` does so. This class rejects with `path_not_found`. */
+  /**
+   * Answers a question from a node that keeps other partitions. Only `ShardedTable` does so. This class rejects with
+   * `path_not_found`.
+   */
   async hold(_question: HolderQuestion): Promise<HolderAnswer> {
     const detail = 'This node has no SHARD. Only nodes that have one ask each other for keys.';
     throw new BitacoraError('path_not_found', detail);
   }
 
-  /** Reads a key from memory, or else from peers. `reached` is the consistency that the caller has already waited for. */
+  /**
+   * Reads a key from memory, or else from peers. `reached` is the consistency that the caller has already waited for.
+   */
   #readNow(key: Buffer, reached: Consistency = local): Reading | Promise<Reading> {
     const { store, replica, clock } = this.#parts;
     const known = store.look(key, clock.nowMs());
@@ -504,8 +553,8 @@ export class Table implements Service {
   }
 
   /**
-   * Returns the key's home if the read is linearizable and the key can be in no other partition, so that the read needs to wait for the home alone. Returns
-   * undefined for all other reads.
+   * Returns the key's home if the read is linearizable and the key can be in no other partition, so that the read needs
+   * to wait for the home alone. Returns undefined for all other reads.
    */
   #scopeOf(key: Buffer, { level }: Consistency): number | undefined {
     const { replica, homes } = this.#parts;

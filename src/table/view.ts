@@ -6,12 +6,16 @@ import type { EntryCursor } from '../store/entry-layout.ts';
 import type { Rows } from '../store/rows.ts';
 import type { StoredValue } from '../store/store.ts';
 
-/** A query together with the view that restricts its rows. Only `View.ask` creates one, so no query reaches a table without a view. */
+/**
+ * A query together with the view that restricts its rows. Only `View.ask` creates one, so no query reaches a table
+ * without a view.
+ */
 export interface ViewedQuery extends Query {
   readonly view: View;
   /**
-   * The query's nested field paths, such as `a.b`, if the query goes through a named view that shows `a`. Such a path also matches a top-level field with the
-   * literal name "a.b", which the view may hide. Indexes and columns are built from whole rows, so a query must not trust them for a row with such a field.
+   * The query's nested field paths, such as `a.b`, if the query goes through a named view that shows `a`. Such a path
+   * also matches a top-level field with the literal name "a.b", which the view may hide. Indexes and columns are built
+   * from whole rows, so a query must not trust them for a row with such a field.
    */
   readonly inner: readonly InnerPath[];
   /** If this is set, the page does not end at the size of its stored rows. The matches beyond that size go here. */
@@ -29,23 +33,27 @@ const everyKey = [Buffer.alloc(0)];
 const noPaths: readonly InnerPath[] = [];
 
 /**
- * The rows of a table that one client can see. For that client, no other rows exist, whether it reads, scans, queries, watches, writes, or asks for history or
- * included rows.
+ * The rows of a table that one client can see. For that client, no other rows exist, whether it reads, scans, queries,
+ * watches, writes, or asks for history or included rows.
  */
 export class View {
   static readonly all = new View(everyKey);
   /**
-   * The client sees a row if its key begins with one of these prefixes. For a key with several spellings, the spelling of its latest record counts. The
-   * prefixes are sorted, and none begins with another.
+   * The client sees a row if its key begins with one of these prefixes. For a key with several spellings, the spelling
+   * of its latest record counts. The prefixes are sorted, and none begins with another.
    */
   readonly prefixes: Prefixes;
-  /** The prefixes to which the client has the right, in the order of the access file. It is undefined if the client has the right to all keys. */
+  /**
+   * The prefixes to which the client has the right, in the order of the access file. It is undefined if the client has
+   * the right to all keys.
+   */
   readonly granted: Prefixes | undefined;
   /** In a table of records, a row exists only if the record's own key begins with one of these prefixes. */
   readonly recordKeys: Prefixes | undefined;
   readonly hasAllKeys: boolean;
   /**
-   * The named view from the configuration file, if any. Only the method `ask` applies its filter and its choice of fields; methods such as `has` ignore both.
+   * The named view from the configuration file, if any. Only the method `ask` applies its filter and its choice of
+   * fields; methods such as `has` ignore both.
    */
   readonly named: BoundView | undefined;
   /** If set, the view has only the rows in these partitions. With SHARD, another node may ask for just some of them. */
@@ -54,9 +62,10 @@ export class View {
   #hasRow: ((key: Buffer) => boolean) | undefined;
 
   /**
-   * Returns the rows that exist for a client when it uses one right, such as `write`, in a table that has a row for each key. `granted` has the key prefixes to
-   * which the client has that right. `known` has further prefixes whose rows the client can see, such as rows that it may only read. A write needs these to
-   * find the row that its key names.
+   * Returns the rows that exist for a client when it uses one right, such as `write`, in a table that has a row for
+   * each key. `granted` has the key prefixes to which the client has that right. `known` has further prefixes whose
+   * rows the client can see, such as rows that it may only read. A write needs these to find the row that its key
+   * names.
    */
   static ofKeys(granted: Prefixes, known: Prefixes = []): View {
     return granted.some(({ length }) => length === 0)
@@ -86,8 +95,8 @@ export class View {
   }
 
   /**
-   * Whether the client may see only some of the table's rows or fields. A response must then reveal nothing about the others, not even through the number of
-   * examined rows, the name of the chosen index, or a hint.
+   * Whether the client may see only some of the table's rows or fields. A response must then reveal nothing about the
+   * others, not even through the number of examined rows, the name of the chosen index, or a hint.
    */
   get isPrivate(): boolean {
     return this.granted !== undefined || this.named !== undefined;
@@ -119,8 +128,9 @@ export class View {
   }
 
   /**
-   * Returns a copy of this view in which a key exists only if `hasRow` also accepts it. A key in text form can name several rows: `42` may mean the key `42` or
-   * the key `{"id":42}`. A look-up through a named view uses the copy to avoid picking a row that the named view hides.
+   * Returns a copy of this view in which a key exists only if `hasRow` also accepts it. A key in text form can name
+   * several rows: `42` may mean the key `42` or the key `{"id":42}`. A look-up through a named view uses the copy to
+   * avoid picking a row that the named view hides.
    */
   keeping(hasRow: (key: Buffer) => boolean): View {
     const view = this.through(this.named!);
@@ -133,8 +143,8 @@ export class View {
   }
 
   /**
-   * Restricts a query to this view and to the query's own `prefix`. Throws `parameter_invalid` if the query names a field that a named view
-   * hides. The members are copied one by one, because object spread is slow.
+   * Restricts a query to this view and to the query's own `prefix`. Throws `parameter_invalid` if the query names a
+   * field that a named view hides. The members are copied one by one, because object spread is slow.
    */
   ask(query: Query, pinned?: PinnedMatches): ViewedQuery {
     const { texts, grouping, order, limit, after, isCount, index } = query;
@@ -199,8 +209,9 @@ export class View {
 /** Returns the prefixes in order, without those that begin with another prefix. */
 export function withoutOverlap(all: Prefixes): Buffer[] {
   const prefixes: Buffer[] = [];
-  for (const prefix of all.toSorted(Buffer.compare))
+  for (const prefix of all.toSorted(Buffer.compare)) {
     if (prefixes.length === 0 || !beginsWith(prefix, prefixes.at(-1)!)) prefixes.push(prefix);
+  }
   return prefixes;
 }
 

@@ -3,7 +3,10 @@ import { parse } from './json.ts';
 import { type Login, Logins, type TokenOptions } from './logins.ts';
 
 export interface ConnectOptions extends TokenOptions {
-  /** The address of a node, or of a proxy in front of several, such as `https://db.example.com`. In a page it may be relative. */
+  /**
+   * The address of a node, or of a proxy in front of several, such as `https://db.example.com`. In a page it may be
+   * relative.
+   */
   readonly url: string;
   /** The most time that a call may take, with all its attempts; 15,000 by default. */
   readonly timeoutMs?: number | undefined;
@@ -37,7 +40,10 @@ const longestPauseMs = 5_000;
 /** Caps `Retry-After`, because a timer cannot wait much longer. */
 const retryAfterMsMax = 2 ** 30;
 
-/** Sends requests with the token, and turns every failure into a `DatabaseError` that says whether a write may have happened. */
+/**
+ * Sends requests with the token, and turns every failure into a `DatabaseError` that says whether a write may have
+ * happened.
+ */
 export class Connection {
   readonly logins: Logins;
   readonly #url: string;
@@ -74,10 +80,11 @@ export class Connection {
       request.onLogin(login);
       const headers = new Headers(request.headers);
       if (login.token) headers.set('Authorization', `Bearer ${login.token}`);
-      // Send the body as bytes. For a string, `fetch` would add `Content-Type: text/plain`, which the node would store with the value.
+      // Send the body as bytes. For a string, `fetch` would add `Content-Type: text/plain`, which the node would store
+      // with the value.
       const bytes = body === undefined ? null : new TextEncoder().encode(body);
-      // A GET must not be served from the browser's cache. But the option `no-store` makes Chromium repeat the CORS preflight, so leave it out if the node's
-      // responses already forbid caching.
+      // A GET must not be served from the browser's cache. But the option `no-store` makes Chromium repeat the CORS
+      // preflight, so leave it out if the node's responses already forbid caching.
       const cache = method === 'GET' && !this.#isCachingForbidden ? 'no-store' : 'default';
       const init = { method, headers, body: bytes, signal, cache, redirect: 'error' } as const;
       let error: DatabaseError;
@@ -102,8 +109,8 @@ export class Connection {
       const isDenied = error.status === 403 && !logins.followsUser;
       if (!(error.status === 401 || isDenied) || !logins.canRenew) throw error;
       if (!isDenied && Date.now() < login.newUntilMs) {
-        // The token was renewed just now, and the node has refused it. The node may still have to reload its access file or fetch the issuer's new key. So wait
-        // and retry with the same token.
+        // The token was renewed just now, and the node has refused it. The node may still have to reload its access
+        // file or fetch the issuer's new key. So wait and retry with the same token.
         await backOff(refusals, signal);
         if (signal.aborted) throw error;
       } else {
@@ -122,12 +129,17 @@ export class Connection {
   }
 }
 
-/** Whether a write may have happened despite the error. A proxy's 503, unlike the node's, does not prove that nothing was written. */
+/**
+ * Whether a write may have happened despite the error. A proxy's 503, unlike the node's, does not prove that nothing
+ * was written.
+ */
 function mayHaveWritten({ code, status }: DatabaseError): boolean {
   return code === 'unavailable' || code === 'internal' || (code === 'response_unexpected' && status >= 500);
 }
 
-/** Turns a failed response into an error. If the caller may need the headers, the response becomes the error's `cause`. */
+/**
+ * Turns a failed response into an error. If the caller may need the headers, the response becomes the error's `cause`.
+ */
 async function errorOf(response: Response): Promise<DatabaseError> {
   const { status, headers } = response;
   const text = await response.text();
@@ -135,7 +147,8 @@ async function errorOf(response: Response): Promise<DatabaseError> {
   // Ignore `Retry-After` in a node's 503: it always asks for a second, although most causes pass much sooner.
   const retryAfterMs = problem?.code && status === 503 ? undefined : pauseOf(headers.get('Retry-After'));
   if (problem?.code) {
-    // Remove the name of a live query from the text. The client numbers these queries itself, so their names mean nothing to its user.
+    // Remove the name of a live query from the text. The client numbers these queries itself, so their names mean
+    // nothing to its user.
     const detail = problem.detail?.replace(/^In the query "\d+": |(the query) "\d+"/, '$1');
     const hasPositions = problem.code === 'position_unknown' || problem.code === 'key_not_found';
     return new DatabaseError({ ...problem, detail, retryAfterMs }, hasPositions ? response : undefined);
@@ -144,7 +157,10 @@ async function errorOf(response: Response): Promise<DatabaseError> {
   return new DatabaseError({ code: 'response_unexpected', status, detail, retryAfterMs }, response);
 }
 
-/** Converts a `Retry-After` header, which has seconds or a date, to milliseconds. Returns undefined if it is missing, invalid or in the past. */
+/**
+ * Converts a `Retry-After` header, which has seconds or a date, to milliseconds. Returns undefined if it is missing,
+ * invalid or in the past.
+ */
 function pauseOf(field: string | null): number | undefined {
   const pauseMs = Number(field) * 1_000 || Date.parse(field!) - Date.now();
   return pauseMs > 0 ? Math.min(pauseMs, retryAfterMsMax) : undefined;
@@ -155,7 +171,9 @@ export function isTransient({ code, status }: DatabaseError): boolean {
   return code === 'unavailable' || [408, 429, 502, 503, 504].includes(status);
 }
 
-/** Sleeps with exponential backoff, or until the signal aborts. Random jitter keeps clients from all retrying at once. */
+/**
+ * Sleeps with exponential backoff, or until the signal aborts. Random jitter keeps clients from all retrying at once.
+ */
 export async function backOff(failures: number, signal: AbortSignal, atLeastMs = 0): Promise<void> {
   const pauseMs = atLeastMs + Math.min(firstPauseMs * 2 ** failures, longestPauseMs) * (0.5 + Math.random() / 2);
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -172,7 +190,10 @@ export function unlessAborted<R>(promise: Promise<R>, signal: AbortSignal): Prom
   });
 }
 
-/** Runs `work` with a signal that aborts when `outer` does, or after `timeoutMs`. `work` can call `restart` to reset the timeout. */
+/**
+ * Runs `work` with a signal that aborts when `outer` does, or after `timeoutMs`. `work` can call `restart` to reset the
+ * timeout.
+ */
 export async function withTimeout<R>(
   timeoutMs: number,
   outer: AbortSignal | undefined,
@@ -195,7 +216,9 @@ export async function withTimeout<R>(
   }
 }
 
-/** Calls `listener` when the signal aborts, or at once if it already has. Returns a function that removes the listener. */
+/**
+ * Calls `listener` when the signal aborts, or at once if it already has. Returns a function that removes the listener.
+ */
 function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal?.aborted) listener();
   signal?.addEventListener('abort', listener);

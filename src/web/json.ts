@@ -1,4 +1,5 @@
-// Parses and writes JSON without losing digits. The scanners in src/formats are too large for this client, and need Node.js.
+// Parses and writes JSON without losing digits. The scanners in src/formats are too large for this client, and need
+// Node.js.
 
 /** A number that JavaScript would round. It keeps its digits when you print it, filter by it, or write it back. */
 export class ExactNumber {
@@ -27,7 +28,10 @@ export class ExactNumber {
 
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[-+.\de]*/gi;
 
-/** Whether a number looks like an exact integer but may have been rounded. From 1e21 on, JavaScript prints an exponent, so rounding is expected. */
+/**
+ * Whether a number looks like an exact integer but may have been rounded. From 1e21 on, JavaScript prints an exponent,
+ * so rounding is expected.
+ */
 function isUnsafeInteger(number: number): boolean {
   return Math.abs(number) > Number.MAX_SAFE_INTEGER && Math.abs(number) < 1e21;
 }
@@ -41,8 +45,8 @@ export function parse(json: string): unknown {
   const value: unknown = JSON.parse(json);
   // A double holds every number of up to 15 digits without an exponent.
   if (!/\d[\d.]{15}|\de[-+\d]/i.test(json)) return value;
-  // Replace each number that JavaScript would round with a string that begins with a mark. The mark is random, so that no stored string is mistaken for a
-  // number.
+  // Replace each number that JavaScript would round with a string that begins with a mark. The mark is random, so that
+  // no stored string is mistaken for a number.
   const mark = `#${Math.random()}#`;
   const marked = json.replace(stringOrNumber, (token) =>
     token[0] === '"' || (!isUnsafeInteger(+token) && significantDigits(token) === significantDigits(`${+token}`))
@@ -56,8 +60,9 @@ export function parse(json: string): unknown {
 }
 
 /**
- * Like `JSON.stringify`, but throws a `TypeError` for a value that JSON would change. `path` names the value in the error. Members that are
- * undefined are left out. Within a query's `where` and `on` they throw instead, because dropping a condition would match more rows.
+ * Like `JSON.stringify`, but throws a `TypeError` for a value that JSON would change. `path` names the value in the
+ * error. Members that are undefined are left out. Within a query's `where` and `on` they throw instead, because
+ * dropping a condition would match more rows.
  */
 export function stringify(value: unknown, path: string): string {
   if (typeof value === 'bigint' || value instanceof ExactNumber) return `${value}`;

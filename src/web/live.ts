@@ -5,8 +5,8 @@ import type { Login } from './logins.ts';
 import { socketOrStream } from './socket.ts';
 
 /**
- * Receives the errors of a live query. If `willRetry` is true, the query continues, and its next result is delivered even if unchanged. Otherwise the
- * query has ended.
+ * Receives the errors of a live query. If `willRetry` is true, the query continues, and its next result is delivered
+ * even if unchanged. Otherwise the query has ended.
  */
 export type LiveErrorListener = (error: DatabaseError, willRetry: boolean) => void;
 
@@ -25,7 +25,10 @@ interface Line {
   readonly error?: Problem;
 }
 
-/** The backoff is reset only after a stream has lasted this long, even if it had results. Each new stream makes the node send all results again. */
+/**
+ * The backoff is reset only after a stream has lasted this long, even if it had results. Each new stream makes the node
+ * send all results again.
+ */
 const steadyMs = 5_000;
 
 /** All live queries of a client. They share one stream. */
@@ -39,7 +42,10 @@ export class LiveQueries {
   #user: string | undefined;
   /** The claims with which the stream was opened. They are undefined while a new stream waits for its token. */
   #claims: string | undefined;
-  /** Whether the user has left the page. The stream is closed then, because a page in the back/forward cache would keep its connection open. */
+  /**
+   * Whether the user has left the page. The stream is closed then, because a page in the back/forward cache would keep
+   * its connection open.
+   */
   #isPageLeft = false;
 
   constructor(connection: Connection, silenceMs: number) {
@@ -65,7 +71,8 @@ export class LiveQueries {
   /** Records the login of a new stream. Another user gets every result, even one that equals the former user's. */
   #openAs({ user, claims }: Login): void {
     if (user !== this.#user) for (const subscription of this.#subscriptions) subscription.last = '';
-    [this.#user, this.#claims] = [user, claims];
+    this.#user = user;
+    this.#claims = claims;
   }
 
   /** Restarts the stream. All restarts in one turn of the event loop lead to one request. */
@@ -108,8 +115,8 @@ export class LiveQueries {
   }
 
   /**
-   * Opens a stream for the queries, and calls `onLine` for each line. Throws when the stream ends. If the cause may be an expired token that can be
-   * renewed, it returns instead, so that the caller reconnects without reporting an error.
+   * Opens a stream for the queries, and calls `onLine` for each line. Throws when the stream ends. If the cause may be
+   * an expired token that can be renewed, it returns instead, so that the caller reconnects without reporting an error.
    * Without `onLine`, it only tests whether the node accepts the queries.
    */
   #stream(subscriptions: readonly Subscription[], outer: AbortSignal, onLine?: (line: Line) => void): Promise<void> {
@@ -157,8 +164,8 @@ export class LiveQueries {
   }
 
   /**
-   * Finds and ends the queries that the node refuses. One invalid query, or one too many, fails the whole request. So this repeats the request with one
-   * more query each time, oldest first.
+   * Finds and ends the queries that the node refuses. One invalid query, or one too many, fails the whole request. So
+   * this repeats the request with one more query each time, oldest first.
    */
   async #endRefused(all: readonly Subscription[], signal: AbortSignal): Promise<void> {
     const accepted: Subscription[] = [];
@@ -195,7 +202,10 @@ export class LiveQueries {
     });
   }
 
-  /** Calls a listener in a microtask. If the listener throws, the error is uncaught, as with DOM events, and the stream continues. */
+  /**
+   * Calls a listener in a microtask. If the listener throws, the error is uncaught, as with DOM events, and the stream
+   * continues.
+   */
   #notify(subscription: Subscription, call: () => void): void {
     queueMicrotask(() => {
       if (this.#subscriptions.has(subscription)) call();

@@ -44,8 +44,9 @@ export class Logins {
 
   constructor({ token, currentToken }: TokenOptions) {
     this.followsUser = currentToken !== undefined;
-    if (this.followsUser && (token !== undefined || typeof currentToken !== 'function'))
+    if (this.followsUser && (token !== undefined || typeof currentToken !== 'function')) {
       throw new TypeError('currentToken must be a function, and replaces token.');
+    }
     this.#source = currentToken ?? token;
   }
 
@@ -75,7 +76,10 @@ export class Logins {
     const token = (typeof source === 'function' ? await source() : source) || '';
     const login = token === this.latest?.token ? this.latest : this.#loginOf(token);
     // A slow answer may have the former user's token, so it must not replace a later answer.
-    if (serial > this.#answered) [this.#answered, this.latest] = [serial, login];
+    if (serial > this.#answered) {
+      this.#answered = serial;
+      this.latest = login;
+    }
     return login;
   }
 

@@ -3,7 +3,9 @@
 
 /** The latest write to one partition. */
 export interface OwnWrite {
-  /** The topic. It is undefined for a default table whose topic has the table's name, which no write's response tells. */
+  /**
+   * The topic. It is undefined for a default table whose topic has the table's name, which no write's response tells.
+   */
   readonly topic: string | undefined;
   readonly partition: number;
   /** The offset after the write's record. */
@@ -68,8 +70,9 @@ export class WriteCheck {
 
   /** Learns from the response to the repeated read which writes are not in its topics. */
   learn(due: readonly Due[], reached: readonly Reached[]): void {
-    for (const { write, position, topic } of lacking(due, reached))
+    for (const { write, position, topic } of lacking(due, reached)) {
       this.#absent.set(write, (this.#absent.get(write) ?? new Map()).set(topic, position));
+    }
   }
 }
 

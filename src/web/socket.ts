@@ -3,12 +3,13 @@ import type { Fetch, FetchOptions } from './connection.ts';
 const normalClosure = 1000;
 
 /**
- * Returns a `fetch` for live results. In a browser it prefers a WebSocket. A browser allows only six HTTP connections to a host for all tabs together,
- * and an HTTP stream would occupy one of them.
+ * Returns a `fetch` for live results. In a browser it prefers a WebSocket. A browser allows only six HTTP connections
+ * to a host for all tabs together, and an HTTP stream would occupy one of them.
  */
 export function socketOrStream(silenceMs: number): Fetch {
-  // The time limit for opening a WebSocket. It is short for the first attempt, so that the client quickly falls back to HTTP if a proxy never answers the
-  // handshake. It is raised below for later attempts, because browsers delay a handshake by up to 5 s after many failures.
+  // The time limit for opening a WebSocket. It is short for the first attempt, so that the client quickly falls back to
+  // HTTP if a proxy never answers the handshake. It is raised below for later attempts, because browsers delay a
+  // handshake by up to 5 s after many failures.
   let openWithinMs = silenceMs / 10;
   let hasSocketWorked = false;
   let prefersStream = false;
@@ -30,8 +31,9 @@ export function socketOrStream(silenceMs: number): Fetch {
 }
 
 /**
- * Sends the request over a WebSocket, and returns the node's messages as a streamed `Response`. The first message is an empty line if the node accepts
- * the request, and an error otherwise. Rejects if the socket does not open in time, or the first message is late.
+ * Sends the request over a WebSocket, and returns the node's messages as a streamed `Response`. The first message is an
+ * empty line if the node accepts the request, and an error otherwise. Rejects if the socket does not open in time, or
+ * the first message is late.
  */
 function fetchBySocket(
   url: string,

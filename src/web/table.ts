@@ -19,19 +19,25 @@ import type {
   Writable,
 } from './types.ts';
 
-/** A row's key. A string is the key as the node shows it. Bytes are sent as they are. Anything else, such as `{ shop: 'north', item: 2 }`, is sent as JSON. */
+/**
+ * A row's key. A string is the key as the node shows it. Bytes are sent as they are. Anything else, such as
+ * `{ shop: 'north', item: 2 }`, is sent as JSON.
+ */
 export type Key = string | Uint8Array | number | bigint | object;
 
 export interface ReadOptions {
-  /** By default, a read includes this client's writes. `local` does not wait for them; `linearizable` includes everybody's. */
+  /**
+   * By default, a read includes this client's writes. `local` does not wait for them; `linearizable` includes
+   * everybody's.
+   */
   readonly consistency?: 'local' | 'linearizable' | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface DeleteOptions {
   /**
-   * The condition of the write. With `absent`, the key must have no value. With `present`, it must have one. With an entry or the result of a write, it
-   * must still have that version.
+   * The condition of the write. With `absent`, the key must have no value. With `present`, it must have one. With an
+   * entry or the result of a write, it must still have that version.
    */
   readonly onlyIf?: 'absent' | 'present' | Version;
   readonly signal?: AbortSignal | undefined;
@@ -63,11 +69,17 @@ interface Answer {
   readonly topic: string | undefined;
 }
 
-/** The rows of one table, which are JSON objects of the type `T`. `R` has the types of included rows. Nothing checks them at run time. */
+/**
+ * The rows of one table, which are JSON objects of the type `T`. `R` has the types of included rows. Nothing checks
+ * them at run time.
+ */
 export class Table<T, R = AnyRelated> {
   readonly #name: string | undefined;
   readonly #parts: TableParts;
-  /** For each partition, the position after this client's last write, such as `0:42`. Reads send these in the header `Bitacora-Position`. */
+  /**
+   * For each partition, the position after this client's last write, such as `0:42`. Reads send these in the header
+   * `Bitacora-Position`.
+   */
   readonly #positions = new Map<number, string>();
   /** The topic that the last response has named, as that of a view always does. */
   #topic: string | undefined;
@@ -201,9 +213,11 @@ export class Table<T, R = AnyRelated> {
   async #write(method: string, key: Key, options: WriteOptions, body?: string): Promise<Written> {
     checkOptions(options, ['onlyIf', 'ttlMs', 'signal']);
     const { onlyIf, ttlMs, signal } = options;
-    // Refuse an undefined `onlyIf`, which `get` returns for a missing key. Writing without a condition would overwrite the writes of others.
-    if (onlyIf === undefined && 'onlyIf' in options)
+    // Refuse an undefined `onlyIf`, which `get` returns for a missing key. Writing without a condition would overwrite
+    // the writes of others.
+    if (onlyIf === undefined && 'onlyIf' in options) {
       throw new TypeError("onlyIf is undefined. Write entry ?? 'absent'.");
+    }
     const text = keyParameter(key);
     const headers: Record<string, string> = {};
     if (method === 'PATCH') headers['Content-Type'] = 'application/merge-patch+json';
@@ -213,14 +227,14 @@ export class Table<T, R = AnyRelated> {
     const { connection, ownWrites, timeoutMs } = this.#parts;
     const onLogin = this.#oneUser();
     const request = { method, path: this.#queryString({ key: text, ttlMs }), headers, body, isWrite: true, onLogin };
-    // Each write waits for the earlier writes to the same key. Otherwise an earlier write could reach the node after a later one, because it was retried or
-    // used another connection.
+    // Each write waits for the earlier writes to the same key. Otherwise an earlier write could reach the node after a
+    // later one, because it was retried or used another connection.
     const earlier = this.#writes.get(text);
     const writing = withTimeout(timeoutMs, signal, async (limited) => {
       // A write that has to wait belongs to the user who is logged in now.
       if (earlier !== undefined && connection.logins.followsUser) onLogin(await connection.logIn(limited));
-      // Wait for the earlier writes to this key. A timeout can be ignored here: the request below gets the same aborted signal, so it sends nothing and throws
-      // `unavailable`.
+      // Wait for the earlier writes to this key. A timeout can be ignored here: the request below gets the same aborted
+      // signal, so it sends nothing and throws `unavailable`.
       if (earlier !== undefined) await unlessAborted(earlier, limited).catch(() => {});
       const { count } = ownWrites;
       const answer = await this.#call(() => request, limited);
@@ -280,7 +294,10 @@ export function checkOptions(options: object, known: readonly string[]): void {
   if (unknown) throw new TypeError(`There is no option "${unknown}". Use ${known.join(', ')}.`);
 }
 
-/** Whether one entry of `Bitacora-Position` is ahead of another for the same partition. An entry with a different topic counts as ahead. */
+/**
+ * Whether one entry of `Bitacora-Position` is ahead of another for the same partition. An entry with a different topic
+ * counts as ahead.
+ */
 function isAhead(position: string, known = ''): boolean {
   const [, offset, topic] = position.split(/[:@]/);
   const [, knownOffset = 0, knownTopic] = known.split(/[:@]/);
@@ -315,8 +332,8 @@ function topicSuffix({ topic }: Version): string {
 }
 
 /**
- * Percent-encodes a key. A string and its UTF-8 bytes give the same result. `URLSearchParams` is not used, because it would silently replace a lone
- * surrogate, and so name another key.
+ * Percent-encodes a key. A string and its UTF-8 bytes give the same result. `URLSearchParams` is not used, because it
+ * would silently replace a lone surrogate, and so name another key.
  */
 function keyParameter(key: Key): string {
   if (key instanceof Uint8Array) {
@@ -333,7 +350,9 @@ function rowJson(value: unknown): string {
   return json;
 }
 
-/** Parses a successful response. Throws if the body is not a node's, as when a proxy sends its own page with status 200. */
+/**
+ * Parses a successful response. Throws if the body is not a node's, as when a proxy sends its own page with status 200.
+ */
 async function bodyOf(response: Response): Promise<unknown> {
   const body = parse(await response.text());
   if (!isObject(body) || !('offset' in body || 'entries' in body)) throw new Error('This is no response of a node.');
@@ -341,8 +360,9 @@ async function bodyOf(response: Response): Promise<unknown> {
 }
 
 /**
- * Returns the entry of a response, with its value as an object. With the formats `auto`, `string` and `bytes`, the node sends a row's JSON as text or in
- * base64, so the value is decoded and parsed here. Throws `value_not_json` if it is no JSON object.
+ * Returns the entry of a response, with its value as an object. With the formats `auto`, `string` and `bytes`, the node
+ * sends a row's JSON as text or in base64, so the value is decoded and parsed here. Throws `value_not_json` if it is no
+ * JSON object.
  */
 function entryOf(body: unknown): unknown {
   const { encoding, decodeError, ...entry } = body as { value: unknown; encoding?: string; decodeError?: string };

@@ -1,7 +1,10 @@
 // The types of rows, queries and results. None of this exists at run time.
 import type { ExactNumber } from './json.ts';
 
-/** A field whose schema type is a decimal or a large long. In rows it is a string, but filters and groups treat it as a number. */
+/**
+ * A field whose schema type is a decimal or a large long. In rows it is a string, but filters and groups treat it as a
+ * number.
+ */
 export type Decimal = `${number}`;
 
 /** The place of a value's record in the topic. */
@@ -14,7 +17,10 @@ export interface Version {
 
 export interface Entry<T> extends Version {
   readonly key: string;
-  /** Present only if the key's bytes do not fit the table's format. `key` is then in base64. To use such a key, decode it and pass the bytes. */
+  /**
+   * Present only if the key's bytes do not fit the table's format. `key` is then in base64. To use such a key, decode
+   * it and pass the bytes.
+   */
   readonly keyEncoding?: 'base64';
   readonly value: T;
   readonly timestamp: number;
@@ -35,7 +41,10 @@ type Scalar = string | boolean | null | undefined | Date | Numeric;
 type Item<V> = V extends readonly (infer I)[] ? I : V;
 type IsDecimal<V> = string extends V ? false : Decimal extends V ? true : false;
 
-/** Widens `V` to the values that a write accepts. For example, a `number` field also accepts a bigint, and a `string` field a `Date`. */
+/**
+ * Widens `V` to the values that a write accepts. For example, a `number` field also accepts a bigint, and a `string`
+ * field a `Date`.
+ */
 export type Writable<V> = unknown extends V
   ? V
   : V extends Numeric
@@ -52,14 +61,19 @@ export type Writable<V> = unknown extends V
         ? V
         : { readonly [K in keyof V]: Writable<V[K]> };
 
-/** A JSON merge patch: objects are merged, arrays are replaced, and null removes a field that may be missing or null. */
+/**
+ * A JSON merge patch: objects are merged, arrays are replaced, and null removes a field that may be missing or null.
+ */
 export type Patch<T> = unknown extends T
   ? T
   : T extends Scalar | readonly unknown[]
     ? Writable<T>
     : { readonly [K in keyof T]?: Patch<T[K]> | (undefined extends T[K] ? null : never) | undefined };
 
-/** The names of all fields of `T`, such as `address.city`. Deeper than five levels, any name is accepted, so that recursive types compile. */
+/**
+ * The names of all fields of `T`, such as `address.city`. Deeper than five levels, any name is accepted, so that
+ * recursive types compile.
+ */
 export type Field<T, Above extends unknown[] = []> = unknown extends T
   ? string
   : T extends Scalar
@@ -87,7 +101,10 @@ type At<T, F> = unknown extends T
           ? At<Head extends keyof T ? T[Head] : undefined, Rest>
           : undefined;
 
-/** A value that a filter may compare a field with: the field's whole value, an item of its array, or null. Null also matches a missing field. */
+/**
+ * A value that a filter may compare a field with: the field's whole value, an item of its array, or null. Null also
+ * matches a missing field.
+ */
 type Constant<V> = unknown extends V
   ? Scalar | readonly unknown[]
   : Writable<Exclude<V | Item<V>, undefined>> | NumbersFor<Item<V>> | null;
@@ -134,7 +151,10 @@ type Aggregate<T> =
   | { readonly $min: Field<T> }
   | { readonly $max: Field<T> };
 
-/** Groups a field by ranges. For times, `every` is a duration such as `1h`, and `zone` decides when days begin. For numbers, it is a width. */
+/**
+ * Groups a field by ranges. For times, `every` is a duration such as `1h`, and `zone` decides when days begin. For
+ * numbers, it is a width.
+ */
 interface Every<T> {
   readonly field: Field<T>;
   readonly every: string | number;
@@ -149,8 +169,9 @@ interface Grouping<T> {
 type Sort<Name> = Name | `-${Name & string}`;
 
 /**
- * Allows includes of any name. It is the default for a table's type parameter `R`, which maps the name of each include to the type of its rows.
- * An example for `R` is `{ customer: Customer; lines: Line[] }`. For nested includes, a type such as `Line` declares its own map in a member `$included`.
+ * Allows includes of any name. It is the default for a table's type parameter `R`, which maps the name of each include
+ * to the type of its rows. An example for `R` is `{ customer: Customer; lines: Line[] }`. For nested includes, a type
+ * such as `Line` declares its own map in a member `$included`.
  */
 export type AnyRelated = Record<string, unknown>;
 
@@ -166,7 +187,10 @@ type RelatedOf<Declared, Row = NonNullable<Item<Declared>>> = '$included' extend
     : NonNullable<Row['$included']>
   : AnyRelated;
 
-/** A join in a query's `include` that finds one row of another table. That row's key is in a field of the queried row, whose type is `T`. */
+/**
+ * A join in a query's `include` that finds one row of another table. That row's key is in a field of the queried row,
+ * whose type is `T`.
+ */
 interface ByKey<T> {
   readonly table: string;
   readonly key: Field<T> | { readonly [partOfKey: string]: Field<T> };
@@ -176,8 +200,8 @@ interface ByKey<T> {
 }
 
 /**
- * A join in a query's `include` that finds all rows of another table with certain field values. `on` maps each field of that table's `Row` to the field of the
- * queried row `T` that it must equal.
+ * A join in a query's `include` that finds all rows of another table with certain field values. `on` maps each field of
+ * that table's `Row` to the field of the queried row `T` that it must equal.
  */
 interface ByFields<T, Row> {
   readonly table: string;
@@ -185,7 +209,10 @@ interface ByFields<T, Row> {
   readonly key?: undefined;
 }
 
-/** A join in a query's `include` that is given only by its name. The table's settings at the node define which table it joins, and how. */
+/**
+ * A join in a query's `include` that is given only by its name. The table's settings at the node define which table it
+ * joins, and how.
+ */
 interface ByName {
   readonly table?: undefined;
   readonly key?: undefined;
@@ -204,7 +231,10 @@ type NestedInclude<T, R> =
   | readonly (keyof R & string)[]
   | { readonly [N in keyof R]?: Join<T, RowOf<R[N]>, undefined> | undefined };
 
-/** The `include` of a read: a list of relation names, such as `lines.product`, or an object as docs/INCLUDES.md describes it. */
+/**
+ * The `include` of a read: a list of relation names, such as `lines.product`, or an object as docs/INCLUDES.md
+ * describes it.
+ */
 export type Include<T, R = AnyRelated> =
   | readonly { [N in keyof R & string]: N | `${N}.${keyof RelatedOf<R[N]> & string}` }[keyof R & string][]
   | { readonly [N in keyof R]?: Join<T, RowOf<R[N]>, NestedInclude<RowOf<R[N]>, RelatedOf<R[N]>>> | undefined };
@@ -213,8 +243,8 @@ export type Include<T, R = AnyRelated> =
 export interface Query<T, R = AnyRelated> {
   readonly where?: Where<T> | undefined;
   /**
-   * The fields to sort by. With `group`, they name fields of the result instead: those in `group.by` or `group.values`. This type only helps editors to suggest
-   * names; the type `Checked` validates them.
+   * The fields to sort by. With `group`, they name fields of the result instead: those in `group.by` or `group.values`.
+   * This type only helps editors to suggest names; the type `Checked` validates them.
    */
   readonly sort?: readonly (Sort<Field<T>> | (string & {}))[] | undefined;
   readonly fields?: readonly Field<T>[] | undefined;
@@ -235,8 +265,8 @@ type Objects<A> = Exclude<A, Scalar | readonly unknown[]>;
 type Member<A, K> = A extends unknown ? (K extends keyof A ? A[K] : never) : never;
 
 /**
- * Makes it a compile error if `Given` has a property that `Allowed` lacks, at any depth. TypeScript's own check for excess properties does not apply to
- * inferred type parameters.
+ * Makes it a compile error if `Given` has a property that `Allowed` lacks, at any depth. TypeScript's own check for
+ * excess properties does not apply to inferred type parameters.
  */
 export type Strict<Given, Allowed> = unknown extends Allowed
   ? unknown
@@ -256,8 +286,9 @@ type By<G> = NameOf<ByItem<G>>;
 type Values<G> = G extends { readonly values: infer V } ? V : Record<never, never>;
 
 /**
- * Makes it a compile error if the query `Q` has an unknown property, or properties that do not fit together. For example, `include` excludes `group`, and in a
- * grouped query `sort` may name only the fields of the groups. Use it as `Q & Checked<T, Q>`, which an invalid query is not assignable to.
+ * Makes it a compile error if the query `Q` has an unknown property, or properties that do not fit together. For
+ * example, `include` excludes `group`, and in a grouped query `sort` may name only the fields of the groups. Use it as
+ * `Q & Checked<T, Q>`, which an invalid query is not assignable to.
  */
 export type Checked<T, Q, R = AnyRelated> =
   Query<T, R> extends Q
@@ -317,8 +348,9 @@ type IncludedRow<Declared, J> = J extends { readonly include: infer I extends ob
   : Selected<RowOf<Declared>, J>;
 
 /**
- * The type of the rows that one join `J` in a query's `include` finds. A join by the other table's key (`key`) gives one row or null. A join by equal fields
- * (`on`) gives a list. For a join that the node's settings define, the type that the user has declared (`Declared`) decides.
+ * The type of the rows that one join `J` in a query's `include` finds. A join by the other table's key (`key`) gives
+ * one row or null. A join by equal fields (`on`) gives a list. For a join that the node's settings define, the type
+ * that the user has declared (`Declared`) decides.
  */
 type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
   ? undefined
@@ -332,7 +364,10 @@ type Found<Declared, J, Row = IncludedRow<Declared, J>> = J extends undefined
           ? Row[]
           : Row | null;
 
-/** Converts dotted names to an object of includes. For example, `lines.product` becomes `{ lines: { include: ['product'] } }`. */
+/**
+ * Converts dotted names to an object of includes. For example, `lines.product` becomes
+ * `{ lines: { include: ['product'] } }`.
+ */
 type Joins<N> = {
   [Name in N extends `${infer Head}.${string}` ? Head : N & string]: [Below<N, Name>] extends [never]
     ? object
@@ -340,16 +375,23 @@ type Joins<N> = {
 };
 
 /**
- * The type of the rows that a query joins from other tables, if its `include` has the type `I`. If `I` is an array of unknown length, each name is optional.
+ * The type of the rows that a query joins from other tables, if its `include` has the type `I`. If `I` is an array of
+ * unknown length, each name is optional.
  */
 type Included<R, I> = I extends readonly (infer N)[]
   ? Included<R, number extends I['length'] ? Partial<Joins<N>> : Joins<N>>
   : { -readonly [N in keyof I]: Found<N extends keyof R ? R[N] : unknown, I[N]> };
 
-/** The properties that an entry gets if the query joins rows of other tables. `I` is the type of the query's option `include`. */
+/**
+ * The properties that an entry gets if the query joins rows of other tables. `I` is the type of the query's option
+ * `include`.
+ */
 export interface Including<R, I> {
   readonly included: Included<R, I>;
-  /** Names the lists of joined rows in `included` that are incomplete, because the join has reached its `limit`. Examples are `lines` and `lines.2.parts`. */
+  /**
+   * Names the lists of joined rows in `included` that are incomplete, because the join has reached its `limit`.
+   * Examples are `lines` and `lines.2.parts`.
+   */
   readonly cut?: readonly string[];
 }
 
@@ -365,7 +407,10 @@ interface Page {
   readonly hints?: readonly Hint[];
   readonly index: readonly string[] | null;
   readonly examined: number;
-  /** A table of records has all records since this time, or since the `beginning` of its topic. Other tables lack this member. */
+  /**
+   * A table of records has all records since this time, or since the `beginning` of its topic. Other tables lack this
+   * member.
+   */
   readonly completeSince?: string;
 }
 

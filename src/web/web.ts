@@ -1,4 +1,5 @@
-// `bitacora-db/web`: a client on `fetch`, for browsers and Node.js. The build bundles it into one file. docs/WEB.md is its manual.
+// `bitacora-db/web`: a client on `fetch`, for browsers and Node.js. The build bundles it into one file. docs/WEB.md is
+// its manual.
 import { Connection, type ConnectOptions } from './connection.ts';
 import { LiveQueries } from './live.ts';
 import { OwnWrites } from './own-writes.ts';
@@ -14,8 +15,8 @@ export type { Decimal, Entry, Field, Hint, Include, Patch, Query, Result, Versio
 
 export interface Database {
   /**
-   * Returns the table with this name, or the node's default table if no name is given. `R` has the types of included rows, such as `{ customer:
-   * Customer; lines: Line[] }`.
+   * Returns the table with this name, or the node's default table if no name is given. `R` has the types of included
+   * rows, such as `{ customer: Customer; lines: Line[] }`.
    */
   table<T extends object = Record<string, unknown>, R extends object = AnyRelated>(name?: string): Table<T, R>;
 }

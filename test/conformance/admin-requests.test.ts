@@ -20,12 +20,19 @@ import { WireClient } from '../support/broker/wire-client.ts';
 import { conformance } from '../support/conformance/conformance.ts';
 import { freshTopic } from '../support/conformance/topics.ts';
 
-/** The numbers of Kafka's error codes, resource types and operations stand here, as a client would send and read them. */
+/**
+ * The numbers of Kafka's error codes, resource types and operations stand here, as a client would send and read them.
+ */
 const topicType = 2;
 const brokerType = 4;
 const anyAcl = {
-  ...{ resourceTypeFilter: 1, resourceNameFilter: null, patternTypeFilter: 1 },
-  ...{ principalFilter: null, hostFilter: null, operation: 1, permissionType: 1 },
+  resourceTypeFilter: 1,
+  resourceNameFilter: null,
+  patternTypeFilter: 1,
+  principalFilter: null,
+  hostFilter: null,
+  operation: 1,
+  permissionType: 1,
 };
 const newAcl = { resourceType: 2, resourceName: 'a', principal: 'User:a', host: '*', operation: 3, permissionType: 3 };
 
@@ -53,20 +60,24 @@ conformance('admin requests', (suite) => {
   };
 
   answers('DescribeAcls: there is no authorizer', describeAclsApi, () => ({
-    ...{ version: 3, ask: anyAcl },
+    version: 3,
+    ask: anyAcl,
     get: { errorCode: 54, resources: [] },
   }));
   answers('CreateAcls: there is no authorizer', createAclsApi, () => ({
-    ...{ version: 3, ask: { creations: [newAcl] } },
+    version: 3,
+    ask: { creations: [newAcl] },
     get: { results: [{ errorCode: 54 }] },
   }));
   answers('DeleteAcls: there is no authorizer', deleteAclsApi, () => ({
-    ...{ version: 3, ask: { filters: [anyAcl] } },
+    version: 3,
+    ask: { filters: [anyAcl] },
     get: { filterResults: [{ errorCode: 54 }] },
   }));
 
   answers('ElectLeaders: no election is needed, and unknown partitions are told', electLeadersApi, () => ({
-    ...{ version: 2, ask: { topicPartitions: [{ topic, partitions: [0, 7] }] } },
+    version: 2,
+    ask: { topicPartitions: [{ topic, partitions: [0, 7] }] },
     get: {
       errorCode: 0,
       replicaElectionResults: [
@@ -81,7 +92,8 @@ conformance('admin requests', (suite) => {
     },
   }));
   answers('ElectLeaders: an unknown type of election is refused', electLeadersApi, () => ({
-    ...{ version: 2, ask: { electionType: 5, topicPartitions: null } },
+    version: 2,
+    ask: { electionType: 5, topicPartitions: null },
     get: { errorCode: 42 },
   }));
 
@@ -105,16 +117,19 @@ conformance('admin requests', (suite) => {
     };
   });
   answers('ListPartitionReassignments: there are none', listPartitionReassignmentsApi, () => ({
-    ...{ version: 0, ask: { topics: null } },
+    version: 0,
+    ask: { topics: null },
     get: { errorCode: 0, errorMessage: null, topics: [] },
   }));
 
   answers('DescribeUserScramCredentials: nobody needs to log in', describeUserScramCredentialsApi, () => ({
-    ...{ version: 0, ask: { users: null } },
+    version: 0,
+    ask: { users: null },
     get: { errorCode: 0, results: [] },
   }));
   answers('DescribeUserScramCredentials: tells unknown users', describeUserScramCredentialsApi, () => ({
-    ...{ version: 0, ask: { users: [{ name: 'toString' }] } },
+    version: 0,
+    ask: { users: [{ name: 'toString' }] },
     get: { errorCode: 0, results: [{ user: 'toString', errorCode: 91, credentialInfos: [] }] },
   }));
 
@@ -128,16 +143,19 @@ conformance('admin requests', (suite) => {
   }));
 
   answers('ListConfigResources: lists topics and the broker', listConfigResourcesApi, () => ({
-    ...{ version: 1, ask: { resourceTypes: [brokerType] } },
+    version: 1,
+    ask: { resourceTypes: [brokerType] },
     get: { errorCode: 0, configResources: [{ resourceType: brokerType, resourceName: '1' }] },
   }));
   answers('ListConfigResources: refuses an unknown type', listConfigResourcesApi, () => ({
-    ...{ version: 1, ask: { resourceTypes: [3] } },
+    version: 1,
+    ask: { resourceTypes: [3] },
     get: { errorCode: 35 },
   }));
 
   answers('DescribeTopicPartitions: begins a page', describeTopicPartitionsApi, () => ({
-    ...{ version: 0, ask: { topics: [{ name: topic }], responsePartitionLimit: 2 } },
+    version: 0,
+    ask: { topics: [{ name: topic }], responsePartitionLimit: 2 },
     get: {
       topics: [{ errorCode: 0, name: topic, partitions: [{ partitionIndex: 0 }, { partitionIndex: 1 }] }],
       nextCursor: { topicName: topic, partitionIndex: 2 },
@@ -161,13 +179,16 @@ conformance('admin requests', (suite) => {
   answers('Metadata: tells what the client may do', metadataApi, () => ({
     version: 10,
     ask: {
-      ...{ topics: [{ name: topic }], allowAutoTopicCreation: false },
-      ...{ includeClusterAuthorizedOperations: true, includeTopicAuthorizedOperations: true },
+      topics: [{ name: topic }],
+      allowAutoTopicCreation: false,
+      includeClusterAuthorizedOperations: true,
+      includeTopicAuthorizedOperations: true,
     },
     get: { topics: [{ errorCode: 0, topicAuthorizedOperations: 3576 }], clusterAuthorizedOperations: 8096 },
   }));
   answers('DescribeCluster: tells what the client may do', describeClusterApi, () => ({
-    ...{ version: 1, ask: { includeClusterAuthorizedOperations: true } },
+    version: 1,
+    ask: { includeClusterAuthorizedOperations: true },
     get: { errorCode: 0, clusterAuthorizedOperations: 8096 },
   }));
 
@@ -176,14 +197,16 @@ conformance('admin requests', (suite) => {
     ask: {
       resources: [
         {
-          ...{ resourceType: topicType, resourceName: topic },
+          resourceType: topicType,
+          resourceName: topic,
           configs: [
             { name: 'of.another.version', configOperation: 1, value: null },
             { name: 'compression.type', configOperation: 0, value: 'lz4' },
           ],
         },
         {
-          ...{ resourceType: brokerType, resourceName: '1' },
+          resourceType: brokerType,
+          resourceName: '1',
           configs: [{ name: 'leader.replication.throttled.rate', configOperation: 1, value: null }],
         },
       ],
@@ -195,11 +218,13 @@ conformance('admin requests', (suite) => {
     ask: {
       resources: [
         {
-          ...{ resourceType: topicType, resourceName: topic },
+          resourceType: topicType,
+          resourceName: topic,
           configs: [{ name: 'of.another.version', configOperation: 0, value: '1' }],
         },
         {
-          ...{ resourceType: brokerType, resourceName: '1' },
+          resourceType: brokerType,
+          resourceName: '1',
           configs: [{ name: 'node.id', configOperation: 0, value: '2' }],
         },
       ],
@@ -224,7 +249,8 @@ conformance('admin requests', (suite) => {
     return {
       version: 11,
       ask: {
-        ...{ acks: -1, timeoutMs: 10_000 },
+        acks: -1,
+        timeoutMs: 10_000,
         topicData: [{ name: topic, partitionData: [{ index: 0, records: writeBatch({ records }) }] }],
       },
       get: {
@@ -238,7 +264,8 @@ conformance('admin requests', (suite) => {
     return {
       version: 11,
       ask: {
-        ...{ acks: -1, timeoutMs: 10_000 },
+        acks: -1,
+        timeoutMs: 10_000,
         topicData: [{ name: topic, partitionData: [{ index: 0, records: writeBatch({ records }) }] }],
       },
       get: { responses: [{ partitionResponses: [{ errorCode: 32, recordErrors: [{ batchIndex: 1 }] }] }] },

@@ -28,7 +28,8 @@ conformance('confluent-kafka', (suite) => {
 
   suite.test('creates a topic with settings, and reads them', async () => {
     expect(told.get('settings')).to.deep.equal({
-      ...{ 'compression.type': 'lz4', 'flush.ms': '5000' },
+      'compression.type': 'lz4',
+      'flush.ms': '5000',
       'unclean.leader.election.enable': 'false',
     });
   });

@@ -113,7 +113,8 @@ conformance('Kafka Connect with MirrorMaker 2', (suite) => {
       validateOnly: false,
       resources: [
         {
-          ...{ type: ConfigResourceTypes.TOPIC, name: topic },
+          type: ConfigResourceTypes.TOPIC,
+          name: topic,
           configEntries: configEntries.map(([name, value]) => ({ name, value })),
         },
       ],

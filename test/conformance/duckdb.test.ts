@@ -68,13 +68,11 @@ describe('sums of decimals and large integers, compared with DuckDB', function (
       FROM sales WHERE ${sql} ${key ? `GROUP BY ${key}` : ''} ORDER BY total DESC, key NULLS FIRST`);
     const expected = rows.map(([rows, sum, count, min, max, value]) => ({
       ...(key && { [key]: key === 'shop' ? value : numberOf(value) }),
-      ...{
-        rows: numberOf(rows),
-        sum: numberOf(sum),
-        avg: meanOf(sum!, count!),
-        min: numberOf(min),
-        max: numberOf(max),
-      },
+      rows: numberOf(rows),
+      sum: numberOf(sum),
+      avg: meanOf(sum!, count!),
+      min: numberOf(min),
+      max: numberOf(max),
     }));
     const values = {
       rows: { $count: {} },

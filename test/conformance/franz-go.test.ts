@@ -3,7 +3,10 @@ import { conformance } from '../support/conformance/conformance.ts';
 import { kgoTestProgram, runKgoTest } from '../support/conformance/kgo.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 
-/** What of kgo's own suite needs a broker, its sub-tests beside it: they must be there, or the suite ran less than it says. */
+/**
+ * What of kgo's own suite needs a broker, its sub-tests beside it: they must be there, or the suite ran less than it
+ * says.
+ */
 const tests = {
   TestGroupETL: 6,
   TestTxnEtl: 6,

@@ -63,7 +63,12 @@ conformance('Kafka’s Java tools', (suite) => {
     run(
       'kafka-console-producer',
       [
-        ...['--topic', topic, '--property', 'parse.key=true', '--property', 'key.separator=:'],
+        '--topic',
+        topic,
+        '--property',
+        'parse.key=true',
+        '--property',
+        'key.separator=:',
         ...properties.flatMap((property) => ['--producer-property', property]),
       ],
       input,
@@ -94,7 +99,9 @@ conformance('Kafka’s Java tools', (suite) => {
 
   suite.test('kafka-cluster tells the cluster’s id', async () => {
     const { stdout } = await tools.run(mainClasses['kafka-cluster'], [
-      ...['cluster-id', '--bootstrap-server', suite.brokerList],
+      'cluster-id',
+      '--bootstrap-server',
+      suite.brokerList,
     ]);
     expect(stdout).to.match(/^Cluster ID: [\w-]{22}$/m);
   });
@@ -102,7 +109,13 @@ conformance('Kafka’s Java tools', (suite) => {
   suite.test('kafka-topics creates, lists, describes, alters and deletes', async () => {
     const topic = freshTopicName('tool');
     await run('kafka-topics', [
-      ...['--create', '--topic', topic, '--partitions', '2', '--config', 'cleanup.policy=compact'],
+      '--create',
+      '--topic',
+      topic,
+      '--partitions',
+      '2',
+      '--config',
+      'cleanup.policy=compact',
     ]);
     expect((await run('kafka-topics', ['--list'])).split('\n')).to.include(topic);
     const described = await run('kafka-topics', ['--describe', '--topic', topic]);
@@ -147,7 +160,8 @@ conformance('Kafka’s Java tools', (suite) => {
     const both = ['--entity-type', 'users', '--entity-name', name, '--entity-type', 'clients', '--entity-default'];
     await alter(client, '--add-config', 'consumer_byte_rate=1000000,producer_byte_rate=2000000');
     await alter(both, '--add-config', 'producer_byte_rate=3000000');
-    const [consumerRate, producerRate] = [/consumer_byte_rate=1000000/, /producer_byte_rate=2000000/];
+    const consumerRate = /consumer_byte_rate=1000000/;
+    const producerRate = /producer_byte_rate=2000000/;
     expect(await describeQuotas(...client))
       .to.match(consumerRate)
       .and.match(producerRate);
@@ -169,8 +183,14 @@ conformance('Kafka’s Java tools', (suite) => {
     await run(
       'kafka-console-producer',
       [
-        ...['--topic', topic, '--property', 'parse.key=true', '--property', 'parse.headers=true'],
-        ...['--property', 'null.marker=NULL'],
+        '--topic',
+        topic,
+        '--property',
+        'parse.key=true',
+        '--property',
+        'parse.headers=true',
+        '--property',
+        'null.marker=NULL',
       ],
       'h1:a,h2:b\tone\t1\nh1:c\ttwo\tNULL\n',
     );
@@ -263,7 +283,8 @@ conformance('Kafka’s Java tools', (suite) => {
   suite.test('kafka-get-offsets finds the ends, a time and the latest time', async () => {
     const topic = await freshTopic(suite, 'tool-offsets');
     await perform(topic, 100);
-    const [latest, earliest] = [await endsOf(topic), await endsOf(topic, 'earliest')];
+    const latest = await endsOf(topic);
+    const earliest = await endsOf(topic, 'earliest');
     const countOf = (rows: readonly string[]) => rows.reduce((sum, row) => sum + Number(row.split(':')[2]), 0);
     expect([countOf(latest), countOf(earliest)]).to.deep.equal([100, 0]);
     expect(await endsOf(topic, '0')).to.deep.equal(earliest);

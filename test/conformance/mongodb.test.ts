@@ -33,7 +33,10 @@ function rounded(value: unknown): string {
   });
 }
 
-/** The same documents in a collection without indexes, in a node without any, and in a node with some. One seed decides everything. */
+/**
+ * The same documents in a collection without indexes, in a node without any, and in a node with some. One seed decides
+ * everything.
+ */
 class Trial {
   readonly documents: MongoDocuments;
   readonly #random: Random;
@@ -53,7 +56,8 @@ class Trial {
   }
 
   async compare(): Promise<void> {
-    const [random, make] = [this.#random, this.#make];
+    const random = this.#random;
+    const make = this.#make;
     const filter: Members = random.below(8) === 0 ? new Map() : make.filter();
     const sort = random.below(4) === 0 ? [] : make.paths(3).map((path) => random.pick(['', '-']) + path);
     const fields = random.below(3) === 0 ? make.paths(3) : undefined;
@@ -91,8 +95,9 @@ class Trial {
         .toArray();
       return documents.map(({ _id }) => _id);
     } catch (error) {
-      if (error instanceof MongoServerError && /parallel arrays|Ambiguous field name/.test(error.message))
+      if (error instanceof MongoServerError && /parallel arrays|Ambiguous field name/.test(error.message)) {
         return undefined;
+      }
       throw error;
     }
   }

@@ -84,8 +84,16 @@ describe('[nightly] a client that is generated from /openapi.json', function () 
 
   it('makes the usual calls in Java, with the default library of openapi-generator', async function () {
     expect((await runJava(this, 'okhttp-gson', 'Calls')).trimEnd().split('\n')).to.deep.equal([
-      ...['time true', 'get {price=8000.0}', 'query {price=8000.0}', 'count 1', 'groups [{price=8000.0}]'],
-      ...['scan 1', 'history 2', 'batch key_not_found', 'status ready 1', 'get 404'],
+      'time true',
+      'get {price=8000.0}',
+      'query {price=8000.0}',
+      'count 1',
+      'groups [{price=8000.0}]',
+      'scan 1',
+      'history 2',
+      'batch key_not_found',
+      'status ready 1',
+      'get 404',
     ]);
   });
 

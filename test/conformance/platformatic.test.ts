@@ -19,8 +19,10 @@ const latest = -1n;
 const earliest = -2n;
 /** Of DescribeConfigs. */
 const topicResource = 2;
-const [setOperation, deleteOperation] = [0, 1];
-const [fromTopic, fromDefault] = [1, 5];
+const setOperation = 0;
+const deleteOperation = 1;
+const fromTopic = 1;
+const fromDefault = 5;
 
 const numbered = (topic: string, count: number, partitions = 1): PlatformaticMessage[] =>
   Array.from({ length: count }, (_, i) => ({
@@ -152,7 +154,8 @@ conformance('@platformatic/kafka', (suite) => {
   });
 
   suite.test('commits the offsets of a group in a transaction', async () => {
-    const [topic, groupId] = [await freshTopic(suite, 'plt-offsets'), freshTopicName('plt-group')];
+    const topic = await freshTopic(suite, 'plt-offsets');
+    const groupId = freshTopicName('plt-group');
     await producerOf().send({ messages: numbered(topic, 5) });
     const consumer = consumerOf({ groupId });
     const received = await collect(consumer, topic);
@@ -166,7 +169,8 @@ conformance('@platformatic/kafka', (suite) => {
   });
 
   suite.test('resumes where its group committed', async () => {
-    const [topic, groupId] = [await freshTopic(suite, 'plt-resume'), freshTopicName('plt-resume')];
+    const topic = await freshTopic(suite, 'plt-resume');
+    const groupId = freshTopicName('plt-resume');
     await producerOf().send({ messages: numbered(topic, 10) });
     const consumer = consumerOf({ groupId });
     const received = await collect(consumer, topic);
@@ -195,9 +199,11 @@ conformance('@platformatic/kafka', (suite) => {
   });
 
   suite.test('shares partitions between two members, and gives all to the one that stays', async () => {
-    const [topic, groupId] = [await freshTopic(suite, 'plt-two', { partitions: 4 }), freshTopicName('plt-two')];
+    const topic = await freshTopic(suite, 'plt-two', { partitions: 4 });
+    const groupId = freshTopicName('plt-two');
     const settings = { groupId, sessionTimeout: 10_000, heartbeatInterval: 200 };
-    const [one, two] = [consumerOf(settings), consumerOf(settings)];
+    const one = consumerOf(settings);
+    const two = consumerOf(settings);
     const partitionsOf = (consumer: PlatformaticConsumer) =>
       consumer.assignments?.flatMap((each) => each.partitions) ?? [];
     const first = await collect(one, topic);
@@ -213,7 +219,8 @@ conformance('@platformatic/kafka', (suite) => {
   });
 
   suite.test('joins a group by the consumer protocol', async () => {
-    const [topic, groupId] = [await freshTopic(suite, 'plt-848'), freshTopicName('plt-848')];
+    const topic = await freshTopic(suite, 'plt-848');
+    const groupId = freshTopicName('plt-848');
     await producerOf().send({ messages: numbered(topic, 5) });
     expect(await firstRecords(topic, 5, { groupId, groupProtocol: 'consumer' })).to.have.length(5);
   });
@@ -263,7 +270,8 @@ conformance('@platformatic/kafka', (suite) => {
   });
 
   suite.test('lists, describes and deletes groups, and sets and deletes their offsets', async () => {
-    const [topic, groupId] = [await freshTopic(suite, 'plt-groups', { partitions: 2 }), freshTopicName('plt-groups')];
+    const topic = await freshTopic(suite, 'plt-groups', { partitions: 2 });
+    const groupId = freshTopicName('plt-groups');
     await collect(consumerOf({ groupId }), topic);
     const groups = await admin.describeGroups({ groups: [groupId] });
     expect(groups.get(groupId)).to.include({ state: 'STABLE' });

@@ -30,23 +30,41 @@ const urlOf = (port: number): string => `postgresql://postgres@127.0.0.1:${port}
 /** A step is a simple query, or messages that end with Sync. */
 const conversations: Record<string, (string | Buffer[])[]> = {
   'texts with several statements, and the places of errors': [
-    ...['', ' ; ', '-- ping', '/* nothing */', "select 'é'; select count(*) from orders; values (1), (null)"],
-    ...["select '🙂';\n select nothing from orders; select 2", 'select 1; selec', 'select from orders limit 2'],
+    '',
+    ' ; ',
+    '-- ping',
+    '/* nothing */',
+    "select 'é'; select count(*) from orders; values (1), (null)",
+    "select '🙂';\n select nothing from orders; select 2",
+    'select 1; selec',
+    'select from orders limit 2',
     [parse('  select 1 + nothing', 'a'), sync],
   ],
   'transactions and savepoints': [
-    ...['commit', 'savepoint a', 'begin', 'begin', 'savepoint a', 'select 1 / 0', 'select 1', '', 'release a'],
+    'commit',
+    'savepoint a',
+    'begin',
+    'begin',
+    'savepoint a',
+    'select 1 / 0',
+    'select 1',
+    '',
+    'release a',
     [parse('select 1'), sync],
-    ...['rollback to b', 'rollback to a', 'release a', 'rollback to a', 'commit', 'commit and chain'],
-    ...['start transaction read only, isolation level read uncommitted', 'show transaction isolation level'],
-    ...[
-      'end',
-      'show transaction_isolation',
-      'begin; commit and chain',
-      'discard all',
-      'abort',
-      'begin; select 1 / 0; commit',
-    ],
+    'rollback to b',
+    'rollback to a',
+    'release a',
+    'rollback to a',
+    'commit',
+    'commit and chain',
+    'start transaction read only, isolation level read uncommitted',
+    'show transaction isolation level',
+    'end',
+    'show transaction_isolation',
+    'begin; commit and chain',
+    'discard all',
+    'abort',
+    'begin; select 1 / 0; commit',
     'rollback',
     'begin read write; select count(*) from orders; commit',
   ],
@@ -62,19 +80,27 @@ const conversations: Record<string, (string | Buffer[])[]> = {
     "set time zone interval '-03:00' hour to minute; select min(placed), min(placed)::date from orders",
   ],
   settings: [
-    ...["set time zone 'europe/madrid'", 'select min(placed) from orders', "set timezone = 'nowhere'"],
-    ...["begin; set local timezone = 'Asia/Tokyo'", 'select min(placed) from orders', 'commit', 'show timezone'],
-    ...["set application_name = 'lost'; select 1 / 0", "set local application_name = 'lost'", 'show application_name'],
-    ...['begin; set statement_timeout = 120000; savepoint a', "set statement_timeout = '1.5h'; show statement_timeout"],
-    ...['rollback to a; commit; show statement_timeout', "set statement_timeout = 'soon'", 'set datestyle = iso, dmy'],
-    ...[
-      "select '01/02/2026'::date",
-      'set client_min_messages = error',
-      'commit',
-      'reset datestyle',
-      'reset all',
-      'commit',
-    ],
+    "set time zone 'europe/madrid'",
+    'select min(placed) from orders',
+    "set timezone = 'nowhere'",
+    "begin; set local timezone = 'Asia/Tokyo'",
+    'select min(placed) from orders',
+    'commit',
+    'show timezone',
+    "set application_name = 'lost'; select 1 / 0",
+    "set local application_name = 'lost'",
+    'show application_name',
+    'begin; set statement_timeout = 120000; savepoint a',
+    "set statement_timeout = '1.5h'; show statement_timeout",
+    'rollback to a; commit; show statement_timeout',
+    "set statement_timeout = 'soon'",
+    'set datestyle = iso, dmy',
+    "select '01/02/2026'::date",
+    'set client_min_messages = error',
+    'commit',
+    'reset datestyle',
+    'reset all',
+    'commit',
   ],
   'statements and portals': [
     [parse(`select ${columns} from orders where id = $1 and customer <> $2`, 'one'), ask('S', 'one'), sync],
@@ -95,7 +121,9 @@ const conversations: Record<string, (string | Buffer[])[]> = {
     [parse(''), bind(), ask('S'), ask('P'), execute(), parse('select 1; select 2'), sync],
     [parse('show timezone'), ask('S'), parse('begin'), bind(), ask('P'), execute(), sync],
     [parse('select id from orders where id <= 4 order by id'), bind({ portal: 'p' }), execute('p', 2), sync],
-    ...[[execute('p', 2), execute('p', 2), sync], 'commit', [execute('p'), sync]],
+    [execute('p', 2), execute('p', 2), sync],
+    'commit',
+    [execute('p'), sync],
     [
       close('S', 'one'),
       close('S', 'none'),
@@ -105,7 +133,11 @@ const conversations: Record<string, (string | Buffer[])[]> = {
       wire.query('select 1'),
       sync,
     ],
-    ...[[parse('select 1', 'two'), sync], 'deallocate two', 'deallocate two', 'discard all', [ask('S', 'two'), sync]],
+    [parse('select 1', 'two'), sync],
+    'deallocate two',
+    'deallocate two',
+    'discard all',
+    [ask('S', 'two'), sync],
   ],
   'binary forms': [
     [
@@ -126,31 +158,31 @@ const conversations: Record<string, (string | Buffer[])[]> = {
     }).map(([type, values]) => `declare c binary cursor for select unnest('{${values}}'::${type}[]); fetch all c`),
   ],
   cursors: [
-    ...[
-      'declare c cursor for select 1',
-      'begin',
-      'declare c no scroll cursor for select id, customer from orders order by id',
-    ],
-    ...['fetch 0 c', 'fetch c', 'fetch 2 from c', 'move 400 in c', 'fetch absolute 450 c', 'fetch relative 3 c'],
+    'declare c cursor for select 1',
+    'begin',
+    'declare c no scroll cursor for select id, customer from orders order by id',
+    'fetch 0 c',
+    'fetch c',
+    'fetch 2 from c',
+    'move 400 in c',
+    'fetch absolute 450 c',
+    'fetch relative 3 c',
     [ask('P', 'c'), parse('fetch 3 c'), ask('S'), bind({ formats: [1] }), ask('P'), execute('', 2), execute(), sync],
-    ...[
-      'savepoint a',
-      'declare d binary cursor for select 7',
-      'fetch d',
-      'fetch prior from c',
-      'rollback to a',
-      'fetch d',
-      'rollback',
-    ],
+    'savepoint a',
+    'declare d binary cursor for select 7',
+    'fetch d',
+    'fetch prior from c',
+    'rollback to a',
+    'fetch d',
+    'rollback',
     'declare held cursor with hold for select id from orders order by id; declare c cursor for select 1',
-    ...[
-      'fetch c',
-      'begin; fetch held; rollback',
-      'move 497 held; fetch all held; fetch held',
-      'close held',
-      'close held',
-    ],
-    ...['begin; declare c cursor for select nothing from orders', 'rollback; close all'],
+    'fetch c',
+    'begin; fetch held; rollback',
+    'move 497 held; fetch all held; fetch held',
+    'close held',
+    'close held',
+    'begin; declare c cursor for select nothing from orders',
+    'rollback; close all',
   ],
 };
 
@@ -174,8 +206,9 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     const expected = await use(real.port);
     const seen = await use(port);
     // The first line that differs says more than a long difference does.
-    if (Array.isArray(expected))
+    if (Array.isArray(expected)) {
       for (const [i, line] of expected.entries()) expect((seen as T & unknown[])[i]).to.deep.equal(line);
+    }
     expect(seen).to.deep.equal(expected);
     return expected;
   };
@@ -188,8 +221,9 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     real = await orSkip(this, Postgres.launch());
     await real.sql(`${createOrders} create table loose (_key text constraint "loose~pkey" primary key, _version text, _timestamp timestamptz);
       alter database postgres set timezone = 'UTC'`);
-    for (const topic of Object.values(topics))
+    for (const topic of Object.values(topics)) {
       await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
+    }
     await produceRaw(kafka, topics.orders, orderRecords.slice(0, 250));
     await produceRaw(kafka, topics.orders, orderRecords.slice(250));
     folder = await mkdtemp(join(tmpdir(), 'bitacora-postgres-clients-'));

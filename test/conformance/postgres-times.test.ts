@@ -7,7 +7,8 @@ import { orSkip } from '../support/kafka/kafka.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { QueryBench } from '../support/rigs/query-bench.ts';
 
-const [minuteMs, dayMs] = [60_000, 86_400_000];
+const minuteMs = 60_000;
+const dayMs = 86_400_000;
 
 /** Each zone has moments at which its clocks changed. */
 const changes = {
@@ -51,8 +52,9 @@ const startsInSql: Readonly<Record<string, (zone: string) => string>> = {
 };
 
 /**
- * After these changes, PostgreSQL gives some times a start that lies inside another range, or after the time itself. That cannot be for ranges
- * without overlap, so the comparison leaves out so many minutes for these lengths. test/unit/query/ranges.test.ts covers them.
+ * After these changes, PostgreSQL gives some times a start that lies inside another range, or after the time itself.
+ * That cannot be for ranges without overlap, so the comparison leaves out so many minutes for these lengths.
+ * test/unit/query/ranges.test.ts covers them.
  */
 const overlaps: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   '2025-04-05T15:00Z': { '1h': 30 },
@@ -104,8 +106,9 @@ describe('groups by time, compared with PostgreSQL', function () {
         const $and = [{}, ...leftOut(every).map(([$gte, $lt]) => ({ ms: { $not: { $gte, $lt } } }))];
         const group = JSON.stringify({ by: [{ field: 'ts', every, zone }], values });
         const query = parseQuery({ where: JSON.stringify({ $and }), group, limit: 10_000 });
-        for (const { groups } of [await bench.run(query, {}), await bench.askRows(query)])
+        for (const { groups } of [await bench.run(query, {}), await bench.askRows(query)]) {
           expect(JSON.parse(`[${groups}]`), every).to.deep.equal(JSON.parse(lines[i]!));
+        }
       }
       expect(bench.fields).to.include('ts');
     });

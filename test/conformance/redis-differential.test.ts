@@ -43,7 +43,9 @@ const ttl = mostly(one('900000', '0', '-1', '-9999999999', '9223372036854775807'
 const time = mostly(one('4000000000', '4100000000', '1', '0', '-5'));
 const timeMs = mostly(one('4000000000400', '4100000000600', '1', '0'));
 const expiry = fc.oneof(
-  ...[joined(one('EX', 'px'), ttl), joined(one('EXAT'), time), joined(one('PXAT'), timeMs)],
+  joined(one('EX', 'px'), ttl),
+  joined(one('EXAT'), time),
+  joined(one('PXAT'), timeMs),
   mostly(one('NX', 'xx', 'GET', 'KEEPTTL', 'PERSIST', 'EX')),
 );
 const conditions = some(mostly(one('NX', 'XX', 'gt', 'LT')));

@@ -109,7 +109,10 @@ const kinds: Readonly<Record<string, fc.Arbitrary<string>>> = {
   ),
 };
 
-/** Shows all results, with all digits and the members of tables in order. Errors of cjson.encode lack the place in the script. */
+/**
+ * Shows all results, with all digits and the members of tables in order. Errors of cjson.encode lack the place in the
+ * script.
+ */
 const scriptOf = (expression: string) => `
   local function show(value)
     if type(value) == 'number' then return value ~= value and 'nan' or ('%.17g'):format(value) end

@@ -7,7 +7,8 @@ import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { putIn } from '../support/rigs/table-writes.ts';
 
-// ICU's collation judges which texts differ only in case and accents. mongodb.test.ts judges `$contains` on arrays and paths.
+// ICU's collation judges which texts differ only in case and accents. mongodb.test.ts judges `$contains` on arrays and
+// paths.
 
 const runs = runCount(testCount(3));
 const collator = new Intl.Collator('en', { sensitivity: 'base' });
@@ -15,17 +16,34 @@ const characters = new Intl.Segmenter('en');
 
 /** Each list has spellings of one letter. They only make matches likely: the judge does not know them. */
 const letters = [
-  ...['a A á À ä Å ạ a\u0301 A\u0308', 'e E é È ệ e\u0323\u0302', 'i I í Ï İ', 'n N ñ Ň', 'c C ç Č', 'o O ö Ő'],
-  ...[
-    '가 \u1100\u1161',
-    '강',
-    'क \u0958 क\u093c',
-    'कि',
-    '\u05e9 \u05e9\u05b8\u05c1',
-    '\u05de \u05dd',
-    '\u0663 \u06f3 3',
-  ],
-  ...['σ ς Σ', 'α Α ά Ά', 'е Е ё Ё', 'ж Ж', 'и И', 'й Й и\u0306', '𐐨 𐐀', '東', '🙂', '1', '.', '*', '%', '\\', '"'],
+  'a A á À ä Å ạ a\u0301 A\u0308',
+  'e E é È ệ e\u0323\u0302',
+  'i I í Ï İ',
+  'n N ñ Ň',
+  'c C ç Č',
+  'o O ö Ő',
+  '가 \u1100\u1161',
+  '강',
+  'क \u0958 क\u093c',
+  'कि',
+  '\u05e9 \u05e9\u05b8\u05c1',
+  '\u05de \u05dd',
+  '\u0663 \u06f3 3',
+  'σ ς Σ',
+  'α Α ά Ά',
+  'е Е ё Ё',
+  'ж Ж',
+  'и И',
+  'й Й и\u0306',
+  '𐐨 𐐀',
+  '東',
+  '🙂',
+  '1',
+  '.',
+  '*',
+  '%',
+  '\\',
+  '"',
 ].map((list) => list.split(' '));
 
 function contains(text: string, wanted: string): boolean {
@@ -70,7 +88,8 @@ describe('$contains, compared with ICU', function () {
       let matches = 0;
       for (let round = 0; round < 3; round += 1) {
         for (let i = 0; i < 40; i += 1) {
-          const [key, title] = [`k${random.below(60)}`, textOf(random.below(8))];
+          const key = `k${random.below(60)}`;
+          const title = textOf(random.below(8));
           // A column searches its texts in another way once it has many bytes. A text may also be too long for it.
           const padded = title + '#'.repeat(random.pick([0, 3_000, 3_500, 5_000]));
           const json = JSON.stringify({ title: random.below(4) === 0 ? [1, padded] : padded, other: textOf(3) });
@@ -91,27 +110,29 @@ describe('$contains, compared with ICU', function () {
     });
   }
 
-  // ICU has no verdict on these for all languages: its default order ignores voiced marks, and keeps the letters of keyboards apart.
+  // ICU has no verdict on these for all languages: its default order ignores voiced marks, and keeps the letters of
+  // keyboards apart.
   it('ends no match inside a character, and finds other spellings, also with $search', async () => {
     const apart = ['カード カート', 'ｶｰﾄﾞ ｶｰﾄ', 'かぎ かき', '강남 가', 'мой мои', 'Київ Киі', 'கொ கெ'];
     const alike = [
-      ...[
-        'ｶｰﾄﾞ カード',
-        'カ\u3099 ガ',
-        '좋아ㅠㅠ 좋아',
-        'किताबें किताब',
-        'भारतीय भारत',
-        'Киі\u0308в КИЇВ',
-        'м\u02bcясо м’ясо',
-        'Donau\u00addampfer udam',
-        'a\u2011b a-b',
-      ],
-      ...['\u0643\u064a \u06a9\u06cc', '\u0645\u0640\u062d \u0645\u062d', '\u06cc\u200c\u062e \u06cc\u062e'],
+      'ｶｰﾄﾞ カード',
+      'カ\u3099 ガ',
+      '좋아ㅠㅠ 좋아',
+      'किताबें किताब',
+      'भारतीय भारत',
+      'Киі\u0308в КИЇВ',
+      'м\u02bcясо м’ясо',
+      'Donau\u00addampfer udam',
+      'a\u2011b a-b',
+      '\u0643\u064a \u06a9\u06cc',
+      '\u0645\u0640\u062d \u0645\u062d',
+      '\u06cc\u200c\u062e \u06cc\u062e',
     ];
     const pairs = [...apart, ...alike].map((pair) => pair.split(' ') as [string, string]);
     // A column searches its texts in another way once it has many bytes.
-    for (const [i, [title]] of pairs.entries())
+    for (const [i, [title]] of pairs.entries()) {
       await put(`k${i}`, JSON.stringify({ title: title + '#'.repeat(3_500) }));
+    }
     for (let i = 0; i < 20; i += 1) await put(`z${i}`, JSON.stringify({ title: i + '#'.repeat(3_500) }));
     for (const [i, [title, wanted]] of pairs.entries()) {
       const results = [await keysWith(wanted), await keysWith(wanted, ['missing']), await keysWith(wanted, [], true)];

@@ -8,7 +8,8 @@ import { Shop, shopTables } from '../support/sql/shop.ts';
 import { Statements } from '../support/sql/statements.ts';
 import { Tpch } from '../support/sql/tpch.ts';
 
-// QUERY_REPORT=1 prints each statement whose results are not equal. QUERY_ONLY=17,42 runs only the statements with these numbers.
+// QUERY_REPORT=1 prints each statement whose results are not equal. QUERY_ONLY=17,42 runs only the statements with
+// these numbers.
 
 const statementsPerChange = 20;
 

@@ -50,10 +50,8 @@ conformance('Kafka Streams', (suite) => {
 
   suite.test('counts every word exactly once, although it is killed in the middle', async function () {
     this.timeout(150_000);
-    const [input, output] = [
-      await freshTopic(suite, 'lines', { partitions: 2 }),
-      await freshTopic(suite, 'counts', { partitions: 2 }),
-    ];
+    const input = await freshTopic(suite, 'lines', { partitions: 2 });
+    const output = await freshTopic(suite, 'counts', { partitions: 2 });
     const applicationId = freshTopicName('word-count');
     const start = async (run: string): Promise<void> => {
       const args = [suite.brokerList, applicationId, input, output, join(folder, 'state')];

@@ -12,8 +12,9 @@ describe('the first `npx bitacora` in a clone', () => {
   beforeEach(async () => {
     folder = await mkdtemp(join(tmpdir(), 'bitacora-npx-'));
     cwd = join(folder, 'clone');
-    for (const name of ['dist', 'node_modules/typescript', 'node_modules/esbuild'])
+    for (const name of ['dist', 'node_modules/typescript', 'node_modules/esbuild']) {
       await mkdir(join(cwd, name), { recursive: true });
+    }
     await cp(new URL('../../scripts/prepare.js', import.meta.url), join(cwd, 'scripts/prepare.js'));
     const scripts = { prepare: 'node scripts/prepare.js', build: 'cp new.js dist/cli.js' };
     const manifest = { name: 'bitacora-db', version: '0.0.0', type: 'module', bin: { bitacora: 'dist/cli.js' } };

@@ -30,10 +30,17 @@ describe(`nodes with TLS and access control, on ${kafkaName}`, () => {
     file = new AccessFile({ shop: ['read', 'write'] });
     const ports = [await freePort(), await freePort()];
     const environment = {
-      ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: freshTopicName('access') },
-      ...{ API_HOST: '0.0.0.0', NODENAME: '127.0.0.1', PEERS: ports.map((port) => `127.0.0.1:${port}`).join() },
-      ...{ ACCESS_FILE: file.path, CLUSTER_SECRET: 'a secret of both nodes', PEER_TIMEOUT_MS: '60000' },
-      ...{ API_TLS_CERT_FILE: cert, API_TLS_KEY_FILE: key, NODE_EXTRA_CA_CERTS: cert },
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: freshTopicName('access'),
+      API_HOST: '0.0.0.0',
+      NODENAME: '127.0.0.1',
+      PEERS: ports.map((port) => `127.0.0.1:${port}`).join(),
+      ACCESS_FILE: file.path,
+      CLUSTER_SECRET: 'a secret of both nodes',
+      PEER_TIMEOUT_MS: '60000',
+      API_TLS_CERT_FILE: cert,
+      API_TLS_KEY_FILE: key,
+      NODE_EXTRA_CA_CERTS: cert,
     };
     for (const port of ports) nodes.push(await NodeProcess.start({ ...environment, API_PORT: String(port) }));
     for (const node of nodes) await node.until(async () => node.output.includes('ready: https://127.0.0.1:'));

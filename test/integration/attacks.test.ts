@@ -79,7 +79,8 @@ describe('an attack [limits]', function () {
       expect(answer.responses[0]?.partitionResponses[0]?.errorCode).to.equal(0);
       await hasRead(first);
     });
-    // The second node starts only now, because V8 takes 36 MiB for a moment to optimize undici's parser when a node meets its first peer.
+    // The second node starts only now, because V8 takes 36 MiB for a moment to optimize undici's parser when a node
+    // meets its first peer.
     const second = await start({ KAFKA_TOPIC: topic });
     await hasRead(second);
     for (const node of [first, second]) {
@@ -89,7 +90,8 @@ describe('an attack [limits]', function () {
   });
 
   it('by 1,500 topics in one Metadata request, which creates them, does not hold up other clients of the broker', async () => {
-    const [client, other] = [await WireClient.dial(broker.port), await WireClient.dial(broker.port)];
+    const client = await WireClient.dial(broker.port);
+    const other = await WireClient.dial(broker.port);
     sockets.push(client.socket, other.socket);
     const ping = () => other.ask(apiVersionsApi, {}, { version: 3 });
     const topics = Array.from({ length: 1_500 }, (_, i) => ({ name: `created-${i}-${Date.now()}` }));
@@ -104,7 +106,8 @@ describe('an attack [limits]', function () {
     const node = await start({}, 1_024);
     const target = attacked(node);
     await processWithstands(target, async () => {
-      const [http, avro] = [node.port, node.avroPort];
+      const http = node.port;
+      const avro = node.avroPort;
       for (let i = 0; i < 1_000; i += 1) {
         const socket = connect(i % 2 === 0 ? http : avro, '127.0.0.1');
         socket.on('error', () => undefined);

@@ -14,7 +14,10 @@ const script = fileURLToPath(new URL('../../examples/companies/start.js', import
 const ordersOf = { acme: ['1005', '1003', '1001'], globex: ['1004', '1002'] };
 const ordersAfterMove = { acme: ['1005', '1003'], globex: ['1004', '1002', '1001'] };
 
-/** Playwright cannot look into a page that comes back from the back/forward cache, so such a page reports its orders to the other tabs. */
+/**
+ * Playwright cannot look into a page that comes back from the back/forward cache, so such a page reports its orders to
+ * the other tabs.
+ */
 const reportsAfterReturn = `addEventListener('pageshow', ({ persisted }) => {
   if (!persisted) return;
   const report = () => { localStorage.returned = [...document.querySelectorAll('.id')].map((each) => each.textContent); };
@@ -38,8 +41,9 @@ describe('examples/companies in Chromium, with its back/forward cache', function
 
   before(async function () {
     browser = await orSkip(this, startBrowser({ hosts: [], hasBackForwardCache: true }));
-    for (const name of ['PORT', 'LOGIN_PORT', 'API_PORT', 'AVRO_PORT', 'BROKER_PORT'])
+    for (const name of ['PORT', 'LOGIN_PORT', 'API_PORT', 'AVRO_PORT', 'BROKER_PORT']) {
       ports[name] = String(await freePort());
+    }
     origin = `http://localhost:${ports.PORT}`;
     example = spawn(process.execPath, [script], { env: ports });
     for (const stream of [example.stdout!, example.stderr!]) {
@@ -48,7 +52,8 @@ describe('examples/companies in Chromium, with its back/forward cache', function
       });
     }
     await until(() => output.includes(`Open ${origin}`), { what: () => `the example to start: ${output}` });
-    [ana, bo] = [await logIn('Ana'), await logIn('Bo')];
+    ana = await logIn('Ana');
+    bo = await logIn('Bo');
   });
   afterEach(async () => {
     if (isMoved) await moveOrder();

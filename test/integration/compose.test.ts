@@ -31,7 +31,8 @@ describe('the services of docker/cluster.yaml', () => {
   });
 
   it('read and write with a token, and know each other', async () => {
-    const [node1, node2] = [compose.nodes.get('node1')!, compose.nodes.get('node2')!];
+    const node1 = compose.nodes.get('node1')!;
+    const node2 = compose.nodes.get('node2')!;
     expect((await node1.fetch('/rpc?key=city')).status).to.equal(401);
     const added = await compose.exec('node1', ['access', 'add', 'me', 'admin']).result();
     const token = added.stdout.toString().trim();

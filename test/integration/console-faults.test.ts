@@ -77,14 +77,16 @@ describe('the console, with odd rows and late responses,', function () {
   it('downloads the fields that only records of later pages have', async () => {
     const log = new HeldLog('test');
     await log.create({ partitions: 1, maxMessageBytes: 10_000 });
-    for (let i = 0; i <= 100; i += 1)
+    for (let i = 0; i <= 100; i += 1) {
       log.appendForeign(0, null, Buffer.from(i === 0 ? '{"refund":1.10}' : '{"n":1}'), i);
+    }
     const format = recordsFormat({ topic: 'test', key: 'auto', value: 'auto', registry: undefined });
     node = await startReadyNode({ log, format });
     await open();
     const [file] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
     const lines = (await readFile(await file.path(), 'utf8')).trim().split('\n');
-    const [names, oldest] = [lines[0]!.split(','), lines.at(-1)!.split(',')];
+    const names = lines[0]!.split(',');
+    const oldest = lines.at(-1)!.split(',');
     expect(names.slice(0, 3)).to.deep.equal(['_key', '$record.time', '$record.key']);
     expect(oldest[names.indexOf('refund')]).to.equal('1.10');
   });

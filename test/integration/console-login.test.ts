@@ -59,7 +59,10 @@ describe('a login of the console at an identity provider', function () {
     await put('treasure');
   });
   beforeEach(async () => {
-    [complaints, requests, acme.hasRefreshTokens, acme.grants.length] = [[], [], true, 0];
+    complaints = [];
+    requests = [];
+    acme.hasRefreshTokens = true;
+    acme.grants.length = 0;
     acme.tokenLifeSeconds = 600;
     node.clock.wallMs = Date.now() + 300_000;
     page = await browser.newPage();

@@ -62,8 +62,9 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     kafka = await ownKafka(this);
     browser = await orSkip(this, startBrowser({ hosts: [] }));
     await createTopic(kafka, 'orders', { config: { 'cleanup.policy': 'compact' } });
-    for (const topic of ['logs', 'fresh', 'days'])
+    for (const topic of ['logs', 'fresh', 'days']) {
       await createTopic(kafka, topic, { config: { 'cleanup.policy': 'delete' } });
+    }
     const order = (key: string, status: string, author: string) => ({
       key,
       value: JSON.stringify({ status }),

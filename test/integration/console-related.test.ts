@@ -23,8 +23,9 @@ describe(`related rows and kept rows in the console, on ${kafkaName}`, function 
       { key: Buffer.from('000000000000002a', 'hex'), value: '{"name":"the number"}' },
       { key: '42', value: '{"name":"the bytes"}' },
     ]);
-    for (const table of ['items', 'customers'])
+    for (const table of ['items', 'customers']) {
       await tables.node.fetch(`/rpc/scan?table=${table}&consistency=linearizable`);
+    }
   });
   beforeEach(async () => {
     page = await browser.newPage();

@@ -144,8 +144,9 @@ describe('rows in the console', function () {
     const guarded = await startReadyNode({ accessFile: access.path });
     try {
       const headers = basic('eu');
-      for (const key of ['eu:1', 'us:1'])
+      for (const key of ['eu:1', 'us:1']) {
         await ask(guarded, 'PUT', `/rpc?key=${key}`, { headers, body: '{"name":"Café","price":25}' });
+      }
       await page.setExtraHTTPHeaders(headers);
       await page.goto(`http://127.0.0.1:${guarded.port}/#/keys/test?search=cafe&columns=name`);
       await barOf('name', 'Café 1 row').waitFor();

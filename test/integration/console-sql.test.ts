@@ -99,7 +99,9 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     expect(detail, sql).to.equal(undefined);
     return rows.map((row) => Object.fromEntries(columns.map(({ name }, at) => [name, row[at]])));
   }
-  /** Returns the keys that the page with rows finds for an address, and the statements that "Open in SQL" makes of it. */
+  /**
+   * Returns the keys that the page with rows finds for an address, and the statements that "Open in SQL" makes of it.
+   */
   function translate(table: string, view: Record<string, string>) {
     const query = Object.entries(view).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     return page.evaluate<{ keys: string[]; offers: { sql: string; notes: string[] }[] }>(`(async () => {
@@ -195,17 +197,29 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
   it('turns a view into a statement that finds the same rows in the same order', async () => {
     await enter('sql');
     const filters = [
-      ...['status=open price>=2.5', 'status!=open', 'status=null or (order=true price<0)', 'status=["paid",null]'],
-      ...[
-        'zip=41001',
-        'zip>41000 or zip>"41001"',
-        'price!=[0,2.5]',
-        'status^="it\'s 100%"',
-        'status^=% or order=false',
-      ],
-      ...['tags=sale', 'tags!=new', 'tags=null', 'ship.city^=V', 'at>now-1mo or at<2026-03-28'],
-      ...['{"price":{"$not":{"$gt":5}},"zip":"41000"}', 'at<now-1d price=0', 'at=2026-03-27 03:30'],
-      ...['size=[0,100,2,120]', 'size!=[5,150]', 'grid=1', 'grid!=1', 'grid>1 or size=0', 'ship.city!=Vigo'],
+      'status=open price>=2.5',
+      'status!=open',
+      'status=null or (order=true price<0)',
+      'status=["paid",null]',
+      'zip=41001',
+      'zip>41000 or zip>"41001"',
+      'price!=[0,2.5]',
+      'status^="it\'s 100%"',
+      'status^=% or order=false',
+      'tags=sale',
+      'tags!=new',
+      'tags=null',
+      'ship.city^=V',
+      'at>now-1mo or at<2026-03-28',
+      '{"price":{"$not":{"$gt":5}},"zip":"41000"}',
+      'at<now-1d price=0',
+      'at=2026-03-27 03:30',
+      'size=[0,100,2,120]',
+      'size!=[5,150]',
+      'grid=1',
+      'grid!=1',
+      'grid>1 or size=0',
+      'ship.city!=Vigo',
     ];
     const views: [string, Record<string, string>][] = [
       ...filters.map((q): (typeof views)[0] => ['orders', { q, zone: 'Europe/Madrid' }]),

@@ -59,7 +59,8 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
   });
 
   it('says that a table was closed, and shows it again when it is back', async () => {
-    const [keys, changes] = [await open('#/keys/next?key=k'), await open('#/changes/next')];
+    const keys = await open('#/keys/next?key=k');
+    const changes = await open('#/changes/next');
     await shows(keys, 'after-swap');
     await shows(changes, 'Waiting for changes');
     await setTables({ main: {}, prices: { topic: 'prices-1' } });
@@ -88,7 +89,8 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
   it('shows which nodes have switched, and then the keys of the new topic', async () => {
     await setTables({ main: {}, prices: { topic: 'prices-1' } });
     for (const node of nodes) await node.until(async () => (await node.tables()).length === 2);
-    const [overview, keys] = [await open('#/'), await open('#/keys/prices?key=k')];
+    const overview = await open('#/');
+    const keys = await open('#/keys/prices?key=k');
     const detail = keys.getByRole('region', { name: 'Chosen key' });
     await detail.getByText('before-swap').waitFor();
     await shows(overview, `127.0.0.1:${nodes[1]!.port}`);

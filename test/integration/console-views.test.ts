@@ -52,8 +52,9 @@ describe(`views in the console, on ${kafkaName}`, function () {
     node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, ACCESS_FILE: file.path });
     node.token = tokenOf('root');
     const catchUp = async () => {
-      for (const table of ['orders', 'lines', 'events'])
+      for (const table of ['orders', 'lines', 'events']) {
         await node.until(async () => (await node.fetch(`/rpc/query?table=${table}&consistency=linearizable`)).ok);
+      }
     };
     await catchUp();
     const orders = Array.from({ length: 120 }, (_, i) => ({ key: `o${i + 100}`, value: order(i + 100) }));

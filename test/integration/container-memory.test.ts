@@ -44,11 +44,13 @@ describe('with default settings, resident memory [limits]', function () {
       let keys = 0;
       while (await write((i) => keys + i)) keys += batchKeys;
       expect((keys * value.length) / 2 ** 20, 'values, in MiB').to.be.above(0.65 * containerMib);
-      for (let i = -batchKeys; i < 2 * batchKeys; i += 1)
+      for (let i = -batchKeys; i < 2 * batchKeys; i += 1) {
         await (await node.fetch(`/rpc?key=k${keys + i}`, { method: 'DELETE' })).text();
+      }
       const draws = seededBytes(4 * keys);
-      for (let at = 0; at < keys / 2; at += batchKeys)
+      for (let at = 0; at < keys / 2; at += batchKeys) {
         expect(await write((i) => draws.readUInt32LE(4 * (at + i)) % (keys - batchKeys))).to.equal(true);
+      }
       const peakKib = Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))![1]);
       expect(peakKib / 1024).to.be.below(containerMib);
     });

@@ -75,8 +75,9 @@ describe(`a node with keep: rows beside one without, on recorded records of Debe
     whole = await ShopNode.start(shop, 'all');
     kept = await ShopNode.start(shop, 'rows');
     for (const filter of filters) watches.push([await watch(whole, filter), await watch(kept, filter)]);
-    for await (const { recordCounts } of shop.rounds())
+    for await (const { recordCounts } of shop.rounds()) {
       await Promise.all([whole.applied(recordCounts), kept.applied(recordCounts)]);
+    }
   });
 
   after(async () => {

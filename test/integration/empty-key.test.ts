@@ -53,8 +53,9 @@ describe('the Protobuf key without bytes, in a table that two nodes share with S
 
   for (const node of [0, 1]) {
     it(`is listed once by the scans of node ${node}`, async () => {
-      for (const query of [{ order: 'bytes' }, { order: 'key' }, { where: '{}' }])
+      for (const query of [{ order: 'bytes' }, { order: 'key' }, { where: '{}' }]) {
         expect(await scan(node, query), JSON.stringify(query)).to.deep.equal([0, 1, 2]);
+      }
       const keys: Buffer[] = [];
       for await (const { key } of (await cluster.doors(node).avro()).scan({ limit: 1 })) keys.push(key);
       expect(keys).to.deep.equal([empty]);

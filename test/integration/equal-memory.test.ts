@@ -63,7 +63,8 @@ describe(`the memory of a node, on ${kafkaName}`, () => {
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify(body),
       });
-    const [redis, db] = [new Redis(redisPort, '127.0.0.1'), await connect({ nodes: [`127.0.0.1:${node.avroPort}`] })];
+    const redis = new Redis(redisPort, '127.0.0.1');
+    const db = await connect({ nodes: [`127.0.0.1:${node.avroPort}`] });
     const readers: Record<string, () => Promise<unknown[]>> = {
       redis: () => redis.mget(keys),
       http: async () => {

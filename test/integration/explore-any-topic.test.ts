@@ -35,15 +35,18 @@ describe('Chromium and bitacora explore, on a real Kafka whose login may only re
       // Kafka writes to its own topics whenever it likes.
       for (const name of names) topics.push([name, name.startsWith('__') || (await admin.fetchTopicOffsets(name))]);
       const groups = [];
-      for (const { groupId } of (await admin.listGroups()).groups)
+      for (const { groupId } of (await admin.listGroups()).groups) {
         groups.push([groupId, await admin.fetchOffsets({ groupId })]);
+      }
       return { topics, groups };
     });
 
   before(async function () {
     onKafkaOnly(this);
     browser = await orSkip(this, startBrowser({ hosts: [] }));
-    const [port, loginPort, controllerPort] = [await freePort(), await freePort(), await freePort()];
+    const port = await freePort();
+    const loginPort = await freePort();
+    const controllerPort = await freePort();
     const listeners = `PLAINTEXT://127.0.0.1:${port},LOGIN://127.0.0.1:${loginPort}`;
     const module = 'org.apache.kafka.common.security.plain.PlainLoginModule required';
     kafka = await ownKafka(this, {
@@ -64,8 +67,13 @@ describe('Chromium and bitacora explore, on a real Kafka whose login may only re
     await createTopic(kafka, 'salaries');
     await produceRaw(kafka, 'salaries', [{ key: 'bruno', value: '1' }]);
     const rule = (operation: number, resourceName: string) => ({
-      ...{ resourceType: AclResourceTypes.TOPIC, resourceName, resourcePatternType: ResourcePatternTypes.PREFIXED },
-      ...{ principal: `User:${login.username}`, host: '*', operation, permissionType: AclPermissionTypes.ALLOW },
+      resourceType: AclResourceTypes.TOPIC,
+      resourceName,
+      resourcePatternType: ResourcePatternTypes.PREFIXED,
+      principal: `User:${login.username}`,
+      host: '*',
+      operation,
+      permissionType: AclPermissionTypes.ALLOW,
     });
     await withAdmin(kafka, async (admin) => {
       await admin.createAcls({ acl: [rule(AclOperationTypes.READ, 'shop.')] });

@@ -1,4 +1,5 @@
-// The two laws of docs/FORMATS.md, over random schemas and values that real serializers write and real deserializers read.
+// The two laws of docs/FORMATS.md, over random schemas and values that real serializers write and real deserializers
+// read.
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
 import { isJson } from '../../src/formats/codec.ts';
@@ -161,7 +162,8 @@ describe('the laws of formats', function () {
     const log = new RecordingLog('test');
     await log.create({ partitions, maxMessageBytes });
     for (const [index, { hex, header }] of records.entries()) {
-      const [bytes, other] = [Buffer.from(hex, 'hex'), Buffer.from(String(index))];
+      const bytes = Buffer.from(hex, 'hex');
+      const other = Buffer.from(String(index));
       const [key, value] = part === 'key' ? [bytes, other] : [other, bytes];
       const headers = header === undefined ? undefined : new Map([[headerName, Buffer.from(header, 'hex')]]);
       log.appendForeign(partitioners.murmur2(key, partitions), key, value, 1_600_000_000_000 + index, headers);

@@ -86,8 +86,9 @@ describe('the guess of formats, from records in Kafka', function () {
           found.map(({ key }) => key),
           format,
         ).to.deep.equal([row.key]);
-        for (const [path, expected] of Object.entries(row.fields))
+        for (const [path, expected] of Object.entries(row.fields)) {
           expect(at(found[0]!.value, path), format).to.equal(expected);
+        }
       }
       const write = await node.fetch(`/rpc?table=${twelve.topics[1]!.topic}&key=a&value=1`, { method: 'PUT' });
       expect(write.status).to.equal(403);
@@ -117,8 +118,9 @@ describe('the guess of formats, from records in Kafka', function () {
   it('shows the last value of a key, also if the values are too large for a whole sample', async () => {
     const topic = await topicWith([]);
     const text = 'x'.repeat(900_000);
-    for (let i = 1; i <= 22; i += 1)
+    for (let i = 1; i <= 22; i += 1) {
       await produceRaw(broker, topic, [{ key: 'a', value: JSON.stringify({ i, text }) }]);
+    }
     const { preview } = await guessTopic({ kafka, topic, registry, settings: { rows: 'keys' } });
     expect(preview.map((json) => JSON.parse(json).value.i)).to.deep.equal([22]);
   });
@@ -161,10 +163,12 @@ describe('the guess of formats, from records in Kafka', function () {
   });
 
   it('takes all topics that a login may see, and leaves out its password and a topic that it may not read', async () => {
-    const [accessFile, path] = [join(folder, 'access.txt'), join(folder, 'reader.yaml')];
+    const accessFile = join(folder, 'access.txt');
+    const path = join(folder, 'reader.yaml');
     const add = async (...words: string[]): Promise<string> =>
       (await outputOf(broker, ['access', 'add', ...words, '--access-file', accessFile])).trim();
-    const [admin, reader] = [await add('admin', 'admin'), await add('reader', 'read:007', 'read:null', 'write:drop')];
+    const admin = await add('admin', 'admin');
+    const reader = await add('reader', 'read:007', 'read:null', 'write:drop');
     const port = await freePort();
     const flags = ['--listeners', `SASL_PLAINTEXT://127.0.0.1:${port}`, '--access-file', accessFile];
     const secure = await EmbeddedBroker.launch({ port, flags });

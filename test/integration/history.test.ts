@@ -59,8 +59,9 @@ describe('the history of a key', function () {
     await consumer.subscribe({ topic: topic.name, fromBeginning: true });
     await consumer.run({
       eachBatch: async ({ batch }) => {
-        for (const { key, offset, value } of batch.messages)
+        for (const { key, offset, value } of batch.messages) {
           if (`${key}` === 'k') read.unshift([Number(offset), value?.toString()]);
+        }
       },
     });
     await until(() => read[0]?.[1] === 'v10', { what: 'the consumer' }).finally(() => consumer.disconnect());
@@ -76,7 +77,9 @@ describe('the history of a key', function () {
   });
 
   it('tells why other partitions and spellings lost, with SHARD, and shows a prefix only its own', async () => {
-    const [own, other, now] = ['{"a":1,"b":2}', '{"b":2,"a":1}', Date.now()];
+    const own = '{"a":1,"b":2}';
+    const other = '{"b":2,"a":1}';
+    const now = Date.now();
     await topic.produce([
       { key: other, value: 'spelled', partition: 0, timestamp: `${now - 30}` },
       { key: own, value: 'wins', partition: 0, timestamp: `${now - 10}` },
@@ -105,7 +108,8 @@ describe('the history of a key', function () {
     await start(2, { RECORD_AUTHOR: 'true' });
     const query = { key: 'k' };
     for (const number of [0, 1]) {
-      const [ana, app] = [cluster.doors(number, 'ana'), cluster.doors(number)];
+      const ana = cluster.doors(number, 'ana');
+      const app = cluster.doors(number);
       await ana.ok('PUT', '/rpc', { query: { ...query, value: 1 } });
       await app.ok('PATCH', '/rpc', { query: { ...query, ttlMs: 600_000 } });
       await ana.redis.incr('k');
@@ -128,7 +132,8 @@ describe('the history of a key', function () {
   });
 
   it('takes the header bitacora-author for its own only with RECORD_AUTHOR, and never keeps it in a change', async () => {
-    const [query, eve] = [{ key: 'k' }, [{ name: 'bitacora-author', value: 'eve' }]];
+    const query = { key: 'k' };
+    const eve = [{ name: 'bitacora-author', value: 'eve' }];
     const change = async () => {
       await cluster.doors(0, 'ana').ok('PATCH', '/rpc', { query: { ...query, ttlMs: 600_000 } });
       const { headers } = await cluster
@@ -233,7 +238,8 @@ describe('the history of a key', function () {
   });
 
   it('ends a page at 2 MiB, and has the records of a deleted spelling', async () => {
-    const [own, other] = ['{"a":1,"b":2}', '{"b":2,"a":1}'];
+    const own = '{"a":1,"b":2}';
+    const other = '{"b":2,"a":1}';
     for (const digit of '1234') await topic.produce([{ key: own, value: digit.repeat(800_000), partition: 0 }]);
     await topic.produce(['5', null].map((value) => ({ key: other, value, partition: 0 })));
     await start(1, { KEY_FORMAT: 'json' });
@@ -252,7 +258,8 @@ describe('the history of a key', function () {
 
   it('shows changed fields in the console, and restores a version only over the one shown', async function () {
     await start(1, { VALUE_FORMAT: 'json' }, false);
-    const [doors, query] = [cluster.doors(0), { key: 'k' }];
+    const doors = cluster.doors(0);
+    const query = { key: 'k' };
     const headers = '[{"name":"trace","value":"a1"},{"name":"none","value":null}]';
     const put = (price: number) =>
       doors.ok('PUT', '/rpc', { query: { ...query, headers }, body: { name: 'tea', price } });

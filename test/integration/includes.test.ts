@@ -40,7 +40,8 @@ describe('include', function () {
     await nodes?.stop();
     access?.remove();
     await registry?.stop();
-    [access, registry] = [undefined, undefined];
+    access = undefined;
+    registry = undefined;
   });
 
   async function produce(topic: string, rows: Rows): Promise<void> {
@@ -371,7 +372,8 @@ describe('include', function () {
     access = new AccessFile({ shop: ['read:orders', 'read:customers/a', 'read:lines/a'] });
     await start(await shop(), { ACCESS_FILE: access.path });
     const include = { customer: {}, lines: { limit: 2, fields: ['position'] } };
-    const [first, second] = [await get('o1', include, basic('shop')), await get('o2', include, basic('shop'))];
+    const first = await get('o1', include, basic('shop'));
+    const second = await get('o2', include, basic('shop'));
     expect([first.included.lines, first.cut]).to.deep.equal([[{ position: 1 }, { position: 2 }], undefined]);
     expect([first.included.customer.name, second.included.customer]).to.deep.equal(['Ada', null]);
     expect((await get('o1', 'lines.product', basic('shop'))).code).to.equal('access_denied');

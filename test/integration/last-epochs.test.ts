@@ -12,7 +12,8 @@ describe(`the last epochs of a partition’s producer id on ${kafkaName}`, () =>
     const kafka = await sharedKafka(this);
     const topic = freshTopicName('epochs');
     await createTopic(kafka, topic);
-    const [first, second] = [makeKafkaLog(kafka, topic), makeKafkaLog(kafka, topic)];
+    const first = makeKafkaLog(kafka, topic);
+    const second = makeKafkaLog(kafka, topic);
     onTeardown(() => first.stop());
     onTeardown(() => second.stop());
     const brokers = brokersOf(kafka);

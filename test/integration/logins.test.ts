@@ -27,7 +27,9 @@ describe('the issuers of CONFIG_FILE', () => {
     writeFileSync(configFile, `accessFile: access.txt\ndataDir: data\nbrokerPort: ${brokerPort}\n${issuers}`);
 
   beforeEach(async () => {
-    [issuer, file, brokerPort] = [await TestIssuer.start(), new AccessFile({}), await freePort()];
+    issuer = await TestIssuer.start();
+    file = new AccessFile({});
+    brokerPort = await freePort();
     file.write('users jwt:acme/sub read:carts/{sub}: write:carts/{sub}:\n');
     configFile = join(dirname(file.path), 'bitacora.yaml');
     configure(issuer.yaml());
@@ -50,8 +52,10 @@ describe('the issuers of CONFIG_FILE', () => {
   it('count for a node, its reader threads and its broker, until they leave the file', async () => {
     const redisPort = await freePort();
     const node = await NodeProcess.start({
-      ...{ CONFIG_FILE: configFile, KAFKA_TOPIC: 'carts' },
-      ...{ READ_THREADS: '1', REDIS_PORT: String(redisPort) },
+      CONFIG_FILE: configFile,
+      KAFKA_TOPIC: 'carts',
+      READ_THREADS: '1',
+      REDIS_PORT: String(redisPort),
     });
     cleanUps.push(() => node.kill());
     await node.ready();
@@ -119,12 +123,14 @@ describe('the issuers of CONFIG_FILE', () => {
     cleanUps.push(() => certificates.remove());
     const secureIssuer = async (name: string): Promise<TestIssuer> => {
       await orSkip(this, certificates.make(name));
-      const [key, cert] = [certificates.bytes(`${name}.key`), certificates.bytes(`${name}.pem`)];
+      const key = certificates.bytes(`${name}.key`);
+      const cert = certificates.bytes(`${name}.pem`);
       const started = await TestIssuer.start({ key, cert });
       cleanUps.push(() => started.stop());
       return started;
     };
-    const [trusted, other] = [await secureIssuer('trusted'), await secureIssuer('other')];
+    const trusted = await secureIssuer('trusted');
+    const other = await secureIssuer('other');
     configure(`issuers: ${JSON.stringify({ acme: trusted, other }, ['acme', 'other', 'url', 'audience'])}\n`);
     const NODE_EXTRA_CA_CERTS = certificates.path('trusted.pem');
     const node = await NodeProcess.start({ CONFIG_FILE: configFile, KAFKA_TOPIC: 'carts', NODE_EXTRA_CA_CERTS });

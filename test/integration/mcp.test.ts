@@ -154,8 +154,9 @@ describe(`MCP, on ${kafkaName}`, function () {
     expect(described!.data.fields.map(({ name }: { name: string }) => name)).to.deep.equal(['id', 'note']);
     expect(row!.text).to.include(`"id":${bigId}`).and.include('{"sku":"pump"}');
     expect(keysOf(found!)).to.deep.equal(['a:1']);
-    for (const { words, text } of results)
+    for (const { words, text } of results) {
       expect(words + text).not.to.match(/bolt|b:1|margin|company|cost|orders|USERS/);
+    }
     const rowOf = (key: string) => agent.call('get', { table: 'mine', key });
     expect(await rowOf('b:1')).to.deep.equal(await rowOf('none'));
     for (const [name, given] of [
@@ -163,8 +164,9 @@ describe(`MCP, on ${kafkaName}`, function () {
       ['query', { table: 'orders' }],
       ['history', { table: 'mine', key: 'a:1' }],
       ['sql', { sql: 'select * from mine' }],
-    ] as const)
+    ] as const) {
       expect((await agent.call(name, given)).data.code, name).to.match(/^(access_denied|parameter_invalid)$/);
+    }
     expect((await as('admin').call('history', { table: 'ids', key: 'a:1' })).data.detail).to.include('is a view');
   });
 
@@ -256,8 +258,9 @@ describe(`MCP, on ${kafkaName}`, function () {
     const named = { table: 'notes', key, keyEncoding };
     expect((await as('admin').call('get', named)).data).to.include({ key: '/wA=', value: 'binary' });
     expect((await as('admin').call('history', named)).data.versions[0]).to.include({ value: 'binary' });
-    for (const wrong of [{ key: '?' }, { keyEncoding: 'hex' }, { include: ['lines'] }])
+    for (const wrong of [{ key: '?' }, { keyEncoding: 'hex' }, { include: ['lines'] }]) {
       expect((await as('admin').call('get', { ...named, ...wrong })).data.code).to.equal('parameter_invalid');
+    }
     const bytesOf = (text: string) => ({ key: btoa(text), keyEncoding });
     expect((await as('reader').call('get', { table: 'orders', ...bytesOf('b:1') })).data.code).to.equal(
       'access_denied',
@@ -269,13 +272,15 @@ describe(`MCP, on ${kafkaName}`, function () {
   });
 
   it('reads a huge row in parts', async () => {
-    let [whole, skip] = ['', 0];
+    let whole = '';
+    let skip = 0;
     while (skip !== undefined) {
       const { words, text, data } = await as('admin').call('get', { table: 'pages', key: huge.key, skip });
       expect(Buffer.byteLength(text)).to.be.at.most(limits.bytes);
       expect(words).to.include('"skip"');
       expect(data.part).not.to.match(/\p{Surrogate}/u);
-      [whole, skip] = [whole + data.part, data.next];
+      whole = whole + data.part;
+      skip = data.next;
     }
     expect(JSON.parse(whole).value).to.deep.equal(JSON.parse(huge.value));
     const versions = await as('admin').call('history', { table: 'pages', key: huge.key });

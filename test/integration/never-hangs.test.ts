@@ -104,7 +104,8 @@ describe('a process never hangs [limits]', function () {
       });
 
       it('a stream runs and stops', async () => {
-        const [broker, port] = [await launchBroker(), await freePort()];
+        const broker = await launchBroker();
+        const port = await freePort();
         await createTopic(broker, 'orders');
         const child = start(
           [program, 'stream', totals, '--broker-list', broker.brokerList, '--port', `${port}`],
@@ -139,9 +140,14 @@ describe('a process never hangs [limits]', function () {
     const broker = await launchBroker();
     const redisPort = await freePort();
     const environment = {
-      ...{ BROKER_LIST: broker.brokerList, KAFKA_TOPIC: 'a,b', DATA_DIR: folder, CLUSTER_SECRET: 's'.repeat(32) },
-      ...{ API_PORT: String(await freePort()), REDIS_PORT: String(redisPort) },
-      ...{ SNAPSHOT_INTERVAL_MS: '200', WRITE_TIMEOUT_MS: '60000' },
+      BROKER_LIST: broker.brokerList,
+      KAFKA_TOPIC: 'a,b',
+      DATA_DIR: folder,
+      CLUSTER_SECRET: 's'.repeat(32),
+      API_PORT: String(await freePort()),
+      REDIS_PORT: String(redisPort),
+      SNAPSHOT_INTERVAL_MS: '200',
+      WRITE_TIMEOUT_MS: '60000',
     };
     const node = await NodeProcess.start(environment);
     cleanups.push(() => node.kill());

@@ -129,8 +129,9 @@ describe(`a node on ${kafkaName}`, () => {
       keys.map((key) => ({ key, value: `of ${key}` })),
     );
     const node = await (await start(topic)).ready();
-    for (const key of keys)
+    for (const key of keys) {
       expect(await (await node.fetch(`/rpc?key=${key}`)).json()).to.include({ value: `of ${key}` });
+    }
 
     const { partition } = (await (await node.fetch('/rpc?key=key-0')).json()) as { partition: number };
     await produceRaw(kafka, topic, [{ key: 'key-0', value: 'astray', partition: (partition + 1) % 8 }]);
@@ -166,8 +167,15 @@ describe(`a node on ${kafkaName}`, () => {
       { key: 'a', value: '1' },
     ]);
     await tools.run('kafka.admin.ConfigCommand', [
-      ...['--bootstrap-server', kafka.brokerList, '--alter', '--entity-type', 'topics', '--entity-name', topic],
-      ...['--add-config', 'cleanup.policy=compact'],
+      '--bootstrap-server',
+      kafka.brokerList,
+      '--alter',
+      '--entity-type',
+      'topics',
+      '--entity-name',
+      topic,
+      '--add-config',
+      'cleanup.policy=compact',
     ]);
     const node = await (await start(topic)).ready();
     expect(await (await node.fetch('/rpc?key=a')).json()).to.include({ value: '1' });

@@ -85,8 +85,14 @@ describe('the commands of', function () {
       const secure = await EmbeddedBroker.launch({
         port,
         flags: [
-          ...['--listeners', `SASL_SSL://127.0.0.1:${port}`, '--access-file', join(reader.folder, 'access.txt')],
-          ...['--tls-cert-file', cert, '--tls-key-file', key],
+          '--listeners',
+          `SASL_SSL://127.0.0.1:${port}`,
+          '--access-file',
+          join(reader.folder, 'access.txt'),
+          '--tls-cert-file',
+          cert,
+          '--tls-key-file',
+          key,
         ],
       });
       try {
@@ -116,7 +122,8 @@ describe('the commands of', function () {
       // As both speak the protocol, one node can be the Redis of another.
       await reader.do(start!);
       await reader.do(step('API_PORT=8083 KAFKA_TOPIC=old CREATE_TOPIC=true REDIS_PORT=6379 npm start'));
-      const [old, own] = [new Redis(await reader.port(6379)), new Redis(await reader.port(6380))];
+      const old = new Redis(await reader.port(6379));
+      const own = new Redis(await reader.port(6380));
       await Promise.all([old.set('city', 'Sevilla'), old.set('session', '7', 'EX', 1_000)]);
       await reader.do(install!);
       await mkdir(join(reader.folder, 'node_modules'));

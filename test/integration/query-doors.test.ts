@@ -18,7 +18,8 @@ const manyCount = 10_500;
 
 describe(`queries by the command and the client, on ${kafkaName}`, function () {
   this.timeout(120_000);
-  const [topic, many] = [freshTopicName('products'), freshTopicName('many')];
+  const topic = freshTopicName('products');
+  const many = freshTopicName('many');
   const access = new AccessFile({ ana: ['admin'], eu: [`read:${topic}/eu:`] });
   const clients: Client[] = [];
   let kafka: Kafka;
@@ -27,8 +28,9 @@ describe(`queries by the command and the client, on ${kafkaName}`, function () {
 
   before(async function () {
     kafka = await sharedKafka(this);
-    for (const each of [topic, many])
+    for (const each of [topic, many]) {
       await createTopic(kafka, each, { partitions: 2, config: { 'cleanup.policy': 'compact' } });
+    }
     node = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: `${topic},${many}`,

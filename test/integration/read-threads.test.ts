@@ -29,9 +29,14 @@ describe(`a node with reader threads, on ${kafkaName}`, () => {
     file = new AccessFile(rights);
     redisPort = await freePort();
     node = await NodeProcess.start({
-      ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: freshTopicName('threads'), PEERS: '127.0.0.1:1' },
-      ...{ ACCESS_FILE: file.path, API_TLS_CERT_FILE: cert, API_TLS_KEY_FILE: key },
-      ...{ READ_THREADS: '1', REDIS_PORT: String(redisPort) },
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: freshTopicName('threads'),
+      PEERS: '127.0.0.1:1',
+      ACCESS_FILE: file.path,
+      API_TLS_CERT_FILE: cert,
+      API_TLS_KEY_FILE: key,
+      READ_THREADS: '1',
+      REDIS_PORT: String(redisPort),
     });
     await node.until(async () => node.output.includes('ready: https://127.0.0.1:'));
   });

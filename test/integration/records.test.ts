@@ -217,7 +217,8 @@ describe(`a table of records, on ${kafkaName}`, function () {
 
   it('has all values of repeated headers, and the binary numbers of Spring', async () => {
     const hex = (text: string) => Buffer.from(text, 'hex');
-    const [offset, time] = ['kafka_dlt-original-offset', 'retry_topic-original-timestamp'];
+    const offset = 'kafka_dlt-original-offset';
+    const time = 'retry_topic-original-timestamp';
     const headers = [
       { cause: ['timeout', hex('ff'), 'gave up'], trace: 'a1' },
       { [offset]: [hex('000000000000002a'), hex('00000000000000c8')], 'kafka_dlt-original-partition': hex('00000003') },

@@ -171,8 +171,9 @@ describe(`the agreement of owners, on ${kafkaName}`, function () {
       await node.ready();
       node.token = tokenOf('shop');
       for (const table of ['users', 'orders']) await createKey(node, 'lock', table);
-      for (const table of await node.tables())
+      for (const table of await node.tables()) {
         expect(table).to.deep.include({ ownership: { partitions: 1, oldRecords: 0 } });
+      }
       expect((await node.fetch('/rpc/rehome', { method: 'POST' })).status).to.equal(403);
       node.token = tokenOf('ana');
       expect((await node.fetch('/rpc/rehome', { method: 'POST' })).status).to.equal(200);

@@ -66,8 +66,9 @@ describe('replay of a real topic', () => {
     );
     const live = [...expected].filter(([, value]) => value !== null);
     expect(held.size).to.equal(live.length);
-    for (const [key, value] of live)
+    for (const [key, value] of live) {
       if (held.get(key) !== value) expect.fail(`${key} is ${held.get(key)}, not ${value}`);
+    }
     expect(node.openTables.first.store.size.tombstones).to.equal(keys - live.length);
   });
 
@@ -175,7 +176,11 @@ describe('replay of a real topic', () => {
     await node.fetch('/rpc?key=b&value=2', { method: 'POST' });
     expect(await node.stop()).to.equal(0);
     const { stdout } = await tools.run('org.apache.kafka.tools.consumer.group.ConsumerGroupCommand', [
-      ...['--bootstrap-server', kafka.brokerList, '--describe', '--group', `${topic}-127.0.0.1-${node.port}`],
+      '--bootstrap-server',
+      kafka.brokerList,
+      '--describe',
+      '--group',
+      `${topic}-127.0.0.1-${node.port}`,
     ]);
     const [, , , offset, end, lag] = stdout
       .split('\n')

@@ -86,7 +86,8 @@ describe(`scans of nodes on ${kafkaName}`, function () {
   });
 
   it('see on any node what was written before, with linearizable, and with session at the positions of a scan', async () => {
-    const [one, other] = [await startOrdered(), await startOrdered()];
+    const one = await startOrdered();
+    const other = await startOrdered();
     await one.fetch('/rpc?key=a&value=1', { method: 'PUT' });
     await other.fetch('/rpc?key=b&value=1', { method: 'PUT' });
     const seen = await page(one, 'consistency=linearizable');
@@ -96,7 +97,8 @@ describe(`scans of nodes on ${kafkaName}`, function () {
   });
 
   it('go on at another node when one is killed, and miss and repeat no key while others write', async () => {
-    const [one, other] = [await startOrdered(), await startOrdered()];
+    const one = await startOrdered();
+    const other = await startOrdered();
     const writer = await clientOf(other);
     await write(writer, 0, 4_000);
     const reader = await clientOf(one, other);
@@ -119,7 +121,8 @@ describe(`scans of nodes on ${kafkaName}`, function () {
   });
 
   it('are refused by a node that keeps no order, which saves the memory for it', async () => {
-    const [plain, ordered] = [await start({ ORDERED_INDEX: 'off' }), await startOrdered()];
+    const plain = await start({ ORDERED_INDEX: 'off' });
+    const ordered = await startOrdered();
     const client = await clientOf(ordered);
     await write(client, 0, 2_000);
     await plain.until(async () =>

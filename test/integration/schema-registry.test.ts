@@ -61,7 +61,10 @@ describe(`values of confluent-kafka's serializers on ${kafkaName}`, () => {
 
   const start = async (environment: Record<string, string> = {}): Promise<NodeProcess> => {
     const node = await NodeProcess.start({
-      ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, DATA_DIR: folder, SCHEMA_REGISTRY_URL: registry.url },
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: topic,
+      DATA_DIR: folder,
+      SCHEMA_REGISTRY_URL: registry.url,
       ...environment,
     });
     nodes.push(node);

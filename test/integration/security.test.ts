@@ -47,7 +47,9 @@ describe('a Kafka that asks for TLS and a login', () => {
     // The embedded broker's own is test/integration/broker/security.test.ts.
     onKafkaOnly(this);
     folder = await mkdtemp(join(tmpdir(), 'bitacora-tls-'));
-    const [port, securePort, controllerPort] = [await freePort(), await freePort(), await freePort()];
+    const port = await freePort();
+    const securePort = await freePort();
+    const controllerPort = await freePort();
     const { keystore, certificate } = await makeCertificate(folder);
     const login =
       'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="open sesame" user_bob="just looking" user_carol="no more than this" user_dave="too little";';
@@ -245,7 +247,8 @@ describe('a Kafka that asks for TLS and a login', () => {
     });
 
     it('has doctor name the rights that are missing, without creating the side topic', async () => {
-      const [side, environment] = [`${topic}-members`, { ...dave, KAFKA_TOPIC: topic }];
+      const side = `${topic}-members`;
+      const environment = { ...dave, KAFKA_TOPIC: topic };
       await allow(TOPIC, side, READ);
       await allow(TRANSACTIONAL_ID, `bitacora:${topic}:0`, DESCRIBE);
       expect(await lacking(environment)).to.deep.equal([
@@ -294,7 +297,9 @@ describe('a Kafka that asks for TLS and a login', () => {
 
         const { openTable, string } = await current.library();
         const table = await openTable({
-          ...{ brokers: [secure.BROKER_LIST!], topic, value: string },
+          brokers: [secure.BROKER_LIST!],
+          topic,
+          value: string,
           tls: { ca: await readFile(secure.KAFKA_SSL_CA_FILE!, 'utf8') },
           sasl: { mechanism: 'plain', username: 'dave', password: 'too little' },
         });

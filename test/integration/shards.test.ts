@@ -15,7 +15,10 @@ describe('three nodes that keep two thirds of a table each', function () {
 
   const start = (shard: string) =>
     NodeProcess.start({
-      ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KAFKA_PARTITIONS: String(partitions), SHARD: shard },
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: topic,
+      KAFKA_PARTITIONS: String(partitions),
+      SHARD: shard,
       PARTITIONER: 'murmur2',
     });
   const read = async (node: NodeProcess, key: string, query = '') => {

@@ -109,7 +109,8 @@ describe('traces', () => {
 
   /** As a caller sends it, and as it is in spans. */
   const parent = (digit: string, sampled = true) => {
-    const [trace, span] = [digit.repeat(32), digit.repeat(16)];
+    const trace = digit.repeat(32);
+    const span = digit.repeat(16);
     const base64 = (hex: string) => Buffer.from(hex, 'hex').toString('base64');
     return {
       headers: { traceparent: `00-${trace}-${span}-${sampled ? '01' : '00'}` },

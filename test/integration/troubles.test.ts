@@ -34,7 +34,8 @@ async function remove(node: RunningNode, keys: number): Promise<void> {
 
 /** Returns the variables of two nodes that know each other. */
 async function pair(): Promise<[Record<string, string>, Record<string, string>]> {
-  const [a, b] = [String(await freePort()), String(await freePort())];
+  const a = String(await freePort());
+  const b = String(await freePort());
   const PEERS = `127.0.0.1:${a},127.0.0.1:${b}`;
   return [
     { API_PORT: a, PEERS },
@@ -227,12 +228,13 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
   async index_lost(stage) {
     await stage.createTopic();
     const row = (i: number) => ({ key: `k${i}`, value: JSON.stringify({ secret: `${i}${'x'.repeat(200)}${i}` }) });
-    for (let from = 0; from < 10_000; from += 2_000)
+    for (let from = 0; from < 10_000; from += 2_000) {
       await produceRaw(
         stage.broker,
         stage.topic,
         Array.from({ length: 2_000 }, (_, i) => row(from + i)),
       );
+    }
     const file = stage.configure({ tables: { [stage.topic]: { indexes: ['secret'] } } });
     const node = await stage.launch({ ...small, ...file });
     expect(JSON.stringify(await stage.sees(node, stage.topic))).not.to.include('secret');

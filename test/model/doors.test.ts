@@ -33,7 +33,9 @@ describe('a rule holds at every door', () => {
   });
 
   beforeEach(async () => {
-    [topic, cluster, closers] = [freshTopicName('doors'), undefined, []];
+    topic = freshTopicName('doors');
+    cluster = undefined;
+    closers = [];
     await createTopic(stage.broker, topic, { config: { 'cleanup.policy': 'compact' } });
   });
 
@@ -58,7 +60,9 @@ describe('a rule holds at every door', () => {
     const path = new URL('../support/registry/apicurio/records.json', import.meta.url);
     const [record] = JSON.parse(readFileSync(path, 'utf8')) as [HexRecord];
     const schema = (name: string, fields: object) => ({
-      ...{ type: 'record', name, namespace: 'shop' },
+      type: 'record',
+      name,
+      namespace: 'shop',
       fields: Object.entries(fields).map(([name, type]) => ({ name, type })),
     });
     const schemas = [
@@ -76,7 +80,9 @@ describe('a rule holds at every door', () => {
     const headers = Object.fromEntries(Object.entries(record.headers).map(([name, value]) => [name, hex(value)]));
     const connection = { url: `${url}/apis/ccompat/v7` };
     const doors = await start([{ key: hex(record.key), value: hex(record.value!), headers }], {
-      ...{ KEY_FORMAT: 'registry', VALUE_FORMAT: 'registry', SCHEMA_REGISTRY_URL: connection.url },
+      KEY_FORMAT: 'registry',
+      VALUE_FORMAT: 'registry',
+      SCHEMA_REGISTRY_URL: connection.url,
     });
     const users = await library<object>({ key: registry(connection), value: registry(connection) });
     const eva = { name: 'Eva', city: { zip: 'N1' } };
@@ -105,15 +111,17 @@ describe('a rule holds at every door', () => {
 
   it('refuses bytes that would hide a row, and changes a row under the bytes that it has', async () => {
     const doors = await start([{ key: connectKey(42), value: '{"price":5}' }], { KEY_FORMAT: 'connect' });
-    const [{ redis }, avro] = [doors, await doors.avro()];
+    const { redis } = doors;
+    const avro = await doors.avro();
     const hiding = [
       redis.hset('42', 'price', 6),
       redis.set('42', 'x'),
       redis.eval("redis.call('set',KEYS[1],1)", 1, '42'),
     ];
     for (const error of await Promise.all(hiding.map(failureOf))) expect(String(error)).to.include('WRONGTYPE');
-    for (const write of [avro.put('42', 'x'), avro.delete('42')].map(failureOf))
+    for (const write of [avro.put('42', 'x'), avro.delete('42')].map(failureOf)) {
       expect(await write).to.include({ code: 'key_ambiguous' });
+    }
     expect(await redis.setnx('{"id":42}', 'x')).to.equal(0);
     expect(await failureOf(avro.put('{"id":42}', 'x', { onlyIf: 'absent' }))).to.include({ code: 'condition_failed' });
     expect(await redis.hgetall('42')).to.deep.equal({ price: '5' });
@@ -143,7 +151,8 @@ describe('a rule holds at every door', () => {
       { key: 'a', value: '{"n":1}' },
       { key: 'b', value: '{"n":2}' },
     ]);
-    const [avro, table] = [await doors.avro(), await library({ value: json() })];
+    const avro = await doors.avro();
+    const table = await library({ value: json() });
     const warnings: string[] = [];
     const { emitWarning } = process;
     process.emitWarning = (warning) => void warnings.push(String(warning));
@@ -167,8 +176,9 @@ describe('a rule holds at every door', () => {
       ['c', 4],
       ['a', 5],
       ['b', 1],
-    ] as const)
+    ] as const) {
       await avro.put(key, JSON.stringify({ n }));
+    }
     await expectNext('delete a unmatched');
     await expectNext('put b');
     await avro.delete('b');

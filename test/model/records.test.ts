@@ -20,8 +20,9 @@ import { tokenOf } from '../support/nodes/access-file.ts';
 import { Random } from '../support/protocol/mutations.ts';
 import { until } from '../support/until.ts';
 
-// The model of a table of records is what kafkajs reads from the topic. Each token must get from every way of reading what it would get
-// from a topic with only its records. The prefix `0` and the byte 0 begin the keys of rows, and must give no right to them.
+// The model of a table of records is what kafkajs reads from the topic. Each token must get from every way of reading
+// what it would get from a topic with only its records. The prefix `0` and the byte 0 begin the keys of rows, and must
+// give no right to them.
 
 const rights = { app: ['read', 'write', 'sql'], part: ['read:*/eu:', 'read:*/0', 'read:*/%00', 'sql'] };
 const scenarios = [
@@ -39,10 +40,12 @@ async function run(
   const topic = `records-${seed}`;
   const faults: string[] = [];
   const same = (what: string, found: unknown, expected: unknown): void => {
-    if (!isDeepStrictEqual(found, expected))
+    if (!isDeepStrictEqual(found, expected)) {
       faults.push(`${what}: ${JSON.stringify(found)?.slice(0, 400)}, not ${JSON.stringify(expected)?.slice(0, 400)}`);
+    }
   };
-  let [partitions, n] = [2, 0];
+  let partitions = 2;
+  let n = 0;
   const someRecords = (count: number): Message[] =>
     Array.from({ length: count }, () => {
       const key = random.pick([null, 'eu:1', 'eu:2', 'eu', 'us:1', '0:1']);
@@ -87,7 +90,9 @@ async function run(
         { what: `the records ${moment}` },
       );
       for (const name of Object.keys(rights)) {
-        const [door, own, at] = [doorOf(number, name), ownOf(name, all), `${moment}, ${name} at node ${number}`];
+        const door = doorOf(number, name);
+        const own = ownOf(name, all);
+        const at = `${moment}, ${name} at node ${number}`;
         same(`${at}, all`, await allRows(door, { limit: 700 }), own);
         const red = own.filter(({ value }) => value.color === 'red');
         const newest = red.toSorted((a, b) => b.value.$record.time.localeCompare(a.value.$record.time));

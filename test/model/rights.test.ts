@@ -4,17 +4,19 @@ import { forEachSeed } from '../support/model/seeds.ts';
 import { suitsShortForm, viewCases } from '../support/model/view-cases.ts';
 import { runViewCase } from '../support/model/view-run.ts';
 
-// A row belongs to the prefix that its counting spelling has. For a token, any other row is like one that does not exist.
-// That holds in included tables too. A field outside `keepFields` is in no response and in no snapshot, whatever the token.
-// Positions, times, /metrics and /health are outside this law. So are the schema of a new value, the spelling that nodes agree on for
-// conditions, and the order in which a scan by key compares fields. A new request joins test/support/model/rights-probes.ts.
+// A row belongs to the prefix that its counting spelling has. For a token, any other row is like one that does not
+// exist. That holds in included tables too. A field outside `keepFields` is in no response and in no snapshot, whatever
+// the token. Positions, times, /metrics and /health are outside this law. So are the schema of a new value, the
+// spelling that nodes agree on for conditions, and the order in which a scan by key compares fields. A new request
+// joins test/support/model/rights-probes.ts.
 
 describe("two tables that differ only outside a token's prefixes give that token the same responses", () => {
   forEachSeed({ scenarios: rightsCases, suitsShortForm: ({ values }) => values === undefined, run: runRightsCase });
 });
 
-// A row outside a view is like one that does not exist, and a hidden field like one that no row has. Each response must also be what a
-// plain model says. A new request joins test/support/model/view-probes.ts, and a new kind of query `view-questions.ts`.
+// A row outside a view is like one that does not exist, and a hidden field like one that no row has. Each response must
+// also be what a plain model says. A new request joins test/support/model/view-probes.ts, and a new kind of query
+// `view-questions.ts`.
 
 describe('two tables that differ only outside a view give its client the same responses', () => {
   forEachSeed({ scenarios: viewCases, suitsShortForm, run: runViewCase });

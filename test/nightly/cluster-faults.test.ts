@@ -22,7 +22,10 @@ const variants = [
   { name: 'conditions, an old node', conditional: true, isSharded: false, hasOldNode: true },
 ];
 const variant = variants[seed % variants.length]!;
-/** Kafka's own topics have 50 partitions each, which every broker that starts has to recover. No test depends on their number. */
+/**
+ * Kafka's own topics have 50 partitions each, which every broker that starts has to recover. No test depends on their
+ * number.
+ */
 const settings = {
   'offsets.topic.num.partitions': '3',
   'transaction.state.log.num.partitions': '3',

@@ -8,8 +8,10 @@ import { until } from '../support/until.ts';
 
 const topic = 'compacted';
 const compactsAtOnce = {
-  ...{ 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' },
-  ...{ 'segment.ms': '100', 'delete.retention.ms': '100' },
+  'cleanup.policy': 'compact',
+  'min.cleanable.dirty.ratio': '0',
+  'segment.ms': '100',
+  'delete.retention.ms': '100',
 };
 
 describe('an old owner whose successor’s marker was compacted away before the broker was killed', () => {

@@ -20,8 +20,11 @@ export const faultTable: readonly FaultRow[] = [
     fault: 'A partition leader freezes, and wakes after another was elected',
     shownBy: {
       [cluster]: [
-        ...['a leader frozen for a moment', 'a leader frozen for 25 s', 'a leader frozen for 40 s'],
-        ...['an old leader that does not know', 'a leader that dies when'],
+        'a leader frozen for a moment',
+        'a leader frozen for 25 s',
+        'a leader frozen for 40 s',
+        'an old leader that does not know',
+        'a leader that dies when',
       ],
     },
   },

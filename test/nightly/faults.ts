@@ -8,8 +8,9 @@ import type { TestOutcome } from '../support/faults/fault-run.ts';
 import { faultTable } from './fault-table.ts';
 
 /**
- * Runs the tests of every fault in docs/contributors/RELIABILITY.md with as many seeds as `--seeds` says, and prints a table of the outcomes.
- * `--first` is the first seed; words select the faults that contain one of them. Tests whose title names no seed run once.
+ * Runs the tests of every fault in docs/contributors/RELIABILITY.md with as many seeds as `--seeds` says, and prints a
+ * table of the outcomes. `--first` is the first seed; words select the faults that contain one of them. Tests whose
+ * title names no seed run once.
  *
  * The first seed runs all tests of a fault. After that, they take turns, each with another seed.
  */
@@ -17,7 +18,8 @@ const { values, positionals: words } = parseArgs({
   options: { seeds: { type: 'string', default: '1' }, first: { type: 'string', default: '1' } },
   allowPositionals: true,
 });
-const [seeds, first] = [Number(values.seeds), Number(values.first)];
+const seeds = Number(values.seeds);
+const first = Number(values.first);
 const selected = faultTable.filter(({ fault }) => words.length === 0 || words.some((word) => fault.includes(word)));
 const results = selected.map((row) => ({ ...row, runs: 0, failedSeeds: [] as number[], writes: 0 }));
 const files = [...new Set(selected.flatMap(({ shownBy }) => Object.keys(shownBy)))];

@@ -93,7 +93,8 @@ describe('coordinator of groups beside Kafka', () => {
       for (const step of steps) {
         if (!ours.canTake(step)) continue;
         await take(ours, theirs, step, rig.clock);
-        // Whoever waits has been heard of when Kafka shows so: else what comes next over another connection may overtake it.
+        // Whoever waits has been heard of when Kafka shows so: else what comes next over another connection may
+        // overtake it.
         if (ours.outstanding > 0) await take(ours, theirs, GroupTalk.lookUp, rig.clock);
       }
     } finally {
@@ -178,7 +179,10 @@ class KafkaConnection {
   }
 }
 
-/** Kafka makes the topic of its groups when somebody first looks for their coordinator, and reads each of its partitions then. */
+/**
+ * Kafka makes the topic of its groups when somebody first looks for their coordinator, and reads each of its partitions
+ * then.
+ */
 async function untilReady(connection: KafkaConnection, groupId: string): Promise<void> {
   await until(async () => {
     const group = { key: groupId, keyType: 0 };

@@ -68,7 +68,9 @@ describe('the Helm chart', function () {
     if (folder !== undefined) await rm(folder, { recursive: true });
   });
 
-  /** Lints and renders the chart. Fails if an object has a field that its type does not have, or a pod has privileges. */
+  /**
+   * Lints and renders the chart. Fails if an object has a field that its type does not have, or a pod has privileges.
+   */
   async function render(
     values: object | string,
     { from = chart, set = [] }: { readonly from?: string; readonly set?: readonly string[] } = {},
@@ -280,10 +282,11 @@ describe('the Helm chart', function () {
         'issuers.i.audience': 'issuers: { i: { url: "https://example.com", audience: 0123 } }',
         'tables.a.relations.b.where.id': withRelation('key: id, where: { id: 1234567890123456789 }'),
       };
-      for (const [place, yaml] of Object.entries(cases))
+      for (const [place, yaml] of Object.entries(cases)) {
         expect(await failureOf(renderYaml(yaml)))
           .to.include(place)
           .and.include('in quotes');
+      }
     });
 
     it('lists in its notes what may have been changed', async () => {
@@ -360,8 +363,9 @@ describe('the Helm chart', function () {
   it('says in its notes if the memory has no room for SQL', async () => {
     const warns = async (values: object) => (await render({ brokers, ...values })).notes.includes('sql_disabled');
     for (const memory of ['2Gi', '3839Mi']) expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(true);
-    for (const memory of ['3840Mi', '4Gi', '1Ti'])
+    for (const memory of ['3840Mi', '4Gi', '1Ti']) {
       expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(false);
+    }
     expect(await warns({})).to.equal(false);
     expect(await warns({ sqlPort: 5432, sqlMemory: '1Gi' })).to.equal(false);
   });

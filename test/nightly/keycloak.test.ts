@@ -52,7 +52,8 @@ describe('logins at a real Keycloak', function () {
   before(async function () {
     const { brokerList } = await sharedKafka(this);
     browser = await orSkip(this, startBrowser({ hosts: [] }));
-    const [pagePort, nodePort] = [await freePort(), await freePort()];
+    const pagePort = await freePort();
+    const nodePort = await freePort();
     const nodeUrl = `http://127.0.0.1:${nodePort}`;
     pageUrl = `http://127.0.0.1:${pagePort}`;
     keycloak = await orSkip(this, startKeycloak({ PAGE_URL: pageUrl, NODE_URL: nodeUrl }));
@@ -183,7 +184,8 @@ views:
     expect([await statusOf('my_orders', second), await statusOf('my_orders', first)]).to.deep.equal([200, 200]);
 
     await keycloak.deleteFirstKey();
-    // The node would notice the deletion within five minutes. The token of a further key makes it fetch the keys sooner.
+    // The node would notice the deletion within five minutes. The token of a further key makes it fetch the keys
+    // sooner.
     await keycloak.addKey();
     const third = await keycloak.tokenOf('ana');
     await until(async () => (await statusOf('my_orders', third)) === 200);

@@ -42,12 +42,10 @@ describe('logins with tokens at a real Kafka', function () {
     const validator = join(root, 'test/support/login/MskValidator.java');
     await promisify(execFile)(`${java}c`, ['-proc:none', '-cp', classPath, '-d', folder, validator]);
     await endpoint.start();
-    const [port, oauthPort, iamPort, controllerPort] = [
-      await freePort(),
-      await freePort(),
-      await freePort(),
-      await freePort(),
-    ];
+    const port = await freePort();
+    const oauthPort = await freePort();
+    const iamPort = await freePort();
+    const controllerPort = await freePort();
     const listeners = `PLAINTEXT://127.0.0.1:${port},OAUTH://127.0.0.1:${oauthPort},IAM://127.0.0.1:${iamPort}`;
     const keyOptions = Object.entries(accessKey).map(([name, value]) => `${name}="${value}"`);
     const settings = {
@@ -112,8 +110,9 @@ describe('logins with tokens at a real Kafka', function () {
   });
 
   function expectNoSecret(output: string): void {
-    for (const secret of [client.password, accessKey.secret, 'hunter2', ...endpoint.issued])
+    for (const secret of [client.password, accessKey.secret, 'hunter2', ...endpoint.issued]) {
       expect(output).not.to.include(secret);
+    }
   }
 
   async function start(environment: Environment, program?: string[]): Promise<NodeProcess> {
@@ -184,7 +183,8 @@ describe('logins with tokens at a real Kafka', function () {
   });
 
   it('keeps a stream, a table and a command that follows a topic going, also across an outage of the tokens', async () => {
-    const [source, target] = [freshTopicName('numbers'), freshTopicName('sum')];
+    const source = freshTopicName('numbers');
+    const target = freshTopicName('sum');
     await createTopic(kafka, source);
     const lines: string[] = [];
     const log = (line: string) => void (line.includes(oneCopy) || lines.push(line));
@@ -286,8 +286,9 @@ describe('logins with tokens at a real Kafka', function () {
   it('says what to install for IAM, and needs it for nothing else', async () => {
     const plain = join(folder, 'plain-install');
     await mkdir(join(plain, 'node_modules'), { recursive: true });
-    for (const name of ['dist', 'schemas', 'package.json'])
+    for (const name of ['dist', 'schemas', 'package.json']) {
       await cp(join(root, name), join(plain, name), { recursive: true });
+    }
     for (const name of await readdir(join(root, 'node_modules'))) {
       if (!name.includes('aws')) await symlink(join(root, 'node_modules', name), join(plain, 'node_modules', name));
     }

@@ -49,8 +49,11 @@ describe('a real Kafka with the topic policies of providers', function () {
 
   const shardsOf = (topic: string) => (index: number) =>
     startNode({
-      ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KAFKA_PARTITIONS: '2' },
-      ...{ SHARD: `${index}/2`, REPLICAS: '1' },
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: topic,
+      KAFKA_PARTITIONS: '2',
+      SHARD: `${index}/2`,
+      REPLICAS: '1',
     });
 
   for (const provider of ['confluent', 'msk', 'strictest']) {
@@ -71,7 +74,8 @@ describe('a real Kafka with the topic policies of providers', function () {
 
   it('lets the library and a stream create their topics', async () => {
     const brokers = [kafka.brokerList];
-    const [source, target] = [freshTopicName('source'), freshTopicName('msk')];
+    const source = freshTopicName('source');
+    const target = freshTopicName('msk');
     await createTopic(kafka, source);
     await produceRaw(kafka, source, [{ key: 'k', value: '3' }]);
     const sums = stream(source, json<number>())
@@ -91,7 +95,9 @@ describe('a real Kafka with the topic policies of providers', function () {
   });
 
   it('imports a topic without the refused settings, but does not drop those that a user names', async () => {
-    const [source, target, path] = [freshTopicName('source'), freshTopicName('confluent'), join(folder, 'export')];
+    const source = freshTopicName('source');
+    const target = freshTopicName('confluent');
+    const path = join(folder, 'export');
     const run = (...args: string[]) => runCli(kafka, args);
     const configs = ['--config', 'cleanup.policy=compact', '--config', 'segment.bytes=2000000'];
     expect((await run('topics', 'create', target, ...configs)).stderr).to.include('POLICY_VIOLATION');
@@ -114,8 +120,11 @@ describe('a real Kafka with the topic policies of providers', function () {
       );
     };
     const environment = {
-      ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, API_PORT: String(await freePort()) },
-      ...{ DATA_DIR: folder, SNAPSHOT_INTERVAL_MS: '60000' },
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: topic,
+      API_PORT: String(await freePort()),
+      DATA_DIR: folder,
+      SNAPSHOT_INTERVAL_MS: '60000',
     };
     const run = async (): Promise<unknown> => {
       const node = await (await startNode(environment, changedProgram('steered-no-topic-ids'))).ready();

@@ -117,8 +117,15 @@ describe(`the properties of ${page}, with a local Kafka`, function () {
     });
     for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512']) {
       await runJava({ main: 'kafka.admin.ConfigCommand' }, [
-        ...['--bootstrap-server', kafka.brokerList, '--alter', '--entity-type', 'users', '--entity-name', 'nodes'],
-        ...['--add-config', `${mechanism}=[password=${secrets.password}]`],
+        '--bootstrap-server',
+        kafka.brokerList,
+        '--alter',
+        '--entity-type',
+        'users',
+        '--entity-name',
+        'nodes',
+        '--add-config',
+        `${mechanism}=[password=${secrets.password}]`,
       ]);
     }
   });
@@ -138,10 +145,16 @@ describe(`the properties of ${page}, with a local Kafka`, function () {
     const port = isIam ? ports.IAM : block.includes('SASL_SSL') ? ports.SASL : ports.MTLS;
     const meanings: Record<string, string> = {
       ...secrets,
-      ...{ 'API key': 'MADEUPKEY', user: 'nodes', 'service account email': 'nodes@example.com' },
-      ...{ 'registry URL': registry.url, 'registry key': 'MADEUPKEY' },
-      ...{ 'token URL': endpoint.tokenUrl, 'client id': client.username, scope: 'kafka' },
-      ...{ 'cluster id': 'lkc-1', 'pool id': 'pool-1' },
+      'API key': 'MADEUPKEY',
+      user: 'nodes',
+      'service account email': 'nodes@example.com',
+      'registry URL': registry.url,
+      'registry key': 'MADEUPKEY',
+      'token URL': endpoint.tokenUrl,
+      'client id': client.username,
+      scope: 'kafka',
+      'cluster id': 'lkc-1',
+      'pool id': 'pool-1',
     };
     expect(block).to.match(/^bootstrap\.servers=/);
     const text = block

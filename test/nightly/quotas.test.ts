@@ -102,7 +102,8 @@ describe(`nodes under the quotas of ${kafkaName}`, function () {
   });
 
   it('let a stream finish whose one transaction has to wait for longer than a request may take', async () => {
-    const [source, target] = [freshTopicName('source'), freshTopicName('target')];
+    const source = freshTopicName('source');
+    const target = freshTopicName('target');
     for (const topic of [source, target]) await createTopic(kafka, topic);
     const value = JSON.stringify('x'.repeat(100_000));
     await produceRaw(

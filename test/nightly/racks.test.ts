@@ -66,7 +66,8 @@ describe('nodes with KAFKA_RACK, on three brokers in three racks', function () {
   async function writeAndRead(count: number): Promise<void> {
     for (let left = count; left > 0; left -= 1) {
       writes += 1;
-      const [key, body] = [`key-${writes}`, randomBytes(valueBytes)];
+      const key = `key-${writes}`;
+      const body = randomBytes(valueBytes);
       const headers = { 'content-type': 'application/octet-stream' };
       const written = await writer.fetch(`/rpc?key=${key}`, { method: 'PUT', body, headers });
       expect(written.status, await written.text()).to.equal(200);

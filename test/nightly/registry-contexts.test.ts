@@ -24,8 +24,9 @@ async function register(registry: Registry, subject: string, body: object): Prom
 }
 
 /**
- * Apicurio has no contexts, so one instance stands for each. This server chooses between them as Confluent's registry does: a subject
- * that names no context is looked for in the default one first, and a response names the context in which it was found.
+ * Apicurio has no contexts, so one instance stands for each. This server chooses between them as Confluent's registry
+ * does: a subject that names no context is looked for in the default one first, and a response names the context in
+ * which it was found.
  */
 async function withContexts(standard: Registry, shop: Registry): Promise<Server> {
   const has = async ({ url }: Registry, subject: string) => (await fetch(`${url}/subjects/${subject}/versions`)).ok;
@@ -42,7 +43,8 @@ async function withContexts(standard: Registry, shop: Registry): Promise<Server>
 }
 
 describe(`tables whose schemas have the same id in two contexts, on ${kafkaName}`, () => {
-  const [people, prices] = [freshTopicName('people'), freshTopicName('prices')];
+  const people = freshTopicName('people');
+  const prices = freshTopicName('prices');
   const expected = [{ person: { age: 42 } }, { price: { cents: 42 } }];
   const registries: Registry[] = [];
   const nodes: NodeProcess[] = [];
@@ -70,7 +72,9 @@ describe(`tables whose schemas have the same id in two contexts, on ${kafkaName}
     broken = await scriptedRegistry();
     broken.isDown = true;
     environment = {
-      ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: `${people},${prices}`, KEY_FORMAT: 'string' },
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: `${people},${prices}`,
+      KEY_FORMAT: 'string',
       DATA_DIR: await mkdtemp(join(tmpdir(), 'bitacora-contexts-')),
       SCHEMA_REGISTRY_URL: `${broken.url},http://127.0.0.1:${(front.address() as AddressInfo).port}`,
     };

@@ -17,7 +17,8 @@ import { Random } from '../support/protocol/mutations.ts';
 const seeds = runCount(10);
 const count = Number(process.env.FAULT_VALUES ?? 1_000_000);
 const partitions = 4;
-const [kills, instances] = [4, 2];
+const kills = 4;
+const instances = 2;
 
 describe(`a stream and Kafka Streams over the same ${count} orders`, function () {
   this.timeout(900_000);

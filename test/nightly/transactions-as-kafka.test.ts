@@ -110,7 +110,8 @@ describe('transaction coordinator beside Kafka', () => {
       fc.asyncProperty(fc.array(anyStep, { maxLength: 25 }), async (steps) => {
         conversations += 1;
         const transactionalId = freshTopicName(`transactional-${conversations}`);
-        const [theirs, ours] = [new Conversation(kafka.ask, topic, transactionalId), await ourConversation()];
+        const theirs = new Conversation(kafka.ask, topic, transactionalId);
+        const ours = await ourConversation();
         for (const step of steps) {
           const said = await theirs.hold(step);
           expect(await ours.hold(step), JSON.stringify(step)).to.equal(said);
@@ -131,7 +132,10 @@ describe('transaction coordinator beside Kafka', () => {
   }
 });
 
-/** One transactional id's requests to a coordinator, and what is said to them, put so that two coordinators can be compared. */
+/**
+ * One transactional id's requests to a coordinator, and what is said to them, put so that two coordinators can be
+ * compared.
+ */
 class Conversation {
   readonly #ask: Ask;
   readonly #topic: string;
@@ -158,7 +162,8 @@ class Conversation {
     const transactionalId = this.#transactionalId;
     switch (step.do) {
       case 'init': {
-        // A producer of the past would end the open transaction in Kafka, to be told then that it is fenced: here it is told at once.
+        // A producer of the past would end the open transaction in Kafka, to be told then that it is fenced: here it is
+        // told at once.
         const as = this.#isOpen && step.as !== 'last' ? undefined : step.as;
         const identity = as === undefined || step.version < 3 ? {} : this.#identity(as);
         const answer = await this.#ask(initProducerIdApi, step.version, {

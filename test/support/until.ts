@@ -56,8 +56,8 @@ export async function eventually(check: () => unknown, options: WaitOptions = {}
 }
 
 /**
- * Resolves once the event loop has slept, which it does only if no callback is due and no socket has anything to read. This takes
- * longer on a busy machine, unlike a sleep. It does not wait for timers, files or other processes.
+ * Resolves once the event loop has slept, which it does only if no callback is due and no socket has anything to read.
+ * This takes longer on a busy machine, unlike a sleep. It does not wait for timers, files or other processes.
  */
 export async function idle(): Promise<void> {
   const idleMs = performance.nodeTiming.idleTime;

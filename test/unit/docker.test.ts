@@ -86,7 +86,8 @@ describe('docker/Dockerfile', () => {
 
 describe('docker/cluster.yaml', () => {
   it('keeps to the Compose Specification', () => {
-    // The schema is of an older draft, whose `id` would be refused, uses formats of its own, and lacks the top-level `name`.
+    // The schema is of an older draft, whose `id` would be refused, uses formats of its own, and lacks the top-level
+    // `name`.
     const ajv = new Ajv({ strict: false, validateSchema: false, validateFormats: false }).removeKeyword('id');
     const { name, ...rest } = clusterFile;
     ajv.validate(composeSchema, rest);
@@ -186,8 +187,9 @@ describe('docker/helm', () => {
   it('sets no option that the program does not have', () => {
     const names = [...read('docker/helm/templates/statefulset.yaml').matchAll(/- name: ([A-Z_]+)$/gm)];
     const ofOthers = ['POD_NAME', 'NODE_EXTRA_CA_CERTS'];
-    for (const [, name] of names)
+    for (const [, name] of names) {
       expect([...environmentNames, ...ofOthers]).to.include(name!.replace(/SECRET_FILE$/, 'SECRET'));
+    }
     expect(names).to.have.length.greaterThan(5);
   });
 });

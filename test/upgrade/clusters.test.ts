@@ -59,10 +59,13 @@ describe('clusters with tables in a file', function () {
       });
 
       it('swap a table together, and say meanwhile that it takes no writes', async () => {
-        const [before, after] = [await newTopic(), await newTopic()];
-        const [older, newer] = [await start(old, before), await start(current, before)];
-        for (const node of nodes.all)
+        const before = await newTopic();
+        const after = await newTopic();
+        const older = await start(old, before);
+        const newer = await start(current, before);
+        for (const node of nodes.all) {
           await until(async () => (await node.metric('bitacora_cluster_members', 'state="reachable"')) === 1);
+        }
         nodes.configure({ products: { topic: after } }, 1);
         await until(() => newer.output.includes('has switched'));
         for (const node of [older, newer]) expect(await put(node)).to.include({ code: 'swap_in_progress' });

@@ -27,9 +27,15 @@ describe('requests that release 825b14c0 has served', function () {
     registry = await scriptedRegistry({ 'schemas/ids/1': registered(schema) });
     const port = await freePort();
     node = await InProcessNode.start({
-      ...{ BROKER_LIST: brokerList, KAFKA_TOPIC: freshTopicName('upgrade'), KAFKA_PARTITIONS: '1' },
-      ...{ SCHEMA_REGISTRY_URL: registry.url, KEY_FORMAT: 'string', VALUE_FORMAT: 'registry' },
-      ...{ ACCESS_FILE: access.path, REDIS_PORT: String(port), REDIS_TRANSACTION_MAX_MS: '60000' },
+      BROKER_LIST: brokerList,
+      KAFKA_TOPIC: freshTopicName('upgrade'),
+      KAFKA_PARTITIONS: '1',
+      SCHEMA_REGISTRY_URL: registry.url,
+      KEY_FORMAT: 'string',
+      VALUE_FORMAT: 'registry',
+      ACCESS_FILE: access.path,
+      REDIS_PORT: String(port),
+      REDIS_TRANSACTION_MAX_MS: '60000',
       WRITE_TIMEOUT_MS: '60000',
     });
     node.token = tokenOf('app');
@@ -71,8 +77,12 @@ describe('requests that release 825b14c0 has served', function () {
     // A shorter limit shows as well as a longer one that the option counts, and costs less.
     const port = await freePort();
     const strict = await InProcessNode.start({
-      ...{ BROKER_LIST: brokerList, KAFKA_TOPIC: freshTopicName('upgrade'), KAFKA_PARTITIONS: '1' },
-      ...{ REDIS_PORT: String(port), REDIS_TRANSACTION_MAX_MS: '100', WRITE_TIMEOUT_MS: '60000' },
+      BROKER_LIST: brokerList,
+      KAFKA_TOPIC: freshTopicName('upgrade'),
+      KAFKA_PARTITIONS: '1',
+      REDIS_PORT: String(port),
+      REDIS_TRANSACTION_MAX_MS: '100',
+      WRITE_TIMEOUT_MS: '60000',
     });
     await strict.ready();
     const client = new Redis({ host: '127.0.0.1', port });

@@ -51,7 +51,10 @@ for (const commit of releases) {
       return node.ready();
     }
 
-    /** Tests a format that `since` has brought. The short form leaves it to that release, which is the furthest from this version. */
+    /**
+     * Tests a format that `since` has brought. The short form leaves it to that release, which is the furthest from
+     * this version.
+     */
     function itSince(since: (typeof releases)[number], title: string, test: () => Promise<void>): void {
       if (isShortForm ? commit === since : releases.indexOf(commit) >= releases.indexOf(since)) it(title, test);
     }
@@ -169,11 +172,13 @@ for (const commit of releases) {
       await fill(before);
       const entries = (await entriesOf(before)) as { key: string; partition: number }[];
       await before.end();
-      if (isFirst) expect(await keysIn(topic)).to.include('\0bitacora/homes');
-      else
+      if (isFirst) {
+        expect(await keysIn(topic)).to.include('\0bitacora/homes');
+      } else {
         expect((await keysIn(`${topic}-members`)).join())
           .to.include('bitacora/agreement/')
           .and.include('bitacora/owner/');
+      }
 
       const after = await start(current, { ...onKafka(), PARTITIONER: 'murmur2' });
       expect(await entriesOf(after)).to.deep.equal(entries);
@@ -187,7 +192,9 @@ for (const commit of releases) {
     itSince('42f3d97', 'an export file', async () => {
       const before = await start(old, onKafka());
       await fill(before);
-      const [file, copy, tools] = [join(folder, 'export'), `${topic}-copy`, { BROKER_LIST: kafka.brokerList }];
+      const file = join(folder, 'export');
+      const copy = `${topic}-copy`;
+      const tools = { BROKER_LIST: kafka.brokerList };
       await old.command(['export', '--topic', topic, file], tools);
       await current.command(['import', '--topic', copy, '--verify', file], tools);
       const after = await start(current, { ...onKafka(), KAFKA_TOPIC: copy });
@@ -320,7 +327,8 @@ for (const commit of releases) {
     });
 
     itSince('825b14c0', 'a configuration file, and a topic that a load has filled', async () => {
-      const [rows, CONFIG_FILE] = [join(folder, 'rows.csv'), join(folder, 'bitacora.yaml')];
+      const rows = join(folder, 'rows.csv');
+      const CONFIG_FILE = join(folder, 'bitacora.yaml');
       await writeFile(rows, 'sku,price\na,2\nb,1\nc,9\n');
       const products = `{ topic: ${topic}, valueFormat: json, readOnly: true, indexes: [price, [sku, price]] }`;
       const tables = `tables:\n  sessions: { topic: ${topic}-sessions }\n  products: ${products}\n`;

@@ -54,7 +54,8 @@ export function logOut() {
 }
 
 async function beginLogin() {
-  const [state, verifier] = [oauth.generateRandomState(), oauth.generateRandomCodeVerifier()];
+  const state = oauth.generateRandomState();
+  const verifier = oauth.generateRandomCodeVerifier();
   sessionStorage.clear();
   save('attempt', { state, verifier, page: location.href });
   leaveFor(server.authorization_endpoint, {

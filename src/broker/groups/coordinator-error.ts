@@ -1,8 +1,8 @@
 import type { KafkaErrorName } from '../../kafka/protocol/errors.ts';
 
 /**
- * Converts an error from writing the coordinator's log into the error for the client, as Kafka does. Most results make the client retry or look
- * for the coordinator again.
+ * Converts an error from writing the coordinator's log into the error for the client, as Kafka does. Most results make
+ * the client retry or look for the coordinator again.
  */
 export function coordinatorError(error: KafkaErrorName): KafkaErrorName {
   switch (error) {

@@ -78,20 +78,27 @@ export interface DescribedMember
 interface Entry {
   readonly id: string;
   readonly group: Group;
-  /** When the last member left, by the wall clock. It is undefined if the group has members, never had any, or the time is unknown. */
+  /**
+   * When the last member left, by the wall clock. It is undefined if the group has members, never had any, or the time
+   * is unknown.
+   */
   emptySinceMs: number | undefined;
   /** When the group's timer fires, by the monotonic clock, or Infinity if no timer is set. */
   timerAtMs: number;
   cancelTimer: () => void;
 }
 
-/** The longest timer delay that Node.js supports; longer timers fire at once. For a later deadline, the timer is set again when it fires. */
+/**
+ * The longest timer delay that Node.js supports; longer timers fire at once. For a later deadline, the timer is set
+ * again when it fires.
+ */
 const timerMaxMs = 2 ** 31 - 1;
 const noTimer = (): void => {};
 
 /**
- * Manages all consumer groups. It passes requests and the current time to each `Group`, keeps requests waiting until their group replies, and
- * logs the state that a restart must restore. Before `load` is done and after `stop`, calls fail with a retriable `KafkaError`.
+ * Manages all consumer groups. It passes requests and the current time to each `Group`, keeps requests waiting until
+ * their group replies, and logs the state that a restart must restore. Before `load` is done and after `stop`, calls
+ * fail with a retriable `KafkaError`.
  */
 export class GroupCoordinator {
   readonly #log: GroupLog;
@@ -113,8 +120,9 @@ export class GroupCoordinator {
   }
 
   /**
-   * Restores the groups and their offsets from the log. Every member's session starts over, since members could not send heartbeats while the
-   * broker was down. Also removes the offsets of deleted partitions, because the broker may have stopped before it logged their removal.
+   * Restores the groups and their offsets from the log. Every member's session starts over, since members could not
+   * send heartbeats while the broker was down. Also removes the offsets of deleted partitions, because the broker may
+   * have stopped before it logged their removal.
    */
   async load(): Promise<void> {
     const logged = await this.#log.replay(this.#offsets);
@@ -132,7 +140,10 @@ export class GroupCoordinator {
     await this.#removeWhere(({ topic, partition }) => !this.#hasPartition(topic, partition));
   }
 
-  /** Stops the coordinator. Waiting requests fail with NOT_COORDINATOR, which makes their clients look for the coordinator again. */
+  /**
+   * Stops the coordinator. Waiting requests fail with NOT_COORDINATOR, which makes their clients look for the
+   * coordinator again.
+   */
   async stop(): Promise<void> {
     this.#phase = 'stopped';
     this.#cancelExpiry();
@@ -166,7 +177,10 @@ export class GroupCoordinator {
     });
   }
 
-  /** Handles SyncGroup. Resolves with the member's assignment once the leader has assigned the partitions, or with an error code. */
+  /**
+   * Handles SyncGroup. Resolves with the member's assignment once the leader has assigned the partitions, or with an
+   * error code.
+   */
   async sync(groupId: string, request: SyncRequest): Promise<SyncReply> {
     this.#assertActive();
     if (groupId === '') return syncFailure('INVALID_GROUP_ID');
@@ -205,7 +219,8 @@ export class GroupCoordinator {
   async commitOffsets(request: CommitRequest): Promise<KafkaErrorName[]> {
     this.#assertActive();
     const outcomes = request.offsets.map((offset) => this.#checkOffset(offset));
-    // As in Kafka, if none of the partitions exists, return that error without checking the client's membership in the group.
+    // As in Kafka, if none of the partitions exists, return that error without checking the client's membership in the
+    // group.
     if (outcomes.every((outcome) => outcome === 'UNKNOWN_TOPIC_OR_PARTITION')) return outcomes;
     const error = this.#checkCommit(request);
     if (error !== 'NONE') {
@@ -217,8 +232,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Returns the group's committed offsets, for all partitions if `partitions` is null. With `requireStable`, offsets that an open
-   * transaction may change are withheld (KIP-447).
+   * Returns the group's committed offsets, for all partitions if `partitions` is null. With `requireStable`, offsets
+   * that an open transaction may change are withheld (KIP-447).
    */
   fetchOffsets(
     groupId: string,
@@ -244,7 +259,8 @@ export class GroupCoordinator {
     const entry = this.#groups.get(groupId);
     if (entry === undefined) return undefined;
     const { group } = entry;
-    // Report the protocol and the members' metadata only for a stable group. During a rebalance, they may be out of date.
+    // Report the protocol and the members' metadata only for a stable group. During a rebalance, they may be out of
+    // date.
     const isStable = group.state === 'Stable';
     return {
       ...listingOf(entry),
@@ -273,13 +289,17 @@ export class GroupCoordinator {
     return this.#log.appendRemovals([...records, ...this.#remove(entry)]);
   }
 
-  /** Deletes committed offsets, and returns an error code or NONE for each partition. Throws a `KafkaError` if the whole request fails. */
+  /**
+   * Deletes committed offsets, and returns an error code or NONE for each partition. Throws a `KafkaError` if the whole
+   * request fails.
+   */
   async deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<KafkaErrorName[]> {
     this.#assertActive();
     const entry = this.#groups.get(groupId);
     if (entry === undefined) throw new KafkaError('GROUP_ID_NOT_FOUND', `Group ${groupId} not found.`);
     const { group } = entry;
-    // The broker can read subscriptions only in groups of consumers. In any other group, the members may still need every offset.
+    // The broker can read subscriptions only in groups of consumers. In any other group, the members may still need
+    // every offset.
     if (group.state !== 'Empty' && !group.isOfConsumers) {
       throw new KafkaError('NON_EMPTY_GROUP', `Group ${groupId} has members.`);
     }
@@ -294,7 +314,10 @@ export class GroupCoordinator {
     return outcomes;
   }
 
-  /** Makes a transaction's offsets visible if it has committed, or drops them if it has aborted. Call this once its marker is in the log. */
+  /**
+   * Makes a transaction's offsets visible if it has committed, or drops them if it has aborted. Call this once its
+   * marker is in the log.
+   */
   completeTransaction(producerId: number, producerEpoch: number, commit: boolean): void {
     this.#offsets.complete({ producerId, producerEpoch }, commit);
   }
@@ -320,14 +343,20 @@ export class GroupCoordinator {
     return entry;
   }
 
-  /** Removes the group from memory. Returns the tombstone to append to the log, or no record if the group never had a generation. */
+  /**
+   * Removes the group from memory. Returns the tombstone to append to the log, or no record if the group never had a
+   * generation.
+   */
   #remove(entry: Entry): KeyAndValue[] {
     entry.cancelTimer();
     if (this.#groups.get(entry.id) === entry) this.#groups.delete(entry.id);
     return entry.group.generationId > 0 ? [groupRecord(entry.id, undefined)] : [];
   }
 
-  /** Removes the group if it has no members, offsets or logged state. This cleans up a group that was created for a request that then failed. */
+  /**
+   * Removes the group if it has no members, offsets or logged state. This cleans up a group that was created for a
+   * request that then failed.
+   */
   #discardIfVoid(entry: Entry): void {
     if (entry.group.isVoid && !this.#offsets.has(entry.id)) this.#remove(entry);
   }
@@ -342,7 +371,10 @@ export class GroupCoordinator {
     this.#guarded(entry, () => written(error, this.#clock.monotonicMs()));
   }
 
-  /** Sets the group's timer for its next deadline, unless the timer already fires by then. A timer that fires too early is just set again. */
+  /**
+   * Sets the group's timer for its next deadline, unless the timer already fires by then. A timer that fires too early
+   * is just set again.
+   */
   #setTimer(entry: Entry): void {
     const dueMs = this.#phase === 'stopped' ? undefined : entry.group.nextDeadlineMs;
     if (dueMs !== undefined && dueMs >= entry.timerAtMs) return;
@@ -448,7 +480,10 @@ export class GroupCoordinator {
     }
   }
 
-  /** Removes a group's expired offsets, and the group itself if it then has no members or offsets. Returns the tombstones to append to the log. */
+  /**
+   * Removes a group's expired offsets, and the group itself if it then has no members or offsets. Returns the
+   * tombstones to append to the log.
+   */
   #expire(entry: Entry): KeyAndValue[] {
     const { id, group, emptySinceMs } = entry;
     const nowMs = this.#clock.nowMs();

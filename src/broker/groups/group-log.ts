@@ -25,14 +25,19 @@ export class GroupLog {
     this.#logger = logger;
   }
 
-  /** Reads the whole log. Stores the committed offsets in `offsets`, and returns the last logged state of each group. */
+  /**
+   * Reads the whole log. Stores the committed offsets in `offsets`, and returns the last logged state of each group.
+   */
   async replay(offsets: OffsetTable): Promise<ReadonlyMap<string, LoggedGroup>> {
     const logged = new Map<string, LoggedGroup>();
     await this.#log.replay((entry) => this.#replay(entry, offsets, logged));
     return logged;
   }
 
-  /** Appends the records as one batch. Resolves with NONE once they are in the log, or with an error code to send to the group's members. */
+  /**
+   * Appends the records as one batch. Resolves with NONE once they are in the log, or with an error code to send to the
+   * group's members.
+   */
   async append(records: readonly KeyAndValue[], producer?: ProducerIdentity): Promise<KafkaErrorName> {
     const appending = this.#tryAppend(records, producer);
     this.#appending.add(appending);
@@ -41,7 +46,10 @@ export class GroupLog {
     return error;
   }
 
-  /** Logs a group's state. Returns an error code instead of throwing, because the group's members would otherwise wait forever. */
+  /**
+   * Logs a group's state. Returns an error code instead of throwing, because the group's members would otherwise wait
+   * forever.
+   */
   async appendGroup(groupId: string, state: LoggedGroup): Promise<KafkaErrorName> {
     try {
       return await this.append([groupRecord(groupId, state)]);
@@ -51,11 +59,14 @@ export class GroupLog {
     }
   }
 
-  /** Appends tombstones for offsets or groups, and returns the first error or NONE. After an error, a restart may bring the offsets or groups back. */
+  /**
+   * Appends tombstones for offsets or groups, and returns the first error or NONE. After an error, a restart may bring
+   * the offsets or groups back.
+   */
   async appendRemovals(records: readonly KeyAndValue[]): Promise<KafkaErrorName> {
     const appended: Promise<KafkaErrorName>[] = [];
-    // Start all appends before the first `await`. Otherwise a new commit could reach the log before the tombstone for the same key, which would then
-    // delete it.
+    // Start all appends before the first `await`. Otherwise a new commit could reach the log before the tombstone for
+    // the same key, which would then delete it.
     for (let start = 0; start < records.length; start += removalBatchRecords) {
       appended.push(this.append(records.slice(start, start + removalBatchRecords)));
     }

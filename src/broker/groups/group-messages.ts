@@ -1,6 +1,9 @@
 import type { KafkaErrorName } from '../../kafka/protocol/errors.ts';
 
-/** A partition assignment strategy that a member supports, such as `range`. The metadata is passed on to the group's leader. */
+/**
+ * A partition assignment strategy that a member supports, such as `range`. The metadata is passed on to the group's
+ * leader.
+ */
 export interface Protocol {
   readonly name: string;
   readonly metadata: Buffer;
@@ -19,7 +22,10 @@ export interface MemberSnapshot {
   readonly assignment: Buffer;
 }
 
-/** The state of a group. The names are Kafka's, because clients display them. Kafka's fifth state, Dead, stands for a group that does not exist. */
+/**
+ * The state of a group. The names are Kafka's, because clients display them. Kafka's fifth state, Dead, stands for a
+ * group that does not exist.
+ */
 export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
 export interface JoinRequest {
@@ -32,9 +38,15 @@ export interface JoinRequest {
   readonly rebalanceTimeoutMs: number;
   readonly protocolType: string;
   readonly protocols: readonly Protocol[];
-  /** Whether the client understands MEMBER_ID_REQUIRED, which gives it a member id and asks it to join again with that id (KIP-394). */
+  /**
+   * Whether the client understands MEMBER_ID_REQUIRED, which gives it a member id and asks it to join again with that
+   * id (KIP-394).
+   */
   readonly knowsMemberIds: boolean;
-  /** Whether the client understands `skipAssignment`, which tells a restarted leader to keep the current assignment of partitions (KIP-814). */
+  /**
+   * Whether the client understands `skipAssignment`, which tells a restarted leader to keep the current assignment of
+   * partitions (KIP-814).
+   */
   readonly canSkipAssignment: boolean;
 }
 
@@ -89,7 +101,10 @@ export interface GroupSnapshot {
   readonly members: readonly MemberSnapshot[];
 }
 
-/** Writes a group's state to `__consumer_offsets`, and then calls `written` with the result. The callback is never called synchronously. */
+/**
+ * Writes a group's state to `__consumer_offsets`, and then calls `written` with the result. The callback is never
+ * called synchronously.
+ */
 export type LogState = (snapshot: GroupSnapshot, written: (error: KafkaErrorName, nowMs: number) => void) => void;
 
 export const noAssignment: Buffer = Buffer.alloc(0);

@@ -5,12 +5,15 @@ import type { GroupSnapshot } from './group-messages.ts';
 import type { CommittedOffset } from './offset-table.ts';
 
 /*
- * Encodes and decodes the records of `__consumer_offsets` in Kafka's format, so that Kafka's own tools can read them. A key starts with an int16
- * for its kind, and a value starts with an int16 for its version. The fields follow. A record without a value removes its key.
+ * Encodes and decodes the records of `__consumer_offsets` in Kafka's format, so that Kafka's own tools can read them. A
+ * key starts with an int16 for its kind, and a value starts with an int16 for its version. The fields follow. A record
+ * without a value removes its key.
  */
 
 const keyKinds = { offset: 1, group: 2 } as const;
-/** The key kind that old Kafka versions used for offsets. Such a key has the same fields as one of `keyKinds.offset`. */
+/**
+ * The key kind that old Kafka versions used for offsets. Such a key has the same fields as one of `keyKinds.offset`.
+ */
 const oldOffsetKind = 0;
 
 const offsetKey = message(
@@ -71,8 +74,8 @@ const groupValue = message(
 );
 
 /**
- * The version in which the broker writes record values. As in Kafka, it is the last version without tagged fields, so that old brokers can read it
- * (KIP-915).
+ * The version in which the broker writes record values. As in Kafka, it is the last version without tagged fields, so
+ * that old brokers can read it (KIP-915).
  */
 const writtenVersion = 3;
 /** The only version of an offset's value that has a field for the expiry time. */
@@ -83,7 +86,10 @@ export interface KeyAndValue {
   readonly value: Buffer | null;
 }
 
-/** The size limit of a name in a record. The format allows 32,767 bytes, but a member id is the client id plus a suffix, which needs room too. */
+/**
+ * The size limit of a name in a record. The format allows 32,767 bytes, but a member id is the client id plus a suffix,
+ * which needs room too.
+ */
 const nameBytesMax = 32_000;
 
 export function fitsRecords(...names: ReadonlyArray<string | null>): boolean {
@@ -102,7 +108,10 @@ export type GroupRecord =
 
 export interface LoggedGroup {
   readonly snapshot: GroupSnapshot;
-  /** When the group reached this state. It is undefined if the group was stored in an early version of the record format, which has no such timestamp. */
+  /**
+   * When the group reached this state. It is undefined if the group was stored in an early version of the record
+   * format, which has no such timestamp.
+   */
   readonly sinceMs: number | undefined;
 }
 

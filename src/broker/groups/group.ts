@@ -27,13 +27,22 @@ import {
 import { consumerProtocolType, subscribedTopics } from './subscription.ts';
 
 export interface GroupTimes {
-  /** How long an empty group waits for more members after the first one joins. If more members join meanwhile, the wait is extended. */
+  /**
+   * How long an empty group waits for more members after the first one joins. If more members join meanwhile, the wait
+   * is extended.
+   */
   readonly initialRebalanceDelayMs: number;
-  /** The session timeout of a new member until its join is answered. Before that response, the member cannot send heartbeats. */
+  /**
+   * The session timeout of a new member until its join is answered. Before that response, the member cannot send
+   * heartbeats.
+   */
   readonly newMemberJoinTimeoutMs: number;
 }
 
-/** A member may have only one request waiting at a time. If it sends a new one, the earlier request fails with this error. */
+/**
+ * A member may have only one request waiting at a time. If it sends a new one, the earlier request fails with this
+ * error.
+ */
 const superseded = 'REBALANCE_IN_PROGRESS';
 
 type JoinWaiter = (reply: JoinReply) => void;
@@ -41,18 +50,18 @@ type JoinWaiter = (reply: JoinReply) => void;
 interface JoinTimer {
   readonly atMs: number;
   /**
-   * Set only for the first rebalance of a group that was empty, which waits in rounds for more members. `delayMs` is the length of the current round, and
-   * `remainingMs` limits the further rounds.
+   * Set only for the first rebalance of a group that was empty, which waits in rounds for more members. `delayMs` is
+   * the length of the current round, and `remainingMs` limits the further rounds.
    */
   readonly initial: { readonly delayMs: number; readonly remainingMs: number } | undefined;
 }
 
 /**
- * The state machine of one group in Kafka's classic protocol. It does no I/O and has no clock: callers pass the monotonic time as `nowMs`. Call `tick` at
- * `nextDeadlineMs`, which may change with every request and tick.
+ * The state machine of one group in Kafka's classic protocol. It does no I/O and has no clock: callers pass the
+ * monotonic time as `nowMs`. Call `tick` at `nextDeadlineMs`, which may change with every request and tick.
  *
- * A group without members is Empty. In PreparingRebalance, it waits for all members to join. In CompletingRebalance, it waits for the leader's assignment. It
- * becomes Stable once the assignment is stored in `__consumer_offsets`.
+ * A group without members is Empty. In PreparingRebalance, it waits for all members to join. In CompletingRebalance, it
+ * waits for the leader's assignment. It becomes Stable once the assignment is stored in `__consumer_offsets`.
  */
 export class Group {
   readonly #times: GroupTimes;
@@ -77,7 +86,10 @@ export class Group {
     this.#log = log;
   }
 
-  /** Restores the state that was stored in `__consumer_offsets`. The members stay if they send a request within their session timeout. */
+  /**
+   * Restores the state that was stored in `__consumer_offsets`. The members stay if they send a request within their
+   * session timeout.
+   */
   restore(snapshot: GroupSnapshot, nowMs: number): void {
     this.#generationId = snapshot.generationId;
     this.#protocolType = snapshot.protocolType;
@@ -146,7 +158,10 @@ export class Group {
     return this.#topics ?? new Set();
   }
 
-  /** Whether a member subscribes to the topic. Consumers whose subscriptions cannot be read count as subscribed to every topic. */
+  /**
+   * Whether a member subscribes to the topic. Consumers whose subscriptions cannot be read count as subscribed to every
+   * topic.
+   */
   isSubscribedTo(topic: string): boolean {
     return this.#topics?.has(topic) ?? this.isOfConsumers;
   }
@@ -159,7 +174,10 @@ export class Group {
     return nextMs === Infinity ? undefined : nextMs;
   }
 
-  /** Handles a member's request to join. Calls `reply` with the response, either before it returns or later. A new member gets the id `newMemberId`. */
+  /**
+   * Handles a member's request to join. Calls `reply` with the response, either before it returns or later. A new
+   * member gets the id `newMemberId`.
+   */
   join(request: JoinRequest, newMemberId: string, nowMs: number, reply: JoinWaiter): void {
     const { memberId, groupInstanceId } = request;
     const protocols = distinctProtocols(request.protocols);
@@ -173,7 +191,8 @@ export class Group {
       if (old === undefined) this.#admit(asked, newMemberId, nowMs, reply);
       else this.#replaceStatic(old, asked, newMemberId, nowMs, reply);
     } else if (request.knowsMemberIds) {
-      // Give the client an id, and let it join again with that id. Otherwise each retry of a join would create another member.
+      // Give the client an id, and let it join again with that id. Otherwise each retry of a join would create another
+      // member.
       this.#pendingMembers.set(newMemberId, nowMs + request.sessionTimeoutMs);
       reply(joinFailure('MEMBER_ID_REQUIRED', newMemberId));
     } else {
@@ -203,7 +222,8 @@ export class Group {
     );
     const { generationId } = this;
     this.#log(this.#snapshot(assignments), (outcome, nowMs) => {
-      // Discard the assignment if a member joined or left while the assignment was being written to `__consumer_offsets`, because it no longer fits the group.
+      // Discard the assignment if a member joined or left while the assignment was being written to
+      // `__consumer_offsets`, because it no longer fits the group.
       if (this.#state !== 'CompletingRebalance' || generationId !== this.#generationId) return;
       this.#assign(assignments, outcome, nowMs);
     });
@@ -225,8 +245,8 @@ export class Group {
   }
 
   /**
-   * Returns NONE if the client may commit offsets, or else an error code. A negative generation without a member id comes from a client that
-   * assigns partitions itself, or from an old transactional producer.
+   * Returns NONE if the client may commit offsets, or else an error code. A negative generation without a member id
+   * comes from a client that assigns partitions itself, or from an old transactional producer.
    */
   checkCommit(
     { memberId, groupInstanceId }: MemberIdentity,
@@ -250,7 +270,10 @@ export class Group {
     if (member !== undefined) this.#extendSession(member, nowMs);
   }
 
-  /** Handles all deadlines that have passed. Drops unused member ids, removes members that have timed out, and ends the wait for joins if it is due. */
+  /**
+   * Handles all deadlines that have passed. Drops unused member ids, removes members that have timed out, and ends the
+   * wait for joins if it is due.
+   */
   tick(nowMs: number): void {
     for (const [memberId, atMs] of [...this.#pendingMembers]) {
       if (atMs > nowMs) continue;
@@ -270,7 +293,8 @@ export class Group {
 
   #rejoin(request: JoinRequest, nowMs: number, reply: JoinWaiter): void {
     const { memberId, groupInstanceId } = request;
-    // A new dynamic member joins a second time with the id that its first attempt got (KIP-394). Static members skip that step.
+    // A new dynamic member joins a second time with the id that its first attempt got (KIP-394). Static members skip
+    // that step.
     if (groupInstanceId === null && this.#pendingMembers.delete(memberId)) {
       this.#admit(request, memberId, nowMs, reply);
       return;
@@ -283,8 +307,8 @@ export class Group {
     const member = this.#members.get(memberId)!;
     const isLeader = this.#members.leaderId === memberId;
     const hasChanged = !sameProtocols(member.protocols, request.protocols);
-    // An unchanged join needs no rebalance, since the member has probably just lost a response. The exception is the leader of a stable group:
-    // it joins in order to assign partitions again, for example because a topic has grown.
+    // An unchanged join needs no rebalance, since the member has probably just lost a response. The exception is the
+    // leader of a stable group: it joins in order to assign partitions again, for example because a topic has grown.
     const isUnchanged =
       !hasChanged && (this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && !isLeader));
     if (isUnchanged) {
@@ -323,8 +347,8 @@ export class Group {
     this.#replace(old, next, nowMs);
     this.#update(next, request, reply);
     if (this.#state === 'Stable' && this.#members.selectProtocol() === this.#protocolName) {
-      // A restarted static member keeps its assignment, so the group needs no rebalance. Store the group with the member's new id in `__consumer_offsets`, and
-      // then answer the member's join request.
+      // A restarted static member keeps its assignment, so the group needs no rebalance. Store the group with the
+      // member's new id in `__consumer_offsets`, and then answer the member's join request.
       this.#log(this.#snapshot(), (outcome, writtenAtMs) => {
         // If a rebalance has begun meanwhile, that rebalance will reply to the join request.
         if (this.#state !== 'Stable' || this.#members.get(next.id) !== next || next.join === undefined) return;
@@ -332,8 +356,9 @@ export class Group {
       });
       return;
     }
-    // A static member has restarted and got a new member id, and the group must rebalance. Either the group would now choose another protocol, or it is not
-    // stable. In an unstable group, the leader may be assigning partitions to the id that the member had before its restart.
+    // A static member has restarted and got a new member id, and the group must rebalance. Either the group would now
+    // choose another protocol, or it is not stable. In an unstable group, the leader may be assigning partitions to the
+    // id that the member had before its restart.
     this.#rebalance(nowMs);
   }
 
@@ -378,7 +403,10 @@ export class Group {
     this.#joinTimer = { atMs: nowMs + this.#members.rebalanceTimeoutMs(), initial: undefined };
   }
 
-  /** Completes the rebalance if all members have joined. A group that was empty always waits for its whole initial delay. */
+  /**
+   * Completes the rebalance if all members have joined. A group that was empty always waits for its whole initial
+   * delay.
+   */
   #completeIfAllJoined(nowMs: number): void {
     const isWaiting = this.#state === 'PreparingRebalance' && this.#stateBefore !== 'Empty';
     if (isWaiting && this.#hasAllJoined()) this.#completeRebalance(nowMs);
@@ -403,8 +431,8 @@ export class Group {
   }
 
   /**
-   * Ends the wait for joins, when all members have joined or time is up. Dynamic members that have not joined are removed; static ones stay
-   * until their session expires.
+   * Ends the wait for joins, when all members have joined or time is up. Dynamic members that have not joined are
+   * removed; static ones stay until their session expires.
    */
   #completeRebalance(nowMs: number): void {
     this.#joinTimer = undefined;
@@ -420,8 +448,8 @@ export class Group {
       this.#protocolName = undefined;
       this.#enter('Empty');
       this.#topics = this.#subscribedTopics();
-      // Store the empty group in `__consumer_offsets`. A failed write does no harm: a restarted broker would restore the old members, and remove them when
-      // their sessions expire.
+      // Store the empty group in `__consumer_offsets`. A failed write does no harm: a restarted broker would restore
+      // the old members, and remove them when their sessions expire.
       this.#log(this.#snapshot(), () => {});
       return;
     }
@@ -487,10 +515,11 @@ export class Group {
     }
     const reply = this.#generationFor(next);
     const isLeader = this.#members.leaderId === next.id;
-    // Restart the member's session timeout, because it may have run out while the group's state was being written to `__consumer_offsets`.
+    // Restart the member's session timeout, because it may have run out while the group's state was being written to
+    // `__consumer_offsets`.
     this.#extendSession(next, nowMs);
-    // Keep a restarted leader from assigning the partitions again. A newer client is told to skip that step. An older client has no such flag, so the
-    // reply names its old id as the leader, which makes it act as an ordinary member.
+    // Keep a restarted leader from assigning the partitions again. A newer client is told to skip that step. An older
+    // client has no such flag, so the reply names its old id as the leader, which makes it act as an ordinary member.
     if (canSkipAssignment) completeJoin(next, { ...reply, skipAssignment: isLeader });
     else completeJoin(next, { ...reply, leader: isLeader ? old.id : reply.leader, members: [] });
   }
@@ -517,13 +546,17 @@ export class Group {
     if (sessionDeadlineMs === undefined || sessionDeadlineMs > nowMs) return;
     if (this.#members.get(member.id) !== member) return;
     member.sessionDeadlineMs = undefined;
-    // Keep a member whose request the group has not answered yet, because it cannot send heartbeats while it waits. The reply restarts its session timeout.
+    // Keep a member whose request the group has not answered yet, because it cannot send heartbeats while it waits. The
+    // reply restarts its session timeout.
     if (!member.isNew && (member.join !== undefined || member.sync !== undefined)) return;
     this.#dismissMember(member);
     this.#rebalanceAfterLeave(nowMs);
   }
 
-  /** Removes a member. If it has a waiting request, that request fails with UNKNOWN_MEMBER_ID, which makes the client join again. */
+  /**
+   * Removes a member. If it has a waiting request, that request fails with UNKNOWN_MEMBER_ID, which makes the client
+   * join again.
+   */
   #dismissMember(member: Member): void {
     failWaits(member, 'UNKNOWN_MEMBER_ID', '');
     this.#members.remove(member);

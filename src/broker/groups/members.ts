@@ -10,7 +10,10 @@ import {
 
 export interface Member {
   readonly id: string;
-  /** The name of a static member, or null for a dynamic one. The name stays the same across restarts, while the member id changes (KIP-345). */
+  /**
+   * The name of a static member, or null for a dynamic one. The name stays the same across restarts, while the member
+   * id changes (KIP-345).
+   */
   readonly groupInstanceId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
@@ -26,8 +29,8 @@ export interface Member {
   /** Replies to the member's sync request. It is set only while that request waits. */
   sync: ((reply: SyncReply) => void) | undefined;
   /**
-   * The time at which the member is removed if it has sent no further request. It is undefined if that time passed while the group owed the member a
-   * reply; the reply then sets a new deadline.
+   * The time at which the member is removed if it has sent no further request. It is undefined if that time passed
+   * while the group owed the member a reply; the reply then sets a new deadline.
    */
   sessionDeadlineMs: number | undefined;
 }
@@ -65,8 +68,8 @@ export class Members {
   }
 
   /**
-   * Returns NONE if the member belongs to the group, or else an error code. Only a static member's latest id is valid; its older ids get
-   * FENCED_INSTANCE_ID (KIP-345).
+   * Returns NONE if the member belongs to the group, or else an error code. Only a static member's latest id is valid;
+   * its older ids get FENCED_INSTANCE_ID (KIP-345).
    */
   check(memberId: string, groupInstanceId: string | null): KafkaErrorName {
     if (groupInstanceId !== null) {
@@ -106,7 +109,10 @@ export class Members {
     if (this.#leaderId === old.id) this.#leaderId = next.id;
   }
 
-  /** Ensures that the leader is a member with a waiting join request, and picks a new leader if necessary. Returns false if no member has one. */
+  /**
+   * Ensures that the leader is a member with a waiting join request, and picks a new leader if necessary. Returns false
+   * if no member has one.
+   */
   electJoinedLeader(): boolean {
     if (this.#leaderId === undefined) return false;
     if (this.#byId.get(this.#leaderId)!.join !== undefined) return true;
@@ -123,8 +129,8 @@ export class Members {
   }
 
   /**
-   * Chooses a protocol by vote. Each member votes for its first protocol that all members support, and a tie goes to the protocol named
-   * first. The members must have a protocol in common.
+   * Chooses a protocol by vote. Each member votes for its first protocol that all members support, and a tie goes to
+   * the protocol named first. The members must have a protocol in common.
    */
   selectProtocol(): string {
     const common = this.#commonProtocols();
@@ -197,7 +203,10 @@ export function sameProtocols(ours: readonly Protocol[], theirs: readonly Protoc
 
 const noMetadata: Buffer = Buffer.alloc(0);
 
-/** Returns the member's metadata for the protocol. The result is empty if the member lacks that protocol, or if the group has not chosen one yet. */
+/**
+ * Returns the member's metadata for the protocol. The result is empty if the member lacks that protocol, or if the
+ * group has not chosen one yet.
+ */
 export function metadataFor({ protocols }: Pick<Member, 'protocols'>, protocolName: string | undefined): Buffer {
   return protocols.find(({ name }) => name === protocolName)?.metadata ?? noMetadata;
 }

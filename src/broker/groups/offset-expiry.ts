@@ -10,9 +10,10 @@ interface Candidate {
 }
 
 /**
- * Whether a committed offset has outlived its retention (KIP-211). In an empty group, the age counts from when the last member left, so that
- * an active group that rarely commits keeps its offsets. The age counts from the commit if the group never had members, or if it is a stable
- * group of consumers in which nobody subscribes to the topic. An expiry time that the client has set replaces the retention.
+ * Whether a committed offset has outlived its retention (KIP-211). In an empty group, the age counts from when the last
+ * member left, so that an active group that rarely commits keeps its offsets. The age counts from the commit if the
+ * group never had members, or if it is a stable group of consumers in which nobody subscribes to the topic. An expiry
+ * time that the client has set replaces the retention.
  */
 export function isExpired(
   { group, topic, committed, emptySinceMs }: Candidate,

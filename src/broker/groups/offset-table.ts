@@ -14,8 +14,8 @@ export interface CommittedOffset {
 }
 
 /**
- * A committed offset. `position` says where its record stands in the order of the log. Of two commits for a partition, the one with the higher position
- * wins, even if its transaction ended first.
+ * A committed offset. `position` says where its record stands in the order of the log. Of two commits for a partition,
+ * the one with the higher position wins, even if its transaction ended first.
  */
 interface Entry {
   readonly committed: CommittedOffset;
@@ -33,8 +33,8 @@ interface Pending {
 }
 
 /**
- * The committed offsets of all groups, and the offsets of open transactions, which become visible when their transaction commits
- * (KIP-447). Apply changes in the order of the log, also during a replay.
+ * The committed offsets of all groups, and the offsets of open transactions, which become visible when their
+ * transaction commits (KIP-447). Apply changes in the order of the log, also during a replay.
  */
 export class OffsetTable {
   readonly #byGroup = new Map<string, PartitionMap<Entry>>();
@@ -56,7 +56,10 @@ export class OffsetTable {
     };
   }
 
-  /** Stores an offset that stays invisible until the producer's transaction commits. Returns a function that undoes the change. */
+  /**
+   * Stores an offset that stays invisible until the producer's transaction commits. Returns a function that undoes the
+   * change.
+   */
   commitPending(
     producer: ProducerIdentity,
     groupId: string,
@@ -78,8 +81,9 @@ export class OffsetTable {
   }
 
   /**
-   * Ends a producer's transaction: its offsets become visible on commit and are dropped on abort. The call is ignored if the producer epoch is outdated.
-   * An offset from the transaction does not replace one that was written to the log after it, because compaction would keep only that later record.
+   * Ends a producer's transaction: its offsets become visible on commit and are dropped on abort. The call is ignored
+   * if the producer epoch is outdated. An offset from the transaction does not replace one that was written to the log
+   * after it, because compaction would keep only that later record.
    */
   complete({ producerId, producerEpoch }: ProducerIdentity, isCommit: boolean): void {
     const pending = this.#pending.get(producerId);

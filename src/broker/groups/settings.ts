@@ -14,8 +14,8 @@ export interface GroupSettings extends GroupTimes {
 const minuteMs = 60_000;
 
 /**
- * Kafka's defaults (https://kafka.apache.org/documentation/#brokerconfigs) except for `initialRebalanceDelayMs`. Kafka waits 3 s, which
- * saves large groups some rebalances but would slow down tests and laptops.
+ * Kafka's defaults (https://kafka.apache.org/documentation/#brokerconfigs) except for `initialRebalanceDelayMs`. Kafka
+ * waits 3 s, which saves large groups some rebalances but would slow down tests and laptops.
  */
 export const defaultGroupSettings: GroupSettings = {
   initialRebalanceDelayMs: 0,

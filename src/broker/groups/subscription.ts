@@ -11,8 +11,8 @@ export function subscribedTopics(metadata: readonly Buffer[]): ReadonlySet<strin
 }
 
 /**
- * Adds a member's topics to the set, or returns false if they cannot be read. In every version of the consumer protocol, the metadata
- * starts with the version and the names of the topics.
+ * Adds a member's topics to the set, or returns false if they cannot be read. In every version of the consumer
+ * protocol, the metadata starts with the version and the names of the topics.
  */
 function addTopics(metadata: Buffer, topics: Set<string>): boolean {
   try {

@@ -5,12 +5,23 @@ export const notAsked = -2147483648;
 
 /** The bit of each operation in a mask (KIP-430). */
 const bits = {
-  ...{ read: 3, write: 4, create: 5, delete: 6, alter: 7, describe: 8 },
-  ...{ clusterAction: 9, describeConfigs: 10, alterConfigs: 11, idempotentWrite: 12 },
+  read: 3,
+  write: 4,
+  create: 5,
+  delete: 6,
+  alter: 7,
+  describe: 8,
+  clusterAction: 9,
+  describeConfigs: 10,
+  alterConfigs: 11,
+  idempotentWrite: 12,
 } as const;
 type Operation = keyof typeof bits;
 
-/** Functions that return the operations that a client may perform on a topic, a group or the cluster, as a bit mask for a response. */
+/**
+ * Functions that return the operations that a client may perform on a topic, a group or the cluster, as a bit mask for
+ * a response.
+ */
 export const authorizedOperations = {
   topic: (access: ClientAccess, name: string): number =>
     maskOf(

@@ -124,12 +124,16 @@ export function brokerHandlers(parts: HandlerParts): ReadonlyMap<number, Handler
     ...acls,
     describeUserScramCredentials,
   ];
-  for (const each of all)
+  for (const each of all) {
     byKey.set(each.request.apiKey, needsByApi[apiName(each.request)]?.cluster ? forAdmins(each) : each);
+  }
   return byKey;
 }
 
-/** Restricts a request about the whole cluster to administrators. Other handlers check the topics, groups or transactions that a request names. */
+/**
+ * Restricts a request about the whole cluster to administrators. Other handlers check the topics, groups or
+ * transactions that a request names.
+ */
 function forAdmins(handler: Handler): Handler {
   return {
     ...handler,

@@ -17,8 +17,8 @@ export interface QuotaStore {
 }
 
 /**
- * The longest delay for a client that exceeds its quota. Kafka has no such limit, so a wrong quota there can block clients for days after it is
- * corrected. The delay must be shorter than the timeout of idle connections.
+ * The longest delay for a client that exceeds its quota. Kafka has no such limit, so a wrong quota there can block
+ * clients for days after it is corrected. The delay must be shorter than the timeout of idle connections.
  */
 const throttleMaxMs = 5 * 60_000;
 
@@ -53,8 +53,8 @@ export class ClientQuotas {
   }
 
   /**
-   * Applies the changes atomically. Traffic that was already measured counts toward the new quotas. Rejects with a `KafkaError` POLICY_VIOLATION
-   * if too many users and clients would have quotas.
+   * Applies the changes atomically. Traffic that was already measured counts toward the new quotas. Rejects with a
+   * `KafkaError` POLICY_VIOLATION if too many users and clients would have quotas.
    */
   async alter(changes: readonly QuotaChange[]): Promise<void> {
     await this.#store.changeQuotas((quotas) => withChanges(quotas, changes));
@@ -62,13 +62,19 @@ export class ClientQuotas {
     if (this.#table.isEmpty) for (const key of quotaKeys) this.#windows[key].clear();
   }
 
-  /** Returns the most bytes that the client's quota allows in one burst after an idle period, or undefined if the client has no quota. */
+  /**
+   * Returns the most bytes that the client's quota allows in one burst after an idle period, or undefined if the client
+   * has no quota.
+   */
   burstBytes(key: QuotaKey, client: QuotaClient): number | undefined {
     const applied = this.#table.appliedTo(client, key);
     return applied === undefined ? undefined : burstOf(applied.perSecond);
   }
 
-  /** Counts bytes toward the client's quota. Returns how many milliseconds the client must wait, or 0 if it is within its quota. */
+  /**
+   * Counts bytes toward the client's quota. Returns how many milliseconds the client must wait, or 0 if it is within
+   * its quota.
+   */
   charge(key: QuotaKey, client: QuotaClient, bytes: number): number {
     const applied = this.#table.appliedTo(client, key);
     if (applied === undefined) return 0;
@@ -90,7 +96,10 @@ export class ClientQuotas {
     if (applied !== undefined) this.#windows[key].get(applied.sharedBy)?.add(-bytes, this.#clock.monotonicMs());
   }
 
-  /** Deletes the rate windows of idle clients. Otherwise the maps would grow forever if clients keep using new client ids. */
+  /**
+   * Deletes the rate windows of idle clients. Otherwise the maps would grow forever if clients keep using new client
+   * ids.
+   */
   #sweep(nowMs: number): void {
     if (nowMs - this.#sweptAtMs < windowLifetimeMs) return;
     this.#sweptAtMs = nowMs;

@@ -3,12 +3,15 @@ import { KafkaError } from '../../kafka/protocol/errors.ts';
 export const entityTypes = ['user', 'client-id'] as const;
 export type EntityType = (typeof entityTypes)[number];
 
-/** The user or client that a quota applies to. A null name stands for all users or clients without a quota of their own. */
+/**
+ * The user or client that a quota applies to. A null name stands for all users or clients without a quota of their own.
+ */
 export type QuotaEntity = Readonly<Partial<Record<EntityType, string | null>>>;
 
 /**
- * The supported quotas, both in bytes per second. The broker refuses Kafka's other quotas, so that nobody relies on a quota that is not
- * enforced. Those are `request_percentage`, `controller_mutation_rate`, `connection_creation_rate`, and all quotas for IP addresses.
+ * The supported quotas, both in bytes per second. The broker refuses Kafka's other quotas, so that nobody relies on a
+ * quota that is not enforced. Those are `request_percentage`, `controller_mutation_rate`, `connection_creation_rate`,
+ * and all quotas for IP addresses.
  */
 export const quotaKeys = ['producer_byte_rate', 'consumer_byte_rate'] as const;
 export type QuotaKey = (typeof quotaKeys)[number];
@@ -30,7 +33,10 @@ export interface QuotaClient {
   readonly clientId: string;
 }
 
-/** The quota that applies to a client. `sharedBy` identifies the clients that share it: their traffic is added up and compared with one limit. */
+/**
+ * The quota that applies to a client. `sharedBy` identifies the clients that share it: their traffic is added up and
+ * compared with one limit.
+ */
 export interface AppliedQuota {
   readonly perSecond: number;
   readonly sharedBy: string;
@@ -39,7 +45,10 @@ export interface AppliedQuota {
 /** The most users and clients with quotas. This limits the size of the metadata file, which stores all quotas. */
 export const entitiesMax = 10_000;
 
-/** Returns all quotas with the changes applied. Throws a `KafkaError` POLICY_VIOLATION if more than `entitiesMax` entities would have quotas. */
+/**
+ * Returns all quotas with the changes applied. Throws a `KafkaError` POLICY_VIOLATION if more than `entitiesMax`
+ * entities would have quotas.
+ */
 export function withChanges(quotas: readonly EntityQuotas[], changes: readonly QuotaChange[]): readonly EntityQuotas[] {
   const byKey = new Map(quotas.map((each) => [entityKey(each.entity), each]));
   for (const { entity, values } of changes) {
@@ -70,7 +79,10 @@ export class QuotaTable {
     return this.#byKey.size === 0;
   }
 
-  /** Returns the first quota that matches the client, in Kafka's order (https://kafka.apache.org/documentation/#design_quotas). */
+  /**
+   * Returns the first quota that matches the client, in Kafka's order
+   * (https://kafka.apache.org/documentation/#design_quotas).
+   */
   appliedTo({ user, clientId }: QuotaClient, key: QuotaKey): AppliedQuota | undefined {
     const hasId = clientId !== '';
     const both = { user, 'client-id': clientId };
@@ -96,7 +108,9 @@ export class QuotaTable {
   }
 }
 
-/** Returns a map key for the entity. A missing entity type is encoded as 0, which differs from every name and from null. */
+/**
+ * Returns a map key for the entity. A missing entity type is encoded as 0, which differs from every name and from null.
+ */
 export function entityKey(entity: QuotaEntity): string {
   return JSON.stringify(entityTypes.map((type) => (entity[type] === undefined ? 0 : entity[type])));
 }

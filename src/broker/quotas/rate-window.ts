@@ -1,4 +1,7 @@
-/** A window has 11 samples of one second each. These are Kafka's defaults for `quota.window.num` and `quota.window.size.seconds`. */
+/**
+ * A window has 11 samples of one second each. These are Kafka's defaults for `quota.window.num` and
+ * `quota.window.size.seconds`.
+ */
 const samplesMax = 11;
 const sampleMs = 1_000;
 
@@ -9,9 +12,10 @@ interface Sample {
 }
 
 /**
- * Measures a rate over a sliding window, as Kafka's quotas do (KIP-13). The window is a list of samples. A sample begins when an amount is added, and sums
- * up all amounts of the following second. It is dropped once it has not changed for the length of the window. Time before the first sample counts as idle,
- * so that a new client's first request does not look like a high rate.
+ * Measures a rate over a sliding window, as Kafka's quotas do (KIP-13). The window is a list of samples. A sample
+ * begins when an amount is added, and sums up all amounts of the following second. It is dropped once it has not
+ * changed for the length of the window. Time before the first sample counts as idle, so that a new client's first
+ * request does not look like a high rate.
  */
 export class RateWindow {
   /** The samples, oldest first. */
@@ -34,7 +38,10 @@ export class RateWindow {
     return sum / (this.spanMs(nowMs) / 1_000);
   }
 
-  /** Returns the duration over which the rate is averaged: the time since the oldest sample began, padded to at least 10 seconds. */
+  /**
+   * Returns the duration over which the rate is averaged: the time since the oldest sample began, padded to at least 10
+   * seconds.
+   */
   spanMs(nowMs: number): number {
     this.#dropOld(nowMs);
     const elapsedMs = nowMs - (this.#samples[0]?.startMs ?? nowMs);

@@ -20,7 +20,10 @@ export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
 export interface Login {
   readonly name: string;
   readonly key: string;
-  /** The client's JWT, whose claims determine its rights. It is absent if the client logged in with a fixed token, such as one that the access file lists. */
+  /**
+   * The client's JWT, whose claims determine its rights. It is absent if the client logged in with a fixed token, such
+   * as one that the access file lists.
+   */
   readonly token?: Token;
 }
 
@@ -72,7 +75,10 @@ export class BrokerAccess implements Service {
     return this.logins !== undefined;
   }
 
-  /** Logs a client in with a message of SASL's mechanism PLAIN (RFC 4616). Rejects with a `KafkaError` SASL_AUTHENTICATION_FAILED, or a `WireError`. */
+  /**
+   * Logs a client in with a message of SASL's mechanism PLAIN (RFC 4616). Rejects with a `KafkaError`
+   * SASL_AUTHENTICATION_FAILED, or a `WireError`.
+   */
   async logIn(message: Buffer): Promise<Login> {
     const [authorization = '', name = '', secret = '', ...more] = message.toString('utf8').split('\0');
     const token = tokenOf(secret, name);
@@ -83,7 +89,8 @@ export class BrokerAccess implements Service {
       if (entry?.login !== undefined) return { name: entry.name, key: token.key, token };
       if (entry?.name === name) return { name, key: token.key };
       const refusal = token.jwt !== undefined && this.logins?.issuers.length ? this.logins.refusalOf(token) : undefined;
-      // If the refusal may be temporary, close the connection. Clients retry after a lost connection, but give up after a failed login.
+      // If the refusal may be temporary, close the connection. Clients retry after a lost connection, but give up after
+      // a failed login.
       if (refusal !== undefined && refusal.code !== 'login_required') throw new WireError(refusal.detail);
       reason = refusal?.detail ?? reason;
     }

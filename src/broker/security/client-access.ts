@@ -5,14 +5,20 @@ import type { Needs } from './rights.ts';
 
 export type ResourceKind = 'topic' | 'group' | 'transaction' | 'cluster';
 
-/** Looks up the topics that a group or transaction uses. A client's rights to these topics decide whether it may use the group or transaction. */
+/**
+ * Looks up the topics that a group or transaction uses. A client's rights to these topics decide whether it may use the
+ * group or transaction.
+ */
 export interface TopicsInUse {
   byGroup(groupId: string): Iterable<string>;
   byTransaction(transactionalId: string): Iterable<string>;
 }
 
 export interface ClientAccessOptions {
-  /** Returns the client's current access entry. It is looked up for each check, because rights may change while a request waits. */
+  /**
+   * Returns the client's current access entry. It is looked up for each check, because rights may change while a
+   * request waits.
+   */
   readonly entry: () => Entry;
   readonly needs: Needs;
   readonly topicsInUse: TopicsInUse;
@@ -54,7 +60,10 @@ export class ClientAccess {
     }
   }
 
-  /** Returns NONE if the client may use the resource, or else the authorization error. Logs the first refusal of the request. */
+  /**
+   * Returns NONE if the client may use the resource, or else the authorization error. Logs the first refusal of the
+   * request.
+   */
   refusal(kind: ResourceKind, name = ''): KafkaErrorName {
     if (this.may(kind, name)) return 'NONE';
     if (!this.#hasRefused) this.#options.audit(kind, name);
@@ -69,10 +78,14 @@ export class ClientAccess {
     throw new KafkaError(error, `"${this.#entry.name}" ${this.#lack(kind, name)}.`);
   }
 
-  /** Whether the client has the right to the topic. A right that is limited to a key prefix does not count, because the broker does not check keys. */
+  /**
+   * Whether the client has the right to the topic. A right that is limited to a key prefix does not count, because the
+   * broker does not check keys.
+   */
   mayUseTopic(topic: string, right: Right | 'any'): boolean {
     if (right === 'any') return rights.some((each) => this.mayUseTopic(topic, each));
-    // A right to read or write all tables does not cover internal topics, which reveal all groups, or the side topics by which nodes find each other.
+    // A right to read or write all tables does not cover internal topics, which reveal all groups, or the side topics
+    // by which nodes find each other.
     const isSpecial = isInternalTopic(topic) || topic.endsWith(membersSuffix);
     const grants = this.#entry.grants.filter(({ table }) => table !== undefined || !isSpecial);
     return this.#isAdmin || prefixesOf({ grants }, right, topic).includes('');

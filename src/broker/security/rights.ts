@@ -1,7 +1,8 @@
 /**
  * The rights that a request needs. Handlers check each topic, group and transactional id that the request names.
  *
- * - `topic`: the client needs this right for the table that has the topic's name. The value `any` means that any one right is enough.
+ * - `topic`: the client needs this right for the table that has the topic's name. The value `any` means that any one
+ *   right is enough.
  * - `group`: the client needs `read` for every topic that the group uses.
  * - `transaction`: the client needs `write` for every topic of the open transaction.
  * - `cluster`: the client needs `admin` for all tables.

@@ -4,16 +4,19 @@ export interface AnswerRoom {
   readonly bytes: number;
   /** Whether `bytes` is less than the caller asked for. */
   readonly isShort: boolean;
-  /** Shrinks this reservation to `bytes`, the size that the response's records really have, and frees the remaining memory. */
+  /**
+   * Shrinks this reservation to `bytes`, the size that the response's records really have, and frees the remaining
+   * memory.
+   */
   keep(bytes: number): void;
   /** Frees the reservation. A second call does nothing. */
   free(): void;
 }
 
 /**
- * Limits the total memory of all responses. Otherwise clients could exhaust the machine's memory by requesting large responses on many
- * connections and never reading them. When the limit is reached, a request still gets `leastBytes`, so that slow clients do not block the
- * others.
+ * Limits the total memory of all responses. Otherwise clients could exhaust the machine's memory by requesting large
+ * responses on many connections and never reading them. When the limit is reached, a request still gets `leastBytes`,
+ * so that slow clients do not block the others.
  */
 export class AnswerMemory {
   readonly #bytesMax: number;

@@ -7,7 +7,10 @@ import { Connection, type ServerParts, type ServerStats } from './connection.ts'
 import type { Listener } from './handler.ts';
 import { RequestMemory } from './request-memory.ts';
 
-/** The broker's certificate, its private key, and the certificate authorities that sign client certificates. All are in PEM format. */
+/**
+ * The broker's certificate, its private key, and the certificate authorities that sign client certificates. All are in
+ * PEM format.
+ */
 export interface TlsMaterial {
   readonly cert: string;
   readonly key: string;
@@ -33,7 +36,10 @@ export interface BrokerServerOptions extends ServerParts {
 
 /** The time that a client has for the TLS handshake, and again for the login. */
 const handshakeTimeoutMs = 10_000;
-/** The broker closes a connection that is idle for this long, like Kafka's `connections.max.idle.ms`. Clients reconnect when they need to. */
+/**
+ * The broker closes a connection that is idle for this long, like Kafka's `connections.max.idle.ms`. Clients reconnect
+ * when they need to.
+ */
 const idleTimeoutMs = 10 * 60_000;
 const complaintEveryMs = 60_000;
 
@@ -56,7 +62,10 @@ export class BrokerServer {
     return this.#sockets.size;
   }
 
-  /** Listens on the port at each host, and returns the advertised address. Rejects with a `FatalError` if the port or all hosts are unavailable. */
+  /**
+   * Listens on the port at each host, and returns the advertised address. Rejects with a `FatalError` if the port or
+   * all hosts are unavailable.
+   */
   async listen(options: ListenerOptions): Promise<Listener> {
     const servers: Server[] = [];
     let { port } = options;
@@ -157,7 +166,10 @@ export class BrokerServer {
   }
 }
 
-/** The broker cannot listen on an address, because it is in use or not allowed. It is up to the caller to check whether another broker listens there. */
+/**
+ * The broker cannot listen on an address, because it is in use or not allowed. It is up to the caller to check whether
+ * another broker listens there.
+ */
 export class PortUnavailableError extends FatalError {
   readonly isInUse: boolean;
 

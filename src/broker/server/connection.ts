@@ -34,17 +34,26 @@ export interface ConnectionOptions extends ServerParts {
 
 export interface ServerStats {
   requests: number;
-  /** The number of clients that were rejected, or that the broker disconnected, for example for an invalid request or for being idle. */
+  /**
+   * The number of clients that were rejected, or that the broker disconnected, for example for an invalid request or
+   * for being idle.
+   */
   refused: number;
 }
 
-/** The size limit of all requests but Produce. A request of many small parts takes long to decode, which delays other clients. */
+/**
+ * The size limit of all requests but Produce. A request of many small parts takes long to decode, which delays other
+ * clients.
+ */
 const smallRequestBytesMax = 2 * 1024 * 1024;
 /** The size limit of a request from a client that has not logged in yet. Logging in needs no large requests. */
 const anonymousRequestBytesMax = 64 * 1024;
 /** The connection stops reading from its socket while more than this many requests are queued. */
 const waitingMax = 64;
-/** The most bytes of further requests, complete or not, that a connection buffers while it handles a request. Above this, it stops reading its socket. */
+/**
+ * The most bytes of further requests, complete or not, that a connection buffers while it handles a request. Above
+ * this, it stops reading its socket.
+ */
 const waitingBytesMax = 1024 * 1024;
 
 interface Response {
@@ -56,10 +65,16 @@ interface Response {
 /** The default size of a response's buffer. Most responses fit into it. */
 const smallAnswerBytes = 1_024;
 
-/** The delay before the response to a failed login, which slows down password guessing. Kafka calls it `connection.failed.authentication.delay.ms`. */
+/**
+ * The delay before the response to a failed login, which slows down password guessing. Kafka calls it
+ * `connection.failed.authentication.delay.ms`.
+ */
 const failedLoginDelayMs = 100;
 
-/** The size limit for decoding a request and encoding its response in one turn of the event loop. Larger requests may take several turns. */
+/**
+ * The size limit for decoding a request and encoding its response in one turn of the event loop. Larger requests may
+ * take several turns.
+ */
 const oneTurnBytesMax = 64 * 1024;
 const fetchKey = 1;
 const apiVersionsKey = 18;
@@ -68,8 +83,9 @@ const saslAuthenticateKey = 36;
 const openToAll: readonly number[] = [apiVersionsKey, saslHandshakeKey, saslAuthenticateKey];
 
 /**
- * The connection of one client. As in Kafka, requests are handled one at a time and answered in order. So a request that waits, such as a
- * fetch or a group join, delays the following ones. Clients use a separate connection for such requests.
+ * The connection of one client. As in Kafka, requests are handled one at a time and answered in order. So a request
+ * that waits, such as a fetch or a group join, delays the following ones. Clients use a separate connection for such
+ * requests.
  */
 export class Connection implements RequestHolder {
   readonly #options: ConnectionOptions;
@@ -143,7 +159,8 @@ export class Connection implements RequestHolder {
     const heldBytes = this.#frames.heldBytes + this.#waitingBytes;
     const { missingBytes } = this.#frames;
     const hasMemory = memory.hold(this, { heldBytes, missingBytes, arrivedBytes: this.#arrivedBytes });
-    // Resume a paused socket only when the queue has shrunk to half its limits. Otherwise the socket would pause and resume with every request.
+    // Resume a paused socket only when the queue has shrunk to half its limits. Otherwise the socket would pause and
+    // resume with every request.
     const part = socket.isPaused() ? 1 / 2 : 1;
     const isCrowded = this.#waiting.length > waitingMax * part || heldBytes > waitingBytesMax * part;
     if (!hasMemory || (this.#isBusy && isCrowded)) socket.pause();
@@ -185,15 +202,17 @@ export class Connection implements RequestHolder {
     if (this.#state.expects === 'raw login') return this.#logIn(frame);
     const header = readRequestHeader(frame, (apiKey) => handlers.get(apiKey)?.request);
     const handler = handlers.get(header.apiKey)!;
-    if (!this.#isAdmitted && !openToAll.includes(header.apiKey))
+    if (!this.#isAdmitted && !openToAll.includes(header.apiKey)) {
       throw new WireError('it sent a request before the login');
+    }
     const { request, response } = handler;
     const { version, correlationId } = header;
     if (frame.length > smallRequestBytesMax && header.apiKey !== produceApi.request.apiKey) {
       throw new WireError(`${request.name} has ${frame.length} bytes; up to ${smallRequestBytesMax} are allowed`);
     }
     if (!includesVersion(request.versions, version)) return this.#answerUnknownVersion(header, handler);
-    // Skip a fetch on a closed connection: nobody would get the records, and they would take memory that other fetches need.
+    // Skip a fetch on a closed connection: nobody would get the records, and they would take memory that other fetches
+    // need.
     if (header.apiKey === fetchKey && this.#ended.signal.aborted) return undefined;
     const isLarge = frame.length > oneTurnBytesMax;
     const bytes = frame.subarray(header.bodyStart);
@@ -220,7 +239,10 @@ export class Connection implements RequestHolder {
     }
   }
 
-  /** Closes the connection when the client's JWT expires or is no longer trusted. The client then has to connect with a new token. */
+  /**
+   * Closes the connection when the client's JWT expires or is no longer trusted. The client then has to connect with a
+   * new token.
+   */
   #closeWhenLoginEnds(): void {
     const token = this.#state.login?.token;
     if (token === undefined || this.#ended.signal.aborted) return;
@@ -228,14 +250,20 @@ export class Connection implements RequestHolder {
     this.#ended.signal.addEventListener('abort', stop);
   }
 
-  /** Handles a login after SaslHandshake version 0, in which the SASL message and the empty response have no Kafka header. */
+  /**
+   * Handles a login after SaslHandshake version 0, in which the SASL message and the empty response have no Kafka
+   * header.
+   */
   async #logIn(message: Buffer): Promise<Response> {
     this.#state.login = await this.#options.access.logIn(message);
     this.#state.expects = undefined;
     return { parts: [Buffer.alloc(4)] };
   }
 
-  /** Answers an ApiVersions request of an unknown version in version 0, with the supported versions (KIP-35). Throws for any other API. */
+  /**
+   * Answers an ApiVersions request of an unknown version in version 0, with the supported versions (KIP-35). Throws for
+   * any other API.
+   */
   #answerUnknownVersion(
     { version, correlationId }: RequestHeader,
     { request, response, advertised }: Handler,
@@ -286,7 +314,10 @@ export class Connection implements RequestHolder {
     socket.destroySoon();
   }
 
-  /** Sends a response. Returns false if the caller must wait for the socket to drain. Responses of the same turn go out in one system call. */
+  /**
+   * Sends a response. Returns false if the caller must wait for the socket to drain. Responses of the same turn go out
+   * in one system call.
+   */
   #send({ parts, release }: Response): boolean {
     const { socket } = this.#options;
     if (this.#ended.signal.aborted) {

@@ -42,7 +42,10 @@ export class Faults {
     };
   }
 
-  /** Runs `act` for one part of a request. Returns its result with errorCode 0, or the code and message of the error that it threw. */
+  /**
+   * Runs `act` for one part of a request. Returns its result with errorCode 0, or the code and message of the error
+   * that it threw.
+   */
   async part<T extends object>(
     during: string,
     act: () => Promise<T> | T,

@@ -17,7 +17,10 @@ export interface RequestContext {
 
 export interface ConnectionState {
   readonly listener: Listener;
-  /** The SASL message that must come next: `login` has a Kafka header, and `raw login`, which follows SaslHandshake version 0, has none. */
+  /**
+   * The SASL message that must come next: `login` has a Kafka header, and `raw login`, which follows SaslHandshake
+   * version 0, has none.
+   */
   expects: 'login' | 'raw login' | undefined;
   /** The client's login, or undefined if the client has not logged in or needs no login. */
   login: Login | undefined;
@@ -31,14 +34,17 @@ export interface Listener {
 }
 
 /**
- * The messages of one API, and the code that handles them. `handle` may throw a `KafkaError`, and any other exception counts as a bug.
- * The client gets an error response in both cases.
+ * The messages of one API, and the code that handles them. `handle` may throw a `KafkaError`, and any other exception
+ * counts as a bug. The client gets an error response in both cases.
  */
 export interface Handler extends Api {
   /** The versions that ApiVersions lists, which may be more than those supported. */
   readonly advertised: Versions;
   handle(context: RequestContext, body: unknown): Promise<unknown> | unknown;
-  /** Returns the response for an error. Returns undefined if the response has no field for an error; the broker then closes the connection. */
+  /**
+   * Returns the response for an error. Returns undefined if the response has no field for an error; the broker then
+   * closes the connection.
+   */
   failure(errorCode: number, errorMessage: string, body: unknown): unknown;
 }
 
@@ -58,8 +64,9 @@ interface HandlerParts<Q extends Message, S extends Message> {
     body: MessageValue<Q>,
   ): Promise<MessageInput<S> | undefined> | MessageInput<S> | undefined;
   /**
-   * Builds the response for a request that has failed. If a handler lacks this method, the response consists of `errorCode` and `errorMessage`. If the API's
-   * response schema has no field `errorCode` either, the broker closes the connection instead.
+   * Builds the response for a request that has failed. If a handler lacks this method, the response consists of
+   * `errorCode` and `errorMessage`. If the API's response schema has no field `errorCode` either, the broker closes the
+   * connection instead.
    */
   failure?(errorCode: number, errorMessage: string, body: MessageValue<Q>): MessageInput<S> | undefined;
 }

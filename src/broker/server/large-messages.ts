@@ -1,5 +1,5 @@
-// Decodes and encodes messages over several turns of the event loop. A request may have tens of thousands of parts, and handling it in one turn,
-// as `Message.decode` and `Message.encode` do, would block other clients.
+// Decodes and encodes messages over several turns of the event loop. A request may have tens of thousands of parts, and
+// handling it in one turn, as `Message.decode` and `Message.encode` do, would block other clients.
 import { type Field, type Fields, includesVersion, type Message, struct } from '../../kafka/protocol/schema.ts';
 import { WireReader, WireWriter } from '../../kafka/protocol/wire.ts';
 import { paced } from '../../runtime/turns.ts';
@@ -10,9 +10,15 @@ type Value = Record<string, unknown>;
 /** The wire layout of a structure in one version of its message. */
 interface Layout {
   readonly isFlexible: boolean;
-  /** The untagged fields of this version, in wire order. For an array of structures, `element` is the layout of one structure. */
+  /**
+   * The untagged fields of this version, in wire order. For an array of structures, `element` is the layout of one
+   * structure.
+   */
   readonly placed: readonly { name: string; preset: unknown; codec: Codec; element: Layout | undefined }[];
-  /** The codec for the fields that are not in `placed`. It handles the tagged fields, and supplies defaults for the fields that this version lacks. */
+  /**
+   * The codec for the fields that are not in `placed`. It handles the tagged fields, and supplies defaults for the
+   * fields that this version lacks.
+   */
   readonly rest: Codec;
 }
 
@@ -24,7 +30,10 @@ export function decodeInTurns(request: Message, body: Buffer, version: number): 
   return inTurns(decode(layoutOfMessage(request, version), new WireReader(body)));
 }
 
-/** Encodes the value over several turns of the event loop. Returns a message whose `encode` only writes the finished bytes. */
+/**
+ * Encodes the value over several turns of the event loop. Returns a message whose `encode` only writes the finished
+ * bytes.
+ */
 export async function encodedInTurns(message: Message, value: unknown, version: number): Promise<Message> {
   const writer = new WireWriter();
   await inTurns(encode(layoutOfMessage(message, version), writer, value as Value));

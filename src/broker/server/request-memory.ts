@@ -2,9 +2,15 @@ import type { Clock } from '../../runtime/clock.ts';
 
 /** A connection with incomplete requests, or with requests that wait for earlier ones. */
 export interface RequestHolder {
-  /** Whether the connection is still handling an earlier request. If so, it could not start on its next request even if that were complete. */
+  /**
+   * Whether the connection is still handling an earlier request. If so, it could not start on its next request even if
+   * that were complete.
+   */
   readonly isBusy: boolean;
-  /** Tells the connection to check again whether it may read. It calls `RequestMemory.hold`, and pauses or resumes its socket according to the result. */
+  /**
+   * Tells the connection to check again whether it may read. It calls `RequestMemory.hold`, and pauses or resumes its
+   * socket according to the result.
+   */
   steer(): void;
   close(): void;
 }
@@ -19,11 +25,12 @@ interface Holding {
 
 const heldBytesMax = 8 * 1024 * 1024;
 /**
- * The hard limit on the request bytes that all connections buffer together. Beyond it, the broker closes the connection that buffers the most. That
- * connection's own bytes do not count toward the limit, because a single valid request may be as large as a topic allows.
+ * The hard limit on the request bytes that all connections buffer together. Beyond it, the broker closes the connection
+ * that buffers the most. That connection's own bytes do not count toward the limit, because a single valid request may
+ * be as large as a topic allows.
  *
- * Reading already pauses at the lower limit `heldBytesMax`. This limit is higher, because thousands of connections may each still buffer a small part of a
- * request.
+ * Reading already pauses at the lower limit `heldBytesMax`. This limit is higher, because thousands of connections may
+ * each still buffer a small part of a request.
  */
 const heldBytesLimit = 64 * 1024 * 1024;
 const nothing = { heldBytes: 0, missingBytes: 0, arrivedBytes: 0 };
@@ -31,11 +38,11 @@ const checkEveryMs = 1_000;
 const bytesPerCheckMin = 64 * 1024;
 
 /**
- * Limits the total memory of incomplete and queued requests on all connections. Otherwise a few clients could exhaust the memory by sending most of a
- * large request and never the rest.
+ * Limits the total memory of incomplete and queued requests on all connections. Otherwise a few clients could exhaust
+ * the memory by sending most of a large request and never the rest.
  *
- * When the memory is full, the connections with buffered bytes are paused. Only the one whose request is closest to complete keeps reading, so that memory
- * gets freed. If it sends too slowly while others wait, it is closed.
+ * When the memory is full, the connections with buffered bytes are paused. Only the one whose request is closest to
+ * complete keeps reading, so that memory gets freed. If it sends too slowly while others wait, it is closed.
  */
 export class RequestMemory {
   readonly #clock: Clock;
@@ -43,8 +50,8 @@ export class RequestMemory {
   readonly #waiting = new Set<RequestHolder>();
   #heldBytes = 0;
   /**
-   * How many bytes each connection had received at the last periodic check, to detect slow senders. A connection that is paused for lack of memory is
-   * removed, because its slowness is not its fault.
+   * How many bytes each connection had received at the last periodic check, to detect slow senders. A connection that
+   * is paused for lack of memory is removed, because its slowness is not its fault.
    */
   #checked = new Map<RequestHolder, number>();
   #cancelCheck: (() => void) | undefined;
@@ -54,8 +61,8 @@ export class RequestMemory {
   }
 
   /**
-   * Records how many bytes a connection has buffered, and returns whether it may keep reading its socket. If not, `holder.steer` is called once it may
-   * resume.
+   * Records how many bytes a connection has buffered, and returns whether it may keep reading its socket. If not,
+   * `holder.steer` is called once it may resume.
    */
   hold(holder: RequestHolder, holding: Holding): boolean {
     const { heldBytes } = holding;

@@ -1,19 +1,25 @@
 import { writeInt64 } from '../../kafka/protocol/wire.ts';
 
-/** An aborted transaction, as a segment's transaction index stores it. The entries of an index are in the order of their abort markers. */
+/**
+ * An aborted transaction, as a segment's transaction index stores it. The entries of an index are in the order of their
+ * abort markers.
+ */
 export interface AbortedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
   /** The offset of the transaction's abort marker. */
   readonly lastOffset: number;
   /**
-   * The log's last stable offset just after the abort marker was written. The transactions of later index entries all start at or after this offset, so a
-   * search for transactions that start before it can stop at this entry.
+   * The log's last stable offset just after the abort marker was written. The transactions of later index entries all
+   * start at or after this offset, so a search for transactions that start before it can stop at this entry.
    */
   readonly lastStableOffset: number;
 }
 
-/** The size of an entry. Its fields, with their bytes, are: version 2, producerId 8, firstOffset 8, lastOffset 8, lastStableOffset 8. */
+/**
+ * The size of an entry. Its fields, with their bytes, are: version 2, producerId 8, firstOffset 8, lastOffset 8,
+ * lastStableOffset 8.
+ */
 const entryBytes = 34;
 const entryVersion = 0;
 
@@ -45,8 +51,8 @@ export function readAborted(buffer: Buffer): AbortedTransaction[] {
 }
 
 /**
- * Returns the aborted transactions with records from `fromOffset` up to, but not including, `endOffset`. `lists` has the entries of each
- * segment, in order.
+ * Returns the aborted transactions with records from `fromOffset` up to, but not including, `endOffset`. `lists` has
+ * the entries of each segment, in order.
  */
 export function abortedWithin(
   lists: Iterable<readonly AbortedTransaction[]>,

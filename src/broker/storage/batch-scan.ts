@@ -37,7 +37,10 @@ export interface ScanEnd {
   readonly fault: string | undefined;
 }
 
-/** Calls `visit` for each batch in a range of a file. Stops when `visit` returns false, or before the first damaged batch. */
+/**
+ * Calls `visit` for each batch in a range of a file. Stops when `visit` returns false, or before the first damaged
+ * batch.
+ */
 export async function scanBatches(
   fd: number,
   { fromPosition, toPosition, checksCrc }: ScanRange,
@@ -73,7 +76,10 @@ export async function scanBatches(
   return end();
 }
 
-/** Moves the bytes from `at` to `filled` to the start of a buffer with room for `needed` bytes. Returns `buffer` itself if it is large enough. */
+/**
+ * Moves the bytes from `at` to `filled` to the start of a buffer with room for `needed` bytes. Returns `buffer` itself
+ * if it is large enough.
+ */
 function moved(buffer: Buffer, at: number, filled: number, needed: number): Buffer {
   if (needed <= buffer.length) {
     buffer.copy(buffer, 0, at, filled);

@@ -12,9 +12,15 @@ import {
 import { WireError } from '../../kafka/protocol/wire.ts';
 import type { LogConfig } from './log-types.ts';
 
-/** The size limit of a batch after decompression. A batch that is decompressed for validation is refused if it is larger, to protect the memory. */
+/**
+ * The size limit of a batch after decompression. A batch that is decompressed for validation is refused if it is
+ * larger, to protect the memory.
+ */
 const unpackedBytesMax = 64 * 1024 * 1024;
-/** The most records that a batch may have. Checking or compacting a batch blocks the event loop, so this limits how long other clients wait. */
+/**
+ * The most records that a batch may have. Checking or compacting a batch blocks the event loop, so this limits how long
+ * other clients wait.
+ */
 const batchRecordsMax = 500_000;
 const magicAt = 16;
 const noTimestamp = -1;
@@ -38,9 +44,9 @@ export class RejectedRecords extends KafkaError {
 }
 
 /**
- * Validates a client's batch as Kafka does, and returns its header. The records of a compressed batch are left to `checkCompressedRecords`.
- * Throws a `KafkaError` CORRUPT_MESSAGE, UNSUPPORTED_FOR_MESSAGE_FORMAT, INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE or
- * RECORD_LIST_TOO_LARGE.
+ * Validates a client's batch as Kafka does, and returns its header. The records of a compressed batch are left to
+ * `checkCompressedRecords`. Throws a `KafkaError` CORRUPT_MESSAGE, UNSUPPORTED_FOR_MESSAGE_FORMAT, INVALID_RECORD,
+ * INVALID_TIMESTAMP, MESSAGE_TOO_LARGE or RECORD_LIST_TOO_LARGE.
  */
 export function checkBatch(batch: Buffer, config: LogConfig, nowMs: number): BatchHeader {
   const header = soundHeader(batch);
@@ -54,7 +60,10 @@ export function checkBatch(batch: Buffer, config: LogConfig, nowMs: number): Bat
   return header;
 }
 
-/** Checks the format, CRC and size of a batch that the broker has built, and returns its header. Throws a `KafkaError` if a check fails. */
+/**
+ * Checks the format, CRC and size of a batch that the broker has built, and returns its header. Throws a `KafkaError`
+ * if a check fails.
+ */
 export function checkOwnBatch(batch: Buffer, config: LogConfig): BatchHeader {
   const header = soundHeader(batch);
   checkSize(header.bytes, config);
@@ -62,17 +71,18 @@ export function checkOwnBatch(batch: Buffer, config: LogConfig): BatchHeader {
 }
 
 /**
- * Decompresses a batch and validates its records, if the topic is compacted or limits how old timestamps may be. Other topics skip this check,
- * so their consumers are the first to notice unreadable records. Returns undefined if there is nothing to check. Rejects with a `KafkaError`
- * INVALID_RECORD, INVALID_TIMESTAMP or CORRUPT_MESSAGE.
+ * Decompresses a batch and validates its records, if the topic is compacted or limits how old timestamps may be. Other
+ * topics skip this check, so their consumers are the first to notice unreadable records. Returns undefined if there is
+ * nothing to check. Rejects with a `KafkaError` INVALID_RECORD, INVALID_TIMESTAMP or CORRUPT_MESSAGE.
  */
 export function checkCompressedRecords(batch: Buffer, config: LogConfig, nowMs: number): Promise<void> | undefined {
   const limitsPast = timestampLimits(config, nowMs).earliestMs > -Infinity;
   if (!config.cleanupPolicy.compact && !limitsPast) return undefined;
   // Skip a batch that is uncompressed, damaged or has too many records. `checkBatch` handles those.
   const header = headerOrNone(batch);
-  if (header?.codec === undefined || header.count > batchRecordsMax || !hasSoundCrc(batch, 0, header.bytes))
+  if (header?.codec === undefined || header.count > batchRecordsMax || !hasSoundCrc(batch, 0, header.bytes)) {
     return undefined;
+  }
   return recordBytes(batch, 0, header, unpackedBytesMax).then(
     (bytes) => checkRecords(bytes, header, config, nowMs),
     (error: unknown) => {
@@ -141,7 +151,8 @@ function checkClaims(header: BatchHeader, { messageTimestampType }: LogConfig): 
   if (maxTimestampMs < -1 || !Number.isSafeInteger(maxTimestampMs)) {
     throw new KafkaError('INVALID_TIMESTAMP', `Timestamp ${maxTimestampMs} is invalid.`);
   }
-  // Refuse a base timestamp that JavaScript cannot hold exactly. The records' timestamps are relative to it, so compaction could not rewrite them correctly.
+  // Refuse a base timestamp that JavaScript cannot hold exactly. The records' timestamps are relative to it, so
+  // compaction could not rewrite them correctly.
   if (!Number.isSafeInteger(baseTimestampMs)) {
     throw new KafkaError('INVALID_TIMESTAMP', `Timestamp ${baseTimestampMs} is invalid.`);
   }
@@ -182,7 +193,9 @@ function checkRecords(bytes: Buffer, header: BatchHeader, config: LogConfig, now
   if (errors.length > 0) throw new RejectedRecords(name, errors);
 }
 
-/** Returns the range of timestamps that `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` allow. */
+/**
+ * Returns the range of timestamps that `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` allow.
+ */
 function timestampLimits(config: LogConfig, nowMs: number): { earliestMs: number; latestMs: number } {
   if (config.messageTimestampType === 'LogAppendTime') return { earliestMs: -Infinity, latestMs: Infinity };
   const { timestampBeforeMaxMs, timestampAfterMaxMs } = config;

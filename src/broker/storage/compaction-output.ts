@@ -6,7 +6,10 @@ import { Segment } from './segment.ts';
 
 const writeBytes = 256 * 1024;
 
-/** Writes the segments that replace a group of compacted segments. One segment is enough, unless batches grow when they are rewritten. */
+/**
+ * Writes the segments that replace a group of compacted segments. One segment is enough, unless batches grow when they
+ * are rewritten.
+ */
 export class CompactionOutput {
   readonly #folder: string;
   readonly #segmentBytesMax: number;
@@ -58,8 +61,8 @@ export class CompactionOutput {
   }
 
   /**
-   * Writes the remaining batches and forces all output files to the disk. The files become part of the partition only later, when compaction replaces the old
-   * segments with them.
+   * Writes the remaining batches and forces all output files to the disk. The files become part of the partition only
+   * later, when compaction replaces the old segments with them.
    */
   async finish(times: { readonly firstAppendMs: number; readonly lastAppendMs: number }): Promise<void> {
     this.#write();

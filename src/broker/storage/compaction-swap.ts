@@ -7,10 +7,12 @@ import { readHandles } from './read-handles.ts';
 import type { Segment } from './segment.ts';
 
 /**
- * Replaces segments with the output of their compaction, atomically for readers. Returns the paths of the files to delete.
+ * Replaces segments with the output of their compaction, atomically for readers. Returns the paths of the files to
+ * delete.
  *
- * After a crash, the log has either the old segments or the new ones. The output files are first renamed from `.cleaned` to `.swap`, in reverse
- * order. Once no `.cleaned` file is left, the output counts as complete, and `finishSwap` can finish the swap after a crash.
+ * After a crash, the log has either the old segments or the new ones. The output files are first renamed from
+ * `.cleaned` to `.swap`, in reverse order. Once no `.cleaned` file is left, the output counts as complete, and
+ * `finishSwap` can finish the swap after a crash.
  */
 export function swapSegments(cleaned: readonly Segment[], old: readonly Segment[]): string[] {
   for (const segment of cleaned.toReversed()) segment.rename(swapSuffix);
@@ -19,7 +21,10 @@ export function swapSegments(cleaned: readonly Segment[], old: readonly Segment[
   return left;
 }
 
-/** Finishes a `swapSegments` that a crash interrupted. If the compaction's output was incomplete, removes the output and keeps the old segments. */
+/**
+ * Finishes a `swapSegments` that a crash interrupted. If the compaction's output was incomplete, removes the output and
+ * keeps the old segments.
+ */
 export async function finishSwap(folder: string): Promise<void> {
   const names = await readdir(folder);
   const swaps = offsetsInNames(names, `${logSuffix}${swapSuffix}`);

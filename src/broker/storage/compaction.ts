@@ -21,15 +21,18 @@ export interface CompactionJob {
   readonly folder: string;
   /** Returns the log's current closed segments. */
   readonly segments: () => readonly Segment[];
-  /** Returns all aborted transactions of the log. This includes the active segment, whose markers may abort records in older segments. */
+  /**
+   * Returns all aborted transactions of the log. This includes the active segment, whose markers may abort records in
+   * older segments.
+   */
   readonly aborted: () => readonly AbortedTransaction[];
   readonly limits: DirtyLimits;
   readonly config: LogConfig;
   readonly producers: ProducerStates;
   readonly isStopping: () => boolean;
   /**
-   * Replaces the log's `old` segments with the compacted segments that `swap` returns. `swap` must rename the new files into place.
-   * The replacement is synchronous, so no reader sees it half done.
+   * Replaces the log's `old` segments with the compacted segments that `swap` returns. `swap` must rename the new files
+   * into place. The replacement is synchronous, so no reader sees it half done.
    */
   readonly replace: (old: readonly Segment[], swap: () => Swapped) => void;
   /** Tells the log that everything before `offset` has been compacted. */
@@ -57,14 +60,23 @@ export interface DirtyLimits {
   readonly lagMs: number;
 }
 
-/** The memory limit of the map from keys to their last offsets. If the keys do not fit, the log is compacted in several passes. */
+/**
+ * The memory limit of the map from keys to their last offsets. If the keys do not fit, the log is compacted in several
+ * passes.
+ */
 const mapBytesMax = 32 * 1024 * 1024;
 /** Compaction keeps a batch unchanged if it has more bytes than this after decompression. */
 const unpackedBytesMax = 64 * 1024 * 1024;
-/** The largest size of an output segment. Positions in the index have 31 bits, and batches may grow because they are rewritten uncompressed. */
+/**
+ * The largest size of an output segment. Positions in the index have 31 bits, and batches may grow because they are
+ * rewritten uncompressed.
+ */
 const positionMax = 0x7fff_ffff;
 
-/** Returns the segments that have uncompacted records. Stops at the first segment that is too young or reaches beyond the last stable offset. */
+/**
+ * Returns the segments that have uncompacted records. Stops at the first segment that is too young or reaches beyond
+ * the last stable offset.
+ */
 function dirtySegments(segments: readonly Segment[], limits: DirtyLimits): readonly Segment[] {
   const end = segments.findIndex((segment) => {
     const isTooYoung = limits.lagMs > 0 && limits.nowMs - lateness(segment) < limits.lagMs;
@@ -91,15 +103,16 @@ export function isDirtyEnough(
 }
 
 /**
- * Compacts a log as Kafka does (https://kafka.apache.org/documentation/#design_compactionbasics). It first finds the last offset of each key in
- * the uncompacted part of the log. It then rewrites all segments up to the end of that part, without the older records of those keys. Offsets do
- * not change. Compaction yields to other work every few hundred KB.
+ * Compacts a log as Kafka does (https://kafka.apache.org/documentation/#design_compactionbasics). It first finds the
+ * last offset of each key in the uncompacted part of the log. It then rewrites all segments up to the end of that part,
+ * without the older records of those keys. Offsets do not change. Compaction yields to other work every few hundred KB.
  *
- * Records of aborted transactions are removed right away. Tombstones, and markers whose transaction has no records left, are removed later: the
- * first compaction that sees them sets their delete horizon, the time from which they may be removed (KIP-534).
+ * Records of aborted transactions are removed right away. Tombstones, and markers whose transaction has no records
+ * left, are removed later: the first compaction that sees them sets their delete horizon, the time from which they may
+ * be removed (KIP-534).
  *
- * Some batches are kept even if all their records are removed. One is the last batch of each producer, from which a restart reads the producer's
- * sequence numbers. The other is the last batch of the compacted range.
+ * Some batches are kept even if all their records are removed. One is the last batch of each producer, from which a
+ * restart reads the producer's sequence numbers. The other is the last batch of the compacted range.
  */
 export async function compactSegments(job: CompactionJob): Promise<CompactionResult> {
   let bytesBefore = 0;
@@ -145,8 +158,8 @@ function groupsOf(segments: readonly Segment[], { segmentBytes }: LogConfig): Se
 }
 
 /**
- * Maps each key from `fromOffset` on to its last offset. Also returns the offset where the map ends: the end of the last segment, or
- * where the map became full.
+ * Maps each key from `fromOffset` on to its last offset. Also returns the offset where the map ends: the end of the
+ * last segment, or where the map became full.
  */
 async function mapOf(
   job: CompactionJob,
@@ -180,7 +193,10 @@ async function addKeys(map: OffsetMap, { header, buffer, at }: ScannedBatch): Pr
   });
 }
 
-/** Returns the decompressed records of a batch, or undefined if they cannot be read. Compaction then keeps the batch unchanged. */
+/**
+ * Returns the decompressed records of a batch, or undefined if they cannot be read. Compaction then keeps the batch
+ * unchanged.
+ */
 async function unpacked(buffer: Buffer, at: number, header: BatchHeader): Promise<Buffer | undefined> {
   try {
     const bytes = await recordBytes(buffer, at, header, unpackedBytesMax);
@@ -192,7 +208,10 @@ async function unpacked(buffer: Buffer, at: number, header: BatchHeader): Promis
   }
 }
 
-/** Rebuilds a batch with only the kept records. Returns undefined if its timestamps cannot be encoded; compaction then keeps the batch unchanged. */
+/**
+ * Rebuilds a batch with only the kept records. Returns undefined if its timestamps cannot be encoded; compaction then
+ * keeps the batch unchanged.
+ */
 function tryRewrite(...batch: Parameters<typeof rewritten>): Buffer | undefined {
   try {
     return rewritten(...batch);
@@ -219,8 +238,8 @@ async function scanSegment(segment: Segment, visit: (batch: ScannedBatch) => unk
 }
 
 /**
- * Rewrites the segments up to `endOffset` without their outdated records. `map` has the last offset of each key up to there. If the keys do not fit into
- * one map, a compaction needs several such passes.
+ * Rewrites the segments up to `endOffset` without their outdated records. `map` has the last offset of each key up to
+ * there. If the keys do not fit into one map, a compaction needs several such passes.
  */
 class CleaningPass {
   readonly #job: CompactionJob;
@@ -263,15 +282,18 @@ class CleaningPass {
         return { segments, left: swapSegments(segments, old) };
       });
     } catch (error) {
-      // Delete the output files, since the next attempt uses the same names. If they have begun to replace the old segments, leave them for the next start
-      // to sort out.
+      // Delete the output files, since the next attempt uses the same names. If they have begun to replace the old
+      // segments, leave them for the next start to sort out.
       if (!hasBegun) await this.#discard(output);
       throw error;
     }
     return { bytesBefore, bytesAfter: segments.reduce((sum, { bytes }) => sum + bytes, 0) };
   }
 
-  /** Writes the compacted batches of the old segments to `output`. Returns false if the log is closing, so that the output must be discarded. */
+  /**
+   * Writes the compacted batches of the old segments to `output`. Returns false if the log is closing, so that the
+   * output must be discarded.
+   */
   async #write(old: readonly Segment[], output: CompactionOutput): Promise<boolean> {
     const { isStopping } = this.#job;
     for (const segment of old) {
@@ -344,7 +366,8 @@ class CleaningPass {
   }
 
   /**
-   * Leaves a batch whose records are all obsolete out of the compaction's output. In two cases, it writes a batch with the same offsets and no records instead:
+   * Leaves a batch whose records are all obsolete out of the compaction's output. In two cases, it writes a batch with
+   * the same offsets and no records instead:
    * - The batch is the last of the compacted range. The empty batch preserves the range's end offset.
    * - The batch is its producer's latest. The empty batch preserves the producer's sequence numbers.
    */

@@ -6,10 +6,16 @@ type Ending = Pick<Marker, 'commit' | 'coordinatorEpoch'>;
 
 const abortType = 0;
 const commitType = 1;
-/** The version of a marker's key and value. The key has an int16 version and type. The value has an int16 version and an int32 coordinator epoch. */
+/**
+ * The version of a marker's key and value. The key has an int16 version and type. The value has an int16 version and an
+ * int32 coordinator epoch.
+ */
 const schemaVersion = 0;
 
-/** Returns a control batch with the marker that ends a transaction (https://kafka.apache.org/documentation/#controlbatch). */
+/**
+ * Returns a control batch with the marker that ends a transaction
+ * (https://kafka.apache.org/documentation/#controlbatch).
+ */
 export function writeMarker({ commit, coordinatorEpoch, ...producer }: Marker, timestampMs: number): Buffer {
   const key = Buffer.alloc(4);
   key.writeInt16BE(schemaVersion, 0);

@@ -15,13 +15,18 @@ export class DamagedSegmentError extends KafkaError {
   }
 }
 
-/** Returns the last offset of the batch at `at`, or undefined if the batch is incomplete, or its header or CRC is wrong. */
+/**
+ * Returns the last offset of the batch at `at`, or undefined if the batch is incomplete, or its header or CRC is wrong.
+ */
 export function soundLastOffset(buffer: Buffer, at: number): number | undefined {
   const lastOffset = lastOffsetAt(buffer, at);
   return lastOffset !== undefined && hasSoundCrc(buffer, at, announcedBytes(buffer, at)!) ? lastOffset : undefined;
 }
 
-/** Reads the base offset of a batch. The CRC does not cover this field, so only the neighboring batches can show that it is damaged. */
+/**
+ * Reads the base offset of a batch. The CRC does not cover this field, so only the neighboring batches can show that it
+ * is damaged.
+ */
 export function baseOffsetAt(buffer: Buffer, at: number): number {
   return buffer.readInt32BE(at) * 0x1_0000_0000 + buffer.readUInt32BE(at + 4);
 }

@@ -21,8 +21,8 @@ export interface DiskRetentionOptions {
 }
 
 /**
- * Deletes the oldest segments until the file system is below `usedPercentMax`, even if other programs have filled it. Only topics whose
- * `cleanup.policy` includes `delete` are affected. Active segments are kept.
+ * Deletes the oldest segments until the file system is below `usedPercentMax`, even if other programs have filled it.
+ * Only topics whose `cleanup.policy` includes `delete` are affected. Active segments are kept.
  */
 export async function freeDisk({ folder, logs, usedPercentMax, logger }: DiskRetentionOptions): Promise<void> {
   const { bsize, blocks, bfree, bavail } = await statfs(folder);
@@ -48,8 +48,8 @@ export async function freeDisk({ folder, logs, usedPercentMax, logger }: DiskRet
 }
 
 /**
- * Chooses the oldest segments that together free `excessBytes`, as far as possible. Returns the log of each chosen segment, so a log may occur
- * several times.
+ * Chooses the oldest segments that together free `excessBytes`, as far as possible. Returns the log of each chosen
+ * segment, so a log may occur several times.
  */
 export function oldestSegments<Log extends Omit<DeletableLog, 'dropOldestSegment'>>(
   logs: readonly Log[],
@@ -70,8 +70,8 @@ export function oldestSegments<Log extends Omit<DeletableLog, 'dropOldestSegment
 }
 
 /**
- * Returns the size of each segment of one log, and the time by which the segment is ranked for deletion. Each segment's time is raised to at least that of the
- * previous segment, because a log can delete its segments only from the front.
+ * Returns the size of each segment of one log, and the time by which the segment is ranked for deletion. Each segment's
+ * time is raised to at least that of the previous segment, because a log can delete its segments only from the front.
  */
 function inOrder(segments: readonly SegmentFacts[]): { bytes: number; atMs: number }[] {
   let atMs = Number.NEGATIVE_INFINITY;

@@ -1,11 +1,15 @@
-/** The suffixes of a partition's files. As in Kafka, a file's name is an offset in 20 digits, followed by the suffix. */
+/**
+ * The suffixes of a partition's files. As in Kafka, a file's name is an offset in 20 digits, followed by the suffix.
+ */
 export const logSuffix = '.log';
 export const offsetIndexSuffix = '.index';
 export const timeIndexSuffix = '.timeindex';
 export const transactionIndexSuffix = '.txnindex';
 export const snapshotSuffix = '.snapshot';
 export const leaderEpochsFile = 'leader-epoch-checkpoint';
-/** The suffix of a file that a compaction is still writing. It follows the file's usual suffix, as in `.log.cleaned`. */
+/**
+ * The suffix of a file that a compaction is still writing. It follows the file's usual suffix, as in `.log.cleaned`.
+ */
 export const cleanedSuffix = '.cleaned';
 /** Marks the complete output of a compaction that has yet to replace the old segments. */
 export const swapSuffix = '.swap';

@@ -7,8 +7,9 @@ interface Waiter {
 }
 
 /**
- * Forces a log to the disk, with one flush for all waiting callers. A failed flush is never retried, because the system may have discarded the
- * unwritten data and would then report success. A failure to open a file loses no data, so it fails only the current callers.
+ * Forces a log to the disk, with one flush for all waiting callers. A failed flush is never retried, because the system
+ * may have discarded the unwritten data and would then report success. A failure to open a file loses no data, so it
+ * fails only the current callers.
  */
 export class GroupFlush {
   /** Forces the log to the disk and returns the offset up to which the log is durable. */

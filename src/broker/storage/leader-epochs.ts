@@ -25,18 +25,25 @@ export class LeaderEpochs {
     return `0\n${lines.length}\n${lines.join('')}`;
   }
 
-  /** Records that the epoch starts at this offset, unless the epoch or the offset is out of order or already known. Returns whether it was added. */
+  /**
+   * Records that the epoch starts at this offset, unless the epoch or the offset is out of order or already known.
+   * Returns whether it was added.
+   */
   assign(epoch: number, startOffset: number): boolean {
     const latest = this.#starts.at(-1);
-    if (epoch < 0 || (latest !== undefined && (epoch <= latest.epoch || startOffset < latest.startOffset)))
+    if (epoch < 0 || (latest !== undefined && (epoch <= latest.epoch || startOffset < latest.startOffset))) {
       return false;
+    }
     // If the latest epoch starts at the same offset, it has no records, so the new epoch replaces it.
     if (latest?.startOffset === startOffset) this.#starts.pop();
     this.#starts.push({ epoch, startOffset });
     return true;
   }
 
-  /** Returns the latest leader epoch that is not above `epoch`, and the offset at which it ends. As in Kafka, both are -1 if the epoch is unknown. */
+  /**
+   * Returns the latest leader epoch that is not above `epoch`, and the offset at which it ends. As in Kafka, both are
+   * -1 if the epoch is unknown.
+   */
   endOffsetFor(epoch: number, logEndOffset: number): { leaderEpoch: number; endOffset: number } {
     const latest = this.#starts.at(-1);
     if (epoch < 0 || latest === undefined || epoch > latest.epoch) return { leaderEpoch: -1, endOffset: -1 };

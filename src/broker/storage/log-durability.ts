@@ -20,8 +20,9 @@ export interface ChangingLog {
 }
 
 /**
- * Forces a log to the disk, and writes two kinds of files that let the next start skip scanning it. A snapshot file stores the state of the producers at
- * the start of a segment. The manifest file lists the segments that are known to be complete.
+ * Forces a log to the disk, and writes two kinds of files that let the next start skip scanning it. A snapshot file
+ * stores the state of the producers at the start of a segment. The manifest file lists the segments that are known to
+ * be complete.
  */
 export class LogDurability {
   readonly #folder: string;
@@ -30,7 +31,10 @@ export class LogDurability {
   readonly #flush: GroupFlush;
   /** The offsets at which the producers' state was saved. Each offset has a `.snapshot` file that is named after it. */
   #snapshots: readonly number[];
-  /** Counts the creations, renames and removals of files. If it differs from `#syncedNameChanges`, the folder must be forced to the disk. */
+  /**
+   * Counts the creations, renames and removals of files. If it differs from `#syncedNameChanges`, the folder must be
+   * forced to the disk.
+   */
   #nameChanges = 1;
   #syncedNameChanges = 0;
   #checkpoints: Promise<void> = Promise.resolve();
@@ -75,8 +79,8 @@ export class LogDurability {
   }
 
   /**
-   * Rewrites the manifest synchronously, and leaves out the segments in `without`. The file is not forced to the disk, so after a power cut there may be
-   * an older manifest or none.
+   * Rewrites the manifest synchronously, and leaves out the segments in `without`. The file is not forced to the disk,
+   * so after a power cut there may be an older manifest or none.
    */
   saveNow(without: readonly Segment[] = []): void {
     replaceFile(join(this.#folder, manifestFile), this.#manifestText(without));
@@ -104,8 +108,8 @@ export class LogDurability {
   }
 
   /**
-   * Flushes the log and saves the producers' state, the indexes and the manifest, so that the next start need not scan the log. Rejects with a `KafkaError` or
-   * a system error.
+   * Flushes the log and saves the producers' state, the indexes and the manifest, so that the next start need not scan
+   * the log. Rejects with a `KafkaError` or a system error.
    */
   async settle(): Promise<void> {
     await this.#flush.upTo(this.#log.endOffset);
@@ -148,8 +152,8 @@ export class LogDurability {
   }
 
   /**
-   * Deletes the `.snapshot` files of the producers' state that recovery no longer needs. Recovery begins to scan at the first segment that the manifest does
-   * not list, or else at the active segment. The files for earlier offsets can go.
+   * Deletes the `.snapshot` files of the producers' state that recovery no longer needs. Recovery begins to scan at the
+   * first segment that the manifest does not list, or else at the active segment. The files for earlier offsets can go.
    */
   async #removeSnapshots(): Promise<void> {
     const { segments } = this.#log;

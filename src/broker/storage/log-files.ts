@@ -21,16 +21,25 @@ interface LogFilesOptions {
   readonly logger: Logger;
 }
 
-/** The files of one partition's log, and the offsets that they span. `PartitionLog` decides what is written and deleted, and when. */
+/**
+ * The files of one partition's log, and the offsets that they span. `PartitionLog` decides what is written and deleted,
+ * and when.
+ */
 export class LogFiles implements ReadableLog, ChangingLog {
   config: LogConfig;
-  /** The segments in order. The last one is active. Removing segments replaces the array, since readers may still use the old one. */
+  /**
+   * The segments in order. The last one is active. Removing segments replaces the array, since readers may still use
+   * the old one.
+   */
   segments: Segment[];
   logStartOffset: number;
   cleanOffset: number;
   endOffset: number;
   appendedBytes = 0;
-  /** Whether closing the log must save its state. That is so after any change, and also if recovery had to scan segments when the log was opened. */
+  /**
+   * Whether closing the log must save its state. That is so after any change, and also if recovery had to scan segments
+   * when the log was opened.
+   */
   isChanged: boolean;
   /** Whether a write has left the files in a state that only the next start can repair. */
   hasFailed = false;
@@ -72,7 +81,10 @@ export class LogFiles implements ReadableLog, ChangingLog {
     return this.segments.at(-1)!;
   }
 
-  /** Gives a batch its offsets, appends it to the log, and returns its updated header. Throws a `KafkaError` KAFKA_STORAGE_ERROR if nothing was appended. */
+  /**
+   * Gives a batch its offsets, appends it to the log, and returns its updated header. Throws a `KafkaError`
+   * KAFKA_STORAGE_ERROR if nothing was appended.
+   */
   place(batch: Buffer, header: BatchHeader, leaderEpoch: number, nowMs: number): BatchHeader {
     const baseOffset = this.endOffset;
     const lastOffset = baseOffset + (header.lastOffset - header.baseOffset);
@@ -153,15 +165,16 @@ export class LogFiles implements ReadableLog, ChangingLog {
 
   replace(old: readonly Segment[], swap: () => Swapped): void {
     this.storing(() => {
-      // Remove the old segments from the manifest first. After a crash, recovery could otherwise trust an old entry for a new file with the same name and
-      // size.
+      // Remove the old segments from the manifest first. After a crash, recovery could otherwise trust an old entry for
+      // a new file with the same name and size.
       this.durability.saveNow(old);
       const { segments, left } = this.#swapOrFail(swap);
       this.#setSegments(this.segments.toSpliced(this.segments.indexOf(old[0]!), old.length, ...segments));
       this.durability.noteNames();
       this.isChanged = true;
-      // Clear the cache of the log's newest batches, because it may hold records that compaction has removed. Some may belong to an aborted transaction that
-      // the new segments no longer list as aborted, so readers would take those records for committed.
+      // Clear the cache of the log's newest batches, because it may hold records that compaction has removed. Some may
+      // belong to an aborted transaction that the new segments no longer list as aborted, so readers would take those
+      // records for committed.
       this.tail.clear();
       for (const segment of segments) this.#writeIndexes(segment);
       this.#unlink(left);
@@ -204,7 +217,8 @@ export class LogFiles implements ReadableLog, ChangingLog {
     try {
       segment.writeIndexes();
     } catch (error) {
-      // The segment's index files could not be written. Only log a warning, because a missing index is rebuilt when it is needed.
+      // The segment's index files could not be written. Only log a warning, because a missing index is rebuilt when it
+      // is needed.
       const { baseOffset } = segment;
       this.#options.logger.warn({ err: error, baseOffset }, 'Cannot write the index of a segment');
     }
@@ -219,7 +233,8 @@ export class LogFiles implements ReadableLog, ChangingLog {
     try {
       return swap();
     } catch (error) {
-      // Only some of the segment files may have been renamed, so refuse further writes. The next start completes or undoes the renaming.
+      // Only some of the segment files may have been renamed, so refuse further writes. The next start completes or
+      // undoes the renaming.
       this.hasFailed = true;
       throw error;
     }

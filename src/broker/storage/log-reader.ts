@@ -21,7 +21,10 @@ export interface ReadOptions {
 }
 
 export interface ReadResult {
-  /** Whole record batches. The first one contains the requested offset, or starts after that offset if compaction left a gap. */
+  /**
+   * Whole record batches. The first one contains the requested offset, or starts after that offset if compaction left a
+   * gap.
+   */
   readonly records: Buffer;
   /** The aborted transactions that overlap `records`. The list is empty for `read_uncommitted`. */
   readonly abortedTransactions: readonly { readonly producerId: number; readonly firstOffset: number }[];
@@ -68,8 +71,9 @@ interface Batches {
   readonly records: Buffer;
   readonly nextOffset: number;
   /**
-   * The log's segments at the time when `records` was read. The reader looks up the aborted transactions for `records` in this list. The log's current segments
-   * would not do, because a compaction may have removed those transactions since the read.
+   * The log's segments at the time when `records` was read. The reader looks up the aborted transactions for `records`
+   * in this list. The log's current segments would not do, because a compaction may have removed those transactions
+   * since the read.
    */
   readonly segments: readonly Segment[];
 }
@@ -85,14 +89,20 @@ interface OpenSegment {
 interface Place {
   readonly segment: Segment;
   readonly position: number;
-  /** Whether the read that ended at this position probably came from the system's page cache. If so, the next read probably will too. */
+  /**
+   * Whether the read that ended at this position probably came from the system's page cache. If so, the next read
+   * probably will too.
+   */
   readonly isInMemory: boolean;
 }
 
 /** Finds and reads batches by offset or time. */
 export class LogReader {
   readonly #log: ReadableLog;
-  /** Caches the file positions at which recent reads ended, by offset. Most reads continue an earlier one, and so need no index look-up. */
+  /**
+   * Caches the file positions at which recent reads ended, by offset. Most reads continue an earlier one, and so need
+   * no index look-up.
+   */
   readonly #hints = new Map<number, Place>();
   readonly #indexed = new Set<Segment>();
 
@@ -100,7 +110,10 @@ export class LogReader {
     this.#log = log;
   }
 
-  /** Reads batches from `offset` on. Rejects with a `KafkaError` OFFSET_OUT_OF_RANGE or KAFKA_STORAGE_ERROR, or a `DamagedSegmentError`. */
+  /**
+   * Reads batches from `offset` on. Rejects with a `KafkaError` OFFSET_OUT_OF_RANGE or KAFKA_STORAGE_ERROR, or a
+   * `DamagedSegmentError`.
+   */
   async read(offset: number, options: ReadOptions): Promise<ReadResult> {
     const log = this.#log;
     const isCommitted = options.isolation === 'read_committed';
@@ -152,7 +165,10 @@ export class LogReader {
     return this.#search(open, maxTimestampMs, maxTimestampOffset);
   }
 
-  /** Call this when a segment stops being the active one. Its index then joins the cache of recently used indexes, from which it can be evicted. */
+  /**
+   * Call this when a segment stops being the active one. Its index then joins the cache of recently used indexes, from
+   * which it can be evicted.
+   */
   noteClosed(segment: Segment): void {
     this.#keepIndex(segment);
   }
@@ -191,8 +207,9 @@ export class LogReader {
       };
       const whole = soundBatches(records, { firstOffset: segment.baseOffset, endOffset, limit, maxBytes, offsetAt });
       if (whole === undefined) throw damaged(segment, position);
-      // Even the first batch has offsets that the reader must not get yet, such as those of an open transaction, so return no records. This happens if
-      // compaction has removed the requested offset, and the next remaining batch lies beyond the readable part of the log.
+      // Even the first batch has offsets that the reader must not get yet, such as those of an open transaction, so
+      // return no records. This happens if compaction has removed the requested offset, and the next remaining batch
+      // lies beyond the readable part of the log.
       if (whole.bytes === 0) return { records: nothing.records, nextOffset: offset, segments };
       this.#addHint(whole.nextOffset, { segment, position: position + whole.bytes, isInMemory });
       return { records: records.subarray(0, whole.bytes), nextOffset: whole.nextOffset, segments };
@@ -201,7 +218,10 @@ export class LogReader {
     }
   }
 
-  /** Opens the segment that has this offset, or the next one after a gap. The open file stays readable even if the segment is replaced or deleted. */
+  /**
+   * Opens the segment that has this offset, or the next one after a gap. The open file stays readable even if the
+   * segment is replaced or deleted.
+   */
   async #openAt(offset: number): Promise<OpenSegment> {
     for (;;) {
       // Compaction may leave segments without batches.
@@ -210,8 +230,9 @@ export class LogReader {
       const open = await this.#open(segment);
       if (offset >= this.#log.logStartOffset && open !== undefined) return open;
       open?.handle.release();
-      if (offset < this.#log.logStartOffset)
+      if (offset < this.#log.logStartOffset) {
         throw new KafkaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} has been deleted.`);
+      }
     }
   }
 
@@ -225,11 +246,14 @@ export class LogReader {
     }
   }
 
-  /** Opens a segment. Returns undefined if it was removed meanwhile. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR. */
+  /**
+   * Opens a segment. Returns undefined if it was removed meanwhile. Rejects with a `KafkaError` KAFKA_STORAGE_ERROR.
+   */
   async #open(segment: Segment): Promise<OpenSegment | undefined> {
     try {
       const index = segment.loadedIndex ?? (await segment.loadIndex());
-      // There must be no `await` between this check and opening the file, or compaction or retention could remove the file in between.
+      // There must be no `await` between this check and opening the file, or compaction or retention could remove the
+      // file in between.
       if (!segment.isGone) {
         const handle = readHandles.acquire(segment);
         this.#keepIndex(segment);
@@ -247,8 +271,8 @@ export class LogReader {
   #positionOf(offset: number, { segment, index, fd }: { segment: Segment; index: SegmentIndex; fd: number }): number {
     const hint = this.#hints.get(offset);
     if (hint?.segment === segment && hint.position < segment.bytes) return hint.position;
-    // Start the search at least one batch before the wanted batch. The CRC does not cover a batch's base offset. So a damaged base offset can be detected only
-    // by comparing it with the offset at which the preceding batch ends.
+    // Start the search at least one batch before the wanted batch. The CRC does not cover a batch's base offset. So a
+    // damaged base offset can be detected only by comparing it with the offset at which the preceding batch ends.
     return positionIn(fd, segment, index.positionBefore(offset - 1), offset);
   }
 
@@ -274,7 +298,10 @@ export class LogReader {
     }
   }
 
-  /** Returns the segment's first record at or after `timestampMs`, from `fromOffset` on. Releases the segment's file handle. */
+  /**
+   * Returns the segment's first record at or after `timestampMs`, from `fromOffset` on. Releases the segment's file
+   * handle.
+   */
   async #search(
     { segment, index, handle }: OpenSegment,
     timestampMs: number,
@@ -298,8 +325,8 @@ export class LogReader {
 }
 
 /**
- * The size limit of a synchronous read. Data that is expected in the page cache is read synchronously. The limit keeps the thread from blocking for long if the
- * data has to come from the disk after all.
+ * The size limit of a synchronous read. Data that is expected in the page cache is read synchronously. The limit keeps
+ * the thread from blocking for long if the data has to come from the disk after all.
  */
 const blockingReadBytesMax = 1024 * 1024;
 
@@ -337,11 +364,17 @@ interface BatchBounds {
   readonly limit: number;
   /** The most bytes to return. Only the first batch may exceed this limit. */
   readonly maxBytes: number;
-  /** Returns the base offset of the batch that begins `at` bytes into the data that was read. If that is past the data, it looks in the file. */
+  /**
+   * Returns the base offset of the batch that begins `at` bytes into the data that was read. If that is past the data,
+   * it looks in the file.
+   */
   readonly offsetAt: (at: number) => number;
 }
 
-/** Returns the length and end offset of the leading batches that are complete, undamaged and within `bounds`, or undefined if the first is damaged. */
+/**
+ * Returns the length and end offset of the leading batches that are complete, undamaged and within `bounds`, or
+ * undefined if the first is damaged.
+ */
 function soundBatches(records: Buffer, bounds: BatchBounds): { bytes: number; nextOffset: number } | undefined {
   const { firstOffset, endOffset, limit, maxBytes, offsetAt } = bounds;
   let bytes = 0;
@@ -350,7 +383,8 @@ function soundBatches(records: Buffer, bounds: BatchBounds): { bytes: number; ne
     const end = bytes + (announcedBytes(records, bytes) ?? Number.POSITIVE_INFINITY);
     if (bytes > 0 && end > Math.min(records.length, maxBytes)) break;
     const lastOffset = soundLastOffset(records, bytes);
-    // Check the offsets too, since the CRC does not cover the base offset. If it were too high, the reader would skip the following batches.
+    // Check the offsets too, since the CRC does not cover the base offset. If it were too high, the reader would skip
+    // the following batches.
     const isSound =
       lastOffset !== undefined &&
       baseOffsetAt(records, bytes) >= nextOffset &&
@@ -363,7 +397,9 @@ function soundBatches(records: Buffer, bounds: BatchBounds): { bytes: number; ne
   return { bytes, nextOffset };
 }
 
-/** Returns the position of the batch with `offset`, or of the next batch. `fromPosition` must not be after that batch. */
+/**
+ * Returns the position of the batch with `offset`, or of the next batch. `fromPosition` must not be after that batch.
+ */
 function positionIn(fd: number, segment: Segment, fromPosition: number, offset: number): number {
   let position = fromPosition;
   let chunkStart = position;
@@ -411,7 +447,8 @@ async function firstRecordAtOrAfter(
       },
     );
   } catch (error) {
-    // Compressed records are not always validated on append, so they may be unreadable. Fall back to the start of the batch.
+    // Compressed records are not always validated on append, so they may be unreadable. Fall back to the start of the
+    // batch.
     if (error instanceof CodecError || error instanceof WireError) return first;
     throw error;
   }

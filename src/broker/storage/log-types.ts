@@ -1,4 +1,7 @@
-/** Settings of a partition's log. They mean what Kafka's topic settings do (https://kafka.apache.org/documentation/#topicconfigs). */
+/**
+ * Settings of a partition's log. They mean what Kafka's topic settings do
+ * (https://kafka.apache.org/documentation/#topicconfigs).
+ */
 export interface LogConfig {
   readonly segmentBytes: number;
   readonly segmentMs: number;
@@ -24,7 +27,10 @@ export type FlushPolicy = 'none' | 'acks-all' | { readonly intervalMs: number };
 
 export interface AppendOptions {
   readonly leaderEpoch: number;
-  /** The writer of the batch. A coordinator's batch has no sequence numbers and its records are not validated, but its size and CRC are checked. */
+  /**
+   * The writer of the batch. A coordinator's batch has no sequence numbers and its records are not validated, but its
+   * size and CRC are checked.
+   */
   readonly origin: 'client' | 'coordinator';
 }
 

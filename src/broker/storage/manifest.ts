@@ -7,7 +7,10 @@ import { writeSynced } from './whole-file.ts';
 /** The name of the manifest. This file is specific to this broker, and Kafka ignores it. */
 export const manifestFile = 'bitacora-manifest';
 
-/** Saved facts about a log, so that a start need not read the log. Recovery compares them with the files before it trusts them. */
+/**
+ * Saved facts about a log, so that a start need not read the log. Recovery compares them with the files before it
+ * trusts them.
+ */
 export interface Manifest {
   readonly logStartOffset: number;
   /** Everything before this offset has been compacted. */
@@ -39,7 +42,10 @@ export async function readManifest(path: string): Promise<Manifest | undefined> 
   return parsed.formatVersion === formatVersion ? parsed : undefined;
 }
 
-/** Writes a new manifest, forces it to the disk, and renames it over the old one. Starts over if the result of `textOf` has changed during the write. */
+/**
+ * Writes a new manifest, forces it to the disk, and renames it over the old one. Starts over if the result of `textOf`
+ * has changed during the write.
+ */
 export async function replaceManifest(path: string, textOf: () => string): Promise<void> {
   for (;;) {
     const text = textOf();

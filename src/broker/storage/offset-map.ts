@@ -1,12 +1,15 @@
 const firstSlots = 1024;
 const firstArenaBytes = 16 * 1024;
-/** The memory that a key takes besides its own bytes: 8 for its offset, 4 for its end, 4 for its hash, and about three slots of 4 bytes. */
+/**
+ * The memory that a key takes besides its own bytes: 8 for its offset, 4 for its end, 4 for its hash, and about three
+ * slots of 4 bytes.
+ */
 const keyOverheadBytes = 28;
 const fnvPrime = 0x0100_0193;
 
 /**
- * Maps each key to its last offset. The map stores whole keys, so it never confuses two keys. It uses open addressing: a slot holds the
- * index of an entry plus one. The keys lie one after the other in one buffer, the arena.
+ * Maps each key to its last offset. The map stores whole keys, so it never confuses two keys. It uses open addressing:
+ * a slot holds the index of an entry plus one. The keys lie one after the other in one buffer, the arena.
  */
 export class OffsetMap {
   readonly #bytesMax: number;
@@ -16,7 +19,10 @@ export class OffsetMap {
   #offsets = new Float64Array(firstSlots / 2);
   /** The position at which each key ends in `#arena`, the buffer that holds all keys. The next key starts there. */
   #ends = new Uint32Array(firstSlots / 2);
-  /** The hash of each key. Storing it saves most key comparisons in a look-up, and saves hashing the keys again when the table grows. */
+  /**
+   * The hash of each key. Storing it saves most key comparisons in a look-up, and saves hashing the keys again when the
+   * table grows.
+   */
   #hashes = new Int32Array(firstSlots / 2);
   #arena = Buffer.allocUnsafe(firstArenaBytes);
 

@@ -40,8 +40,9 @@ const producerExpirationMs = 24 * 60 * 60 * 1000;
 const noTimestamp = -1;
 
 /**
- * The log of one partition, in Kafka's file layout. `append` writes to the system's page cache and does not wait for the disk. `flushed` resolves when the
- * flush policy is met. There is one replica, so the end of the log is also the high watermark.
+ * The log of one partition, in Kafka's file layout. `append` writes to the system's page cache and does not wait for
+ * the disk. `flushed` resolves when the flush policy is met. There is one replica, so the end of the log is also the
+ * high watermark.
  */
 export class PartitionLog {
   readonly #options: PartitionLogOptions;
@@ -66,7 +67,8 @@ export class PartitionLog {
     const indexIntervalBytes = (): number => (log?.config ?? options.config).indexIntervalBytes;
     const recovered = await recover({ folder, indexIntervalBytes, nowMs: clock.nowMs(), logger, acceptsDataLoss });
     log = new PartitionLog(options, recovered);
-    // Start the new leader epoch at the log's end. As in Kafka, this ends the previous epoch even if nothing is ever appended (KIP-101).
+    // Start the new leader epoch at the log's end. As in Kafka, this ends the previous epoch even if nothing is ever
+    // appended (KIP-101).
     log.#files.epochs.assign(options.leaderEpoch, log.#files.endOffset);
     if (log.#files.isChanged) log.#files.settleRecovered();
     return log;
@@ -118,8 +120,8 @@ export class PartitionLog {
   }
 
   /**
-   * Appends one batch synchronously. Sets its offset, leader epoch and append time in place. Throws a `KafkaError` from `checkBatch` or
-   * `ProducerStates.check`, or KAFKA_STORAGE_ERROR; in that case nothing was appended.
+   * Appends one batch synchronously. Sets its offset, leader epoch and append time in place. Throws a `KafkaError` from
+   * `checkBatch` or `ProducerStates.check`, or KAFKA_STORAGE_ERROR; in that case nothing was appended.
    */
   append(batch: Buffer, { leaderEpoch, origin }: AppendOptions): Appended {
     this.#requireWritable();
@@ -145,16 +147,18 @@ export class PartitionLog {
   }
 
   /**
-   * Validates the records of a compressed batch if the topic is compacted or limits how old timestamps may be. If this returns a promise, await
-   * it before calling `append`. Rejects with a `KafkaError` INVALID_RECORD, INVALID_TIMESTAMP or CORRUPT_MESSAGE.
+   * Validates the records of a compressed batch if the topic is compacted or limits how old timestamps may be. If this
+   * returns a promise, await it before calling `append`. Rejects with a `KafkaError` INVALID_RECORD, INVALID_TIMESTAMP
+   * or CORRUPT_MESSAGE.
    */
   checkCompressedRecords(batch: Buffer): Promise<void> | undefined {
     return checkCompressedRecords(batch, this.#files.config, this.#options.clock.nowMs());
   }
 
   /**
-   * Appends a transaction marker and returns its offset. The marker ends the producer's open transaction in this partition, if there is one.
-   * Throws a `KafkaError` INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED or KAFKA_STORAGE_ERROR.
+   * Appends a transaction marker and returns its offset. The marker ends the producer's open transaction in this
+   * partition, if there is one. Throws a `KafkaError` INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED or
+   * KAFKA_STORAGE_ERROR.
    */
   appendMarker({ leaderEpoch, ...marker }: Marker & { readonly leaderEpoch: number }): { offset: number } {
     this.#requireWritable();
@@ -207,7 +211,10 @@ export class PartitionLog {
     return this.#files.reader.offsetOfMaxTimestamp();
   }
 
-  /** Returns the latest leader epoch of this log that is not above `leaderEpoch`, and its end offset. Both are -1 if the epoch is unknown. */
+  /**
+   * Returns the latest leader epoch of this log that is not above `leaderEpoch`, and its end offset. Both are -1 if the
+   * epoch is unknown.
+   */
   endOffsetForEpoch(leaderEpoch: number): { leaderEpoch: number; endOffset: number } {
     return this.#files.epochs.endOffsetFor(leaderEpoch, this.#files.endOffset);
   }
@@ -307,8 +314,8 @@ export class PartitionLog {
   }
 
   /**
-   * Waits for running work and deletes the log's folder. If `aside` is given, the folder is first renamed to that path, so that a crash cannot
-   * leave a half-deleted log under the partition's name.
+   * Waits for running work and deletes the log's folder. If `aside` is given, the folder is first renamed to that path,
+   * so that a crash cannot leave a half-deleted log under the partition's name.
    */
   async remove({ aside }: { readonly aside?: string } = {}): Promise<void> {
     await this.#stop();

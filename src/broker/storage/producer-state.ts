@@ -4,7 +4,10 @@ import { writeInt64 } from '../../kafka/protocol/wire.ts';
 import { crc32c } from '../../runtime/crc32c.ts';
 import type { ActiveProducer, Marker } from './log-types.ts';
 
-/** A recently appended batch of an idempotent producer. It is remembered in order to detect a duplicate if the producer retries. */
+/**
+ * A recently appended batch of an idempotent producer. It is remembered in order to detect a duplicate if the producer
+ * retries.
+ */
 interface SeenBatch {
   readonly firstSequence: number;
   readonly lastSequence: number;
@@ -17,7 +20,10 @@ interface SeenBatch {
 export interface ProducerEntry {
   readonly producerId: number;
   epoch: number;
-  /** The producer's most recent batches in its current epoch, oldest first. They are kept to detect duplicates when the producer retries. */
+  /**
+   * The producer's most recent batches in its current epoch, oldest first. They are kept to detect duplicates when the
+   * producer retries.
+   */
   batches: SeenBatch[];
   lastTimestampMs: number;
   /** When the producer last wrote, by the clock of this machine. */
@@ -37,25 +43,29 @@ export interface CompletedTransaction {
 
 type PlacedMarker = Omit<Marker, 'commit'>;
 
-/** How many batches to remember for each producer. This is Kafka's limit of requests in flight (`max.in.flight.requests.per.connection`). */
+/**
+ * How many batches to remember for each producer. This is Kafka's limit of requests in flight
+ * (`max.in.flight.requests.per.connection`).
+ */
 const batchesMax = 5;
 const sequenceMax = 0x7fff_ffff;
 
 /**
- * The format version of a `.snapshot` file, which stores the producers' state. The file has the version (2 bytes), a CRC of the rest (4 bytes), the number of
- * entries (4 bytes), and then the entries.
+ * The format version of a `.snapshot` file, which stores the producers' state. The file has the version (2 bytes), a
+ * CRC of the rest (4 bytes), the number of entries (4 bytes), and then the entries.
  */
 const snapshotVersion = 1;
 const snapshotHeaderBytes = 10;
 /**
- * The size of one producer's entry in a `.snapshot` file. The fields, with their sizes in bytes, are: producerId (8), epoch (2), lastSequence (4), lastOffset
- * (8), offsetDelta (4), timestamp (8), coordinatorEpoch (4), currentTxnFirstOffset (8).
+ * The size of one producer's entry in a `.snapshot` file. The fields, with their sizes in bytes, are: producerId (8),
+ * epoch (2), lastSequence (4), lastOffset (8), offsetDelta (4), timestamp (8), coordinatorEpoch (4),
+ * currentTxnFirstOffset (8).
  */
 const entryBytes = 46;
 
 /**
- * Tracks the producers of one partition: their last sequence numbers and their open transactions (KIP-98). An unknown producer may start with
- * any sequence number, since its earlier records may have been deleted.
+ * Tracks the producers of one partition: their last sequence numbers and their open transactions (KIP-98). An unknown
+ * producer may start with any sequence number, since its earlier records may have been deleted.
  */
 export class ProducerStates {
   readonly #entries = new Map<number, ProducerEntry>();
@@ -86,9 +96,9 @@ export class ProducerStates {
   }
 
   /**
-   * Checks a batch against its producer's state. Returns the earlier batch if this one is a duplicate, or undefined if it may be appended.
-   * Otherwise throws a `KafkaError` INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_TXN_STATE. `checksSequence` is false for the
-   * broker's own batches, which have no sequence numbers.
+   * Checks a batch against its producer's state. Returns the earlier batch if this one is a duplicate, or undefined if
+   * it may be appended. Otherwise throws a `KafkaError` INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER or
+   * INVALID_TXN_STATE. `checksSequence` is false for the broker's own batches, which have no sequence numbers.
    */
   check(header: BatchHeader, checksSequence: boolean): SeenBatch | undefined {
     const entry = this.#entries.get(header.producerId);
@@ -130,7 +140,10 @@ export class ProducerStates {
     if (header.isTransactional && entry.currentTxnFirstOffset === undefined) this.#begin(entry, header.baseOffset);
   }
 
-  /** Throws a `KafkaError` INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED if the marker's producer or coordinator epoch is outdated. */
+  /**
+   * Throws a `KafkaError` INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED if the marker's producer or
+   * coordinator epoch is outdated.
+   */
   checkMarker({ producerId, producerEpoch, coordinatorEpoch }: PlacedMarker): void {
     const entry = this.#entries.get(producerId);
     if (entry === undefined) return;
@@ -143,7 +156,10 @@ export class ProducerStates {
     }
   }
 
-  /** Updates the producer's state for an appended marker. Returns the transaction that the marker ends, or undefined if none was open. */
+  /**
+   * Updates the producer's state for an appended marker. Returns the transaction that the marker ends, or undefined if
+   * none was open.
+   */
   addMarker(
     marker: PlacedMarker & { readonly timestampMs: number },
     offset: number,
@@ -159,7 +175,10 @@ export class ProducerStates {
     return firstOffset === undefined ? undefined : { producerId: entry.producerId, firstOffset, lastOffset: offset };
   }
 
-  /** Whether this is the producer's last batch. Compaction must keep that batch, because a restart reads the producer's state from it. */
+  /**
+   * Whether this is the producer's last batch. Compaction must keep that batch, because a restart reads the producer's
+   * state from it.
+   */
   isLastOf(header: BatchHeader): boolean {
     const entry = this.#entries.get(header.producerId);
     if (entry === undefined) return false;
@@ -198,7 +217,10 @@ export class ProducerStates {
     return buffer;
   }
 
-  /** Decodes a `.snapshot` file, or returns undefined if it is damaged. `nowMs` becomes the time of each producer's last write. */
+  /**
+   * Decodes a `.snapshot` file, or returns undefined if it is damaged. `nowMs` becomes the time of each producer's last
+   * write.
+   */
   static parse(buffer: Buffer, nowMs: number): ProducerStates | undefined {
     if (buffer.length < snapshotHeaderBytes || buffer.readInt16BE(0) !== snapshotVersion) return undefined;
     const count = buffer.readInt32BE(6);
@@ -287,7 +309,9 @@ function checkSequence(
   );
 }
 
-/** Adds to a sequence number. Sequences wrap around from 2^31 - 1 to 0, and -1 stands for the number before the first. */
+/**
+ * Adds to a sequence number. Sequences wrap around from 2^31 - 1 to 0, and -1 stands for the number before the first.
+ */
 function plusSequence(sequence: number, delta: number): number {
   const sum = sequence + delta;
   if (sum > sequenceMax) return sum - sequenceMax - 1;

@@ -12,7 +12,9 @@ interface Handle {
   isDropped: boolean;
 }
 
-/** A cache of files that are open for reading. It keeps the files in use, and the most recently used ones up to a limit. */
+/**
+ * A cache of files that are open for reading. It keeps the files in use, and the most recently used ones up to a limit.
+ */
 export class ReadHandles {
   readonly #idleMax: number;
   readonly #handles = new Map<ReadableFile, Handle>();
@@ -25,7 +27,10 @@ export class ReadHandles {
     return this.#handles.size;
   }
 
-  /** Returns a descriptor for the file, from the cache if possible. It stays readable until `release`, even if the file is renamed or deleted. */
+  /**
+   * Returns a descriptor for the file, from the cache if possible. It stays readable until `release`, even if the file
+   * is renamed or deleted.
+   */
   acquire(file: ReadableFile): { readonly fd: number; release: () => void } {
     const handle = this.#handles.get(file) ?? { fd: openSync(file.logPath, 'r'), users: 0, isDropped: false };
     handle.users += 1;
@@ -66,7 +71,10 @@ interface WritableFile {
   closeWriting(): void;
 }
 
-/** Limits how many files are open for writing. Above the limit, the least recently written file is closed, and its next write opens it again. */
+/**
+ * Limits how many files are open for writing. Above the limit, the least recently written file is closed, and its next
+ * write opens it again.
+ */
 export class WriteHandles {
   readonly #openMax: number;
   readonly #files = new Set<WritableFile>();

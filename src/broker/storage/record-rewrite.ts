@@ -10,8 +10,15 @@ import {
 function remainsOf({ baseOffset, lastOffset, ...header }: BatchHeader) {
   const { leaderEpoch, producerId, producerEpoch, baseSequence, isTransactional, isControl, isLogAppendTime } = header;
   return {
-    ...{ baseOffset, lastOffsetDelta: lastOffset - baseOffset, leaderEpoch, producerId, producerEpoch, baseSequence },
-    ...{ isTransactional, isControl, isLogAppendTime },
+    baseOffset,
+    lastOffsetDelta: lastOffset - baseOffset,
+    leaderEpoch,
+    producerId,
+    producerEpoch,
+    baseSequence,
+    isTransactional,
+    isControl,
+    isLogAppendTime,
   };
 }
 
@@ -21,8 +28,8 @@ export function emptied(header: BatchHeader): Buffer {
 }
 
 /**
- * Returns the batch, uncompressed, with only the records for which `isKept` returns true. `bytes` has all records, decompressed.
- * `deleteHorizonMs` is when its tombstones or its marker may be removed.
+ * Returns the batch, uncompressed, with only the records for which `isKept` returns true. `bytes` has all records,
+ * decompressed. `deleteHorizonMs` is when its tombstones or its marker may be removed.
  */
 export function rewritten(
   header: BatchHeader,

@@ -53,11 +53,12 @@ export function lostRecords(what: string): FatalError {
 }
 
 /**
- * Opens the files of a log, and repairs them after a crash. Segments that match the manifest are trusted. The other segments may have been
- * incomplete when the process ended, so they are scanned. The log is truncated before the first batch with a wrong length, CRC or offset.
+ * Opens the files of a log, and repairs them after a crash. Segments that match the manifest are trusted. The other
+ * segments may have been incomplete when the process ended, so they are scanned. The log is truncated before the first
+ * batch with a wrong length, CRC or offset.
  *
- * Rejects with a `FatalError` if truncating would lose records that the manifest lists, since those had reached the disk. With
- * `acceptsDataLoss`, it instead reads all listed segments first and drops their damaged batches.
+ * Rejects with a `FatalError` if truncating would lose records that the manifest lists, since those had reached the
+ * disk. With `acceptsDataLoss`, it instead reads all listed segments first and drops their damaged batches.
  */
 export async function recover(options: RecoveryOptions): Promise<RecoveredLog> {
   return new Recovery(options).run();
@@ -89,7 +90,8 @@ class Recovery {
     await this.#scan(bases, manifest);
     const last = this.#segments.at(-1);
     const logStartOffset = Math.max(manifest?.logStartOffset ?? 0, this.#segments[0]?.baseOffset ?? 0);
-    // If recovery has left the log ending before its start offset, begin an empty log at the start offset. Otherwise deleted records would come back.
+    // If recovery has left the log ending before its start offset, begin an empty log at the start offset. Otherwise
+    // deleted records would come back.
     if (last === undefined || last.nextOffset < logStartOffset) await this.#startOver(logStartOffset);
     else await last.loadIndex();
     if (this.#options.acceptsDataLoss) await this.#closeLastGap();
@@ -115,7 +117,10 @@ class Recovery {
     }
   }
 
-  /** Deletes index files whose segment is gone. Also deletes producer snapshots for offsets past the log's end, which new appends would make wrong. */
+  /**
+   * Deletes index files whose segment is gone. Also deletes producer snapshots for offsets past the log's end, which
+   * new appends would make wrong.
+   */
   async #removeOrphans(): Promise<void> {
     const { folder } = this.#options;
     const bases = new Set(this.#segments.map(({ baseOffset }) => baseOffset));
@@ -141,8 +146,8 @@ class Recovery {
   }
 
   /**
-   * Replaces a lost first segment with an empty file, so that the log keeps its start offset. If that offset rose, nodes would take the lost records for
-   * deleted and drop them from memory, although no other copy of them is left.
+   * Replaces a lost first segment with an empty file, so that the log keeps its start offset. If that offset rose,
+   * nodes would take the lost records for deleted and drop them from memory, although no other copy of them is left.
    */
   async #keepStart(manifest: Manifest | undefined): Promise<void> {
     const first = manifest?.segments.find(({ nextOffset }) => nextOffset > manifest.logStartOffset);
@@ -169,8 +174,8 @@ class Recovery {
   }
 
   /**
-   * If a repair has dropped the log's last batch, writes an empty batch at the last offset. Readers advance only by reading batches, so they would
-   * otherwise never reach the end offset.
+   * If a repair has dropped the log's last batch, writes an empty batch at the last offset. Readers advance only by
+   * reading batches, so they would otherwise never reach the end offset.
    */
   async #closeLastGap(): Promise<void> {
     const endOffset = this.#segments.at(-1)!.nextOffset;
@@ -209,9 +214,9 @@ class Recovery {
   }
 
   /**
-   * Restores the producers' state from the latest usable `.snapshot` file. `trusted` has the leading segments that match the manifest, and so are known to be
-   * complete on the disk. Those before the file's offset are accepted without a scan. Later segments must be scanned, because their batches change the
-   * producers' state.
+   * Restores the producers' state from the latest usable `.snapshot` file. `trusted` has the leading segments that
+   * match the manifest, and so are known to be complete on the disk. Those before the file's offset are accepted
+   * without a scan. Later segments must be scanned, because their batches change the producers' state.
    */
   async #takeState(
     trusted: readonly Segment[],
@@ -228,8 +233,8 @@ class Recovery {
       if (producers === undefined) continue;
       this.#producers = producers;
       this.#epochs = epochs;
-      // Recovery is going to scan all batches from `endOffset` on, and will find the leader epochs of those batches again. So drop the saved epochs that start
-      // there or later.
+      // Recovery is going to scan all batches from `endOffset` on, and will find the leader epochs of those batches
+      // again. So drop the saved epochs that start there or later.
       this.#epochs.cutFrom(Math.max(endOffset, manifest?.logStartOffset ?? 0));
       this.#segments.push(...trusted.slice(0, count));
       return;

@@ -7,7 +7,10 @@ export interface RetentionLimits {
   readonly nowMs: number;
 }
 
-/** Returns the time from which a segment's age counts: its largest record timestamp, or else the time of its last append. */
+/**
+ * Returns the time from which a segment's age counts: its largest record timestamp, or else the time of its last
+ * append.
+ */
 export function lateness({
   maxTimestampMs,
   lastAppendMs,
@@ -15,7 +18,10 @@ export function lateness({
   return maxTimestampMs >= 0 ? maxTimestampMs : lastAppendMs;
 }
 
-/** Returns how many of the oldest segments may be deleted, because they exceed the retention or lie before the start of the log. */
+/**
+ * Returns how many of the oldest segments may be deleted, because they exceed the retention or lie before the start of
+ * the log.
+ */
 export function expiredCount(
   segments: readonly SegmentFacts[],
   { config, logStartOffset, nowMs }: RetentionLimits,

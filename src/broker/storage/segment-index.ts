@@ -5,9 +5,9 @@ const timeEntryBytes = 12;
 const firstRoomBytes = 256;
 
 /**
- * The two sparse indexes of a segment, in Kafka's format: `.index` (relative offset 4 | position 4) and `.timeindex` (timestamp 8 |
- * relative offset 4). Each entry has the last offset of a batch. A time entry has the largest timestamp so far, and points to the batch
- * with that timestamp.
+ * The two sparse indexes of a segment, in Kafka's format: `.index` (relative offset 4 | position 4) and `.timeindex`
+ * (timestamp 8 | relative offset 4). Each entry has the last offset of a batch. A time entry has the largest timestamp
+ * so far, and points to the batch with that timestamp.
  */
 export class SegmentIndex {
   readonly #baseOffset: number;
@@ -49,7 +49,10 @@ export class SegmentIndex {
     this.#timesLength = at + timeEntryBytes;
   }
 
-  /** Returns the file position from which to scan for `offset`. It is the start of the batch with that offset, or of an earlier batch. */
+  /**
+   * Returns the file position from which to scan for `offset`. It is the start of the batch with that offset, or of an
+   * earlier batch.
+   */
   positionBefore(offset: number): number {
     const relative = offset - this.#baseOffset;
     const found = lastIndexWhere(
@@ -59,7 +62,10 @@ export class SegmentIndex {
     return found < 0 ? 0 : this.#offsets.readInt32BE(found * offsetEntryBytes + 4);
   }
 
-  /** Returns the offset from which to scan for the first record at or after `timestampMs`. All records before that offset are older. */
+  /**
+   * Returns the offset from which to scan for the first record at or after `timestampMs`. All records before that
+   * offset are older.
+   */
   offsetBefore(timestampMs: number): number {
     const found = lastIndexWhere(
       this.#timesLength / timeEntryBytes,
@@ -80,7 +86,10 @@ function withRoom(buffer: Buffer, length: number, bytes: number): Buffer {
   return larger;
 }
 
-/** Returns the last of `count` indexes for which `holds` is true, or -1. Once `holds` is false for an index, it must be false for all later ones. */
+/**
+ * Returns the last of `count` indexes for which `holds` is true, or -1. Once `holds` is false for an index, it must be
+ * false for all later ones.
+ */
 function lastIndexWhere(count: number, holds: (index: number) => boolean): number {
   let low = 0;
   let high = count;

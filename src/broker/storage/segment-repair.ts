@@ -17,7 +17,9 @@ interface SoundBatch {
   readonly nextOffset: number;
 }
 
-/** Whether the first `facts.bytes` bytes of the file are undamaged batches, in order, that end at `facts.nextOffset`. */
+/**
+ * Whether the first `facts.bytes` bytes of the file are undamaged batches, in order, that end at `facts.nextOffset`.
+ */
 export async function isSound(path: string, facts: SegmentFacts): Promise<boolean> {
   const handle = await open(path, 'r');
   try {
@@ -35,8 +37,8 @@ export async function isSound(path: string, facts: SegmentFacts): Promise<boolea
 }
 
 /**
- * Replaces the file with its undamaged batches, and returns how many bytes it dropped. To readers, the missing offsets look like a gap
- * that compaction left.
+ * Replaces the file with its undamaged batches, and returns how many bytes it dropped. To readers, the missing offsets
+ * look like a gap that compaction left.
  */
 export async function dropDamagedBatches(path: string, facts: SegmentFacts): Promise<number> {
   const bytes = await readFile(path);
@@ -62,8 +64,8 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
     }
     const end = at + announcedBytes(bytes, at)!;
     const batch = { at, end, baseOffset: baseOffsetAt(bytes, at), nextOffset: lastOffset + 1 };
-    // Drop a batch whose offsets go past the segment's end offset in the manifest, because they are damaged. A batch that was appended after the manifest
-    // was written is exempt.
+    // Drop a batch whose offsets go past the segment's end offset in the manifest, because they are damaged. A batch
+    // that was appended after the manifest was written is exempt.
     if (at >= facts.bytes || batch.nextOffset <= facts.nextOffset) keepInOrder(kept, batch, facts.baseOffset);
     at = end;
   }
@@ -71,23 +73,26 @@ function soundBatches(bytes: Buffer, facts: SegmentFacts): SoundBatch[] {
 }
 
 /**
- * Adds `batch` to `kept`, and keeps the offsets in that list ascending. If `batch` overlaps the previous batch, one of the two has a damaged base offset, which
- * the CRC does not cover.
+ * Adds `batch` to `kept`, and keeps the offsets in that list ascending. If `batch` overlaps the previous batch, one of
+ * the two has a damaged base offset, which the CRC does not cover.
  *
- * A gap in the offsets before the previous batch suggests that damage has raised its offset. In that case, `batch` replaces the previous batch, provided that
- * `batch` overlaps no earlier one. Otherwise `batch` is dropped.
+ * A gap in the offsets before the previous batch suggests that damage has raised its offset. In that case, `batch`
+ * replaces the previous batch, provided that `batch` overlaps no earlier one. Otherwise `batch` is dropped.
  */
 function keepInOrder(kept: SoundBatch[], batch: SoundBatch, firstOffset: number): void {
   const last = kept.at(-1);
   const beforeLast = kept.at(-2)?.nextOffset ?? firstOffset;
-  if (batch.baseOffset >= (last?.nextOffset ?? firstOffset)) kept.push(batch);
-  else if (last !== undefined && last.baseOffset > beforeLast && batch.baseOffset >= beforeLast)
+  if (batch.baseOffset >= (last?.nextOffset ?? firstOffset)) {
+    kept.push(batch);
+  } else if (last !== undefined && last.baseOffset > beforeLast && batch.baseOffset >= beforeLast) {
     kept.splice(-1, 1, batch);
+  }
 }
 
 /**
- * Returns the position of the first valid batch after a damaged one, or the end of the file. The damaged batch's length field may be wrong,
- * and its values may look like batches, so neither the length nor the first match can be trusted alone.
+ * Returns the position of the first valid batch after a damaged one, or the end of the file. The damaged batch's length
+ * field may be wrong, and its values may look like batches, so neither the length nor the first match can be trusted
+ * alone.
  */
 function nextBatchAt(bytes: Buffer, damagedAt: number): number {
   const announcedEnd = damagedAt + (announcedBytes(bytes, damagedAt) ?? 0);

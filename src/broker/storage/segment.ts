@@ -82,7 +82,10 @@ export class Segment implements SegmentFacts {
   #isGone = false;
   #suffix: string;
 
-  /** Creates an empty segment in memory. `suffix` is appended to the file's name after `.log`, and marks the output of a compaction. */
+  /**
+   * Creates an empty segment in memory. `suffix` is appended to the file's name after `.log`, and marks the output of a
+   * compaction.
+   */
   constructor(folder: string, baseOffset: number, indexIntervalBytes: () => number, suffix = '') {
     this.#folder = folder;
     this.baseOffset = baseOffset;
@@ -94,8 +97,8 @@ export class Segment implements SegmentFacts {
   }
 
   /**
-   * Creates a segment from the facts in the manifest, without a scan. Returns undefined if its transaction index is damaged, since only a scan
-   * can rebuild that.
+   * Creates a segment from the facts in the manifest, without a scan. Returns undefined if its transaction index is
+   * damaged, since only a scan can rebuild that.
    */
   static trusted(
     folder: string,
@@ -155,7 +158,10 @@ export class Segment implements SegmentFacts {
     writeHandles.use(this);
   }
 
-  /** Writes a batch to the file at the segment's end. Afterwards, call `note` to make the batch part of the segment, or `undo` if this throws. */
+  /**
+   * Writes a batch to the file at the segment's end. Afterwards, call `note` to make the batch part of the segment, or
+   * `undo` if this throws.
+   */
   write(batch: Buffer): void {
     const fd = this.#openWriting();
     let written = 0;
@@ -169,7 +175,10 @@ export class Segment implements SegmentFacts {
     if (this.#writeFd !== undefined) ftruncateSync(this.#writeFd, this.bytes);
   }
 
-  /** Registers a batch that is in the file as the segment's next one: updates the size, offsets, times and index. The index must be in memory. */
+  /**
+   * Registers a batch that is in the file as the segment's next one: updates the size, offsets, times and index. The
+   * index must be in memory.
+   */
   note(header: BatchHeader, nowMs: number): void {
     const index = this.#index!;
     const position = this.bytes;
@@ -196,7 +205,10 @@ export class Segment implements SegmentFacts {
     this.#checksums = undefined;
   }
 
-  /** Sets the times of the first and last append. Compaction uses this to carry over the times of the segments that it replaces. */
+  /**
+   * Sets the times of the first and last append. Compaction uses this to carry over the times of the segments that it
+   * replaces.
+   */
   noteTimes(firstAppendMs: number, lastAppendMs: number): void {
     this.firstAppendMs = firstAppendMs;
     this.lastAppendMs = lastAppendMs;
@@ -257,7 +269,10 @@ export class Segment implements SegmentFacts {
     else this.#closeWriting();
   }
 
-  /** Cuts off any bytes in the file after the segment's last valid batch, which is the last one that was passed to `note`. */
+  /**
+   * Cuts off any bytes in the file after the segment's last valid batch, which is the last one that was passed to
+   * `note`.
+   */
   truncateToNoted(): void {
     ftruncateSync(this.#openWriting(), this.bytes);
   }
@@ -267,7 +282,10 @@ export class Segment implements SegmentFacts {
     this.#suffix = suffix;
   }
 
-  /** Prepares the segment for deletion: renames its file and removes its indexes. Running reads can finish. Returns the paths to delete. */
+  /**
+   * Prepares the segment for deletion: renames its file and removes its indexes. Running reads can finish. Returns the
+   * paths to delete.
+   */
   retire(): string[] {
     this.rename(deletedSuffix);
     for (const suffix of indexSuffixes) rmSync(this.#path(suffix), { force: true });
@@ -335,7 +353,13 @@ function factsOf(segment: SegmentFacts): SegmentFacts {
   const { baseOffset, bytes, nextOffset, maxTimestampMs, maxTimestampOffset } = segment;
   const { firstTimestampMs, firstAppendMs, lastAppendMs } = segment;
   return {
-    ...{ baseOffset, bytes, nextOffset, maxTimestampMs, maxTimestampOffset },
-    ...{ firstTimestampMs, firstAppendMs, lastAppendMs },
+    baseOffset,
+    bytes,
+    nextOffset,
+    maxTimestampMs,
+    maxTimestampOffset,
+    firstTimestampMs,
+    firstAppendMs,
+    lastAppendMs,
   };
 }

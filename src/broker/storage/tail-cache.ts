@@ -34,7 +34,10 @@ export class TailMemory {
     this.#tails.set(tail, bytes);
   }
 
-  /** Records the size of a cache. If the total exceeds the limit, clears the least recently read caches, which may include this one. */
+  /**
+   * Records the size of a cache. If the total exceeds the limit, clears the least recently read caches, which may
+   * include this one.
+   */
   hold(tail: TailCache, bytes: number): void {
     this.#bytes += bytes - (this.#tails.get(tail) ?? 0);
     this.#tails.set(tail, bytes);
@@ -54,8 +57,8 @@ export class TailMemory {
 export const tailMemory = new TailMemory(32 * 1024 * 1024);
 
 /**
- * Caches the last batches of a log, about a megabyte, while a client reads at the end of the log. The buffers that `read` returns never change,
- * because a chunk is filled only once and never reused.
+ * Caches the last batches of a log, about a megabyte, while a client reads at the end of the log. The buffers that
+ * `read` returns never change, because a chunk is filled only once and never reused.
  */
 export class TailCache {
   readonly #memory: TailMemory;
@@ -91,8 +94,8 @@ export class TailCache {
   }
 
   /**
-   * Returns whole batches from `offset` up to, but not including, `endOffset`, limited by `maxBytes`. With `minOneBatch`, the first batch
-   * may be larger. Returns undefined if the cache does not have all of these batches.
+   * Returns whole batches from `offset` up to, but not including, `endOffset`, limited by `maxBytes`. With
+   * `minOneBatch`, the first batch may be larger. Returns undefined if the cache does not have all of these batches.
    */
   read(
     offset: number,

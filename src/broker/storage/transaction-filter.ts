@@ -10,18 +10,22 @@ export interface MarkerFate {
   /** Whether the transaction has no records left, so that its marker may be removed after a while. */
   readonly canGo: boolean;
   /**
-   * The transaction that this transaction marker aborts. It is undefined for a commit marker, and if compaction has met no batch of the transaction. If it is
-   * set, compaction must list the transaction in the aborted-transaction index of the segment that it writes.
+   * The transaction that this transaction marker aborts. It is undefined for a commit marker, and if compaction has met
+   * no batch of the transaction. If it is set, compaction must list the transaction in the aborted-transaction index of
+   * the segment that it writes.
    */
   readonly aborted: AbortedTransaction | undefined;
 }
 
 /**
- * Tells compaction which batches belong to aborted transactions, and which markers are no longer needed. The caller must pass all batches to the
- * filter, in the order of the log.
+ * Tells compaction which batches belong to aborted transactions, and which markers are no longer needed. The caller
+ * must pass all batches to the filter, in the order of the log.
  */
 export class TransactionFilter {
-  /** The aborted transactions whose first batch the filter has not reached yet. They are sorted by descending first offset, so the next one is last. */
+  /**
+   * The aborted transactions whose first batch the filter has not reached yet. They are sorted by descending first
+   * offset, so the next one is last.
+   */
   readonly #coming: AbortedTransaction[];
   readonly #openAborted = new Map<number, OpenAborted>();
   readonly #committing = new Set<number>();

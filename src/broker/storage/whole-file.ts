@@ -4,7 +4,10 @@ import { moveSync } from '../../runtime/files.ts';
 
 const unfinishedSuffix = '.tmp';
 
-/** Replaces a file atomically, so that a killed process leaves the old or the new content. With `isSynced`, the content is forced to the disk first. */
+/**
+ * Replaces a file atomically, so that a killed process leaves the old or the new content. With `isSynced`, the content
+ * is forced to the disk first.
+ */
 export function replaceFile(path: string, content: Buffer | string, { isSynced = false } = {}): void {
   const fd = openSync(`${path}${unfinishedSuffix}`, 'w');
   try {

@@ -13,7 +13,10 @@ export interface MaintenanceOptions {
   readonly logger: Logger;
 }
 
-/** Periodically deletes old segments, compacts logs and frees disk space. Retention and compaction each work on one log at a time. */
+/**
+ * Periodically deletes old segments, compacts logs and frees disk space. Retention and compaction each work on one log
+ * at a time.
+ */
 export class Maintenance {
   readonly #options: MaintenanceOptions;
   readonly #stopped = new AbortController();

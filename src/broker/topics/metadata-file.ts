@@ -12,8 +12,8 @@ export interface Metadata {
   /** The cluster id: 22 characters of base64url, as in Kafka. */
   readonly clusterId: string;
   /**
-   * The number of times that a broker has started with these files. This number is the leader epoch of every partition until the next start
-   * (KIP-101). A new epoch lets clients notice if a restart has lost unflushed records.
+   * The number of times that a broker has started with these files. This number is the leader epoch of every partition
+   * until the next start (KIP-101). A new epoch lets clients notice if a restart has lost unflushed records.
    */
   readonly epoch: number;
   /** The first producer id that is not reserved. Lower ids may be in use. */
@@ -31,7 +31,10 @@ export interface TopicMetadata {
   readonly configs: Readonly<Record<string, string>>;
 }
 
-/** The version of the file format. It was raised to 2 for quotas, so that an older broker refuses a file with quotas instead of silently dropping them. */
+/**
+ * The version of the file format. It was raised to 2 for quotas, so that an older broker refuses a file with quotas
+ * instead of silently dropping them.
+ */
 const format = 2;
 const formatWithoutQuotas = 1;
 const fileName = 'metadata.json';
@@ -44,7 +47,10 @@ export function newMetadata(): Metadata {
 
 export const newTopicId = (): string => randomUUID();
 
-/** Reads the folder's metadata file. Returns undefined if the file does not exist. Throws a `FatalError` if it is unreadable or damaged. */
+/**
+ * Reads the folder's metadata file. Returns undefined if the file does not exist. Throws a `FatalError` if it is
+ * unreadable or damaged.
+ */
 export async function readMetadata(folder: string): Promise<Metadata | undefined> {
   const path = join(folder, fileName);
   let text: string;
@@ -64,7 +70,9 @@ export async function readMetadata(folder: string): Promise<Metadata | undefined
   }
 }
 
-/** Replaces the metadata file atomically and forces it to the disk. A crash leaves either the old file or the new one. */
+/**
+ * Replaces the metadata file atomically and forces it to the disk. A crash leaves either the old file or the new one.
+ */
 export async function writeMetadata(folder: string, metadata: Metadata): Promise<void> {
   const path = join(folder, fileName);
   const next = `${path}.new`;

@@ -6,14 +6,17 @@ import { replaceFile } from '../storage/whole-file.ts';
 
 const topicIdFile = 'partition.metadata';
 const deletedPattern = /^.+-\d+\.[\da-f]{32}-delete$/;
-/** The most characters of a topic's name in the name of a folder that is moved aside. File systems allow 255 bytes, including the suffix. */
+/**
+ * The most characters of a topic's name in the name of a folder that is moved aside. File systems allow 255 bytes,
+ * including the suffix.
+ */
 const topicCharactersMax = 200;
 
 export const partitionFolder = (topic: string, partition: number): string => `${topic}-${partition}`;
 
 /**
- * Returns a unique name for a partition's folder that is moved out of the way, because its topic is deleted or it belongs to another topic.
- * Kafka also uses the suffix `-delete`.
+ * Returns a unique name for a partition's folder that is moved out of the way, because its topic is deleted or it
+ * belongs to another topic. Kafka also uses the suffix `-delete`.
  */
 export function asideFolder(topic: string, partition: number, why: 'delete' | 'stray'): string {
   const unique = randomBytes(16).toString('hex');
@@ -32,7 +35,10 @@ export function writeTopicId(folder: string, id: string): void {
   replaceFile(join(folder, topicIdFile), text, { isSynced: true });
 }
 
-/** Reads the topic id in a partition's folder. Returns `unreadable` if the id is missing or invalid, and undefined if the folder does not exist. */
+/**
+ * Reads the topic id in a partition's folder. Returns `unreadable` if the id is missing or invalid, and undefined if
+ * the folder does not exist.
+ */
 export async function topicIdIn(folder: string): Promise<string | 'unreadable' | undefined> {
   try {
     const text = await readFile(join(folder, topicIdFile), 'utf8');
@@ -50,7 +56,10 @@ export async function topicIdIn(folder: string): Promise<string | 'unreadable' |
   }
 }
 
-/** Finishes topic deletions that a crash interrupted. Removes the folders of these topic ids, and all folders already renamed for deletion. */
+/**
+ * Finishes topic deletions that a crash interrupted. Removes the folders of these topic ids, and all folders already
+ * renamed for deletion.
+ */
 export async function removeDeletedFolders(folder: string, deletedIds: readonly string[]): Promise<void> {
   if (deletedIds.length > 0) {
     for (const name of await partitionFolders(folder)) {

@@ -16,7 +16,10 @@ interface TopicConfig {
 const number =
   (kind: 'int' | 'long' | 'double') =>
   (preset: string, least: number, brokerName: string, about: string): TopicConfig => ({
-    ...{ kind, default: preset, brokerName, about },
+    kind,
+    default: preset,
+    brokerName,
+    about,
     complain: (value) => {
       const isNumber = kind === 'double' ? /^\d+(\.\d+)?$/.test(value) : /^-?\d{1,19}$/.test(value);
       if (!isNumber) return `a number (${kind})`;
@@ -35,7 +38,10 @@ const oneOf = (
   brokerName: string | undefined,
   about: string,
 ): TopicConfig => ({
-  ...{ kind, default: preset, brokerName, about },
+  kind,
+  default: preset,
+  brokerName,
+  about,
   complain: (value) => {
     const parts = kind === 'list' ? value.split(',').map((part) => part.trim()) : [value];
     return parts.every((part) => choices.includes(part)) ? undefined : `one of ${choices.join(', ')}`;
@@ -46,7 +52,10 @@ const flag = (brokerName: string | undefined, about: string): TopicConfig =>
   oneOf('boolean', 'false', ['true', 'false'], brokerName, about);
 
 const throttled: TopicConfig = {
-  ...{ kind: 'list', default: '', brokerName: undefined, about: 'Ignored: there is no replication.' },
+  kind: 'list',
+  default: '',
+  brokerName: undefined,
+  about: 'Ignored: there is no replication.',
   complain: (value) => (/^(\*|(\d+:\d+(,\d+:\d+)*)?)$/.test(value) ? undefined : '* or a list of PARTITION:BROKER'),
 };
 
@@ -156,7 +165,9 @@ export function logConfigOf(overrides: TopicOverrides): LogConfig {
   };
 }
 
-/** Checks and returns the settings in a request, in which null means the default. Throws a `KafkaError` INVALID_CONFIG. */
+/**
+ * Checks and returns the settings in a request, in which null means the default. Throws a `KafkaError` INVALID_CONFIG.
+ */
 export function overridesOf(configs: ReadonlyArray<{ name: string; value: string | null }>): TopicOverrides {
   const overrides: Partial<Record<TopicConfigName, string>> = {};
   for (const { name, value } of configs) {

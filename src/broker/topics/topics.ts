@@ -66,8 +66,9 @@ const internalOverrides: TopicOverrides = { 'cleanup.policy': 'compact', 'segmen
 const openingMax = 16;
 
 /**
- * Manages the topics and the logs of their partitions. A topic exists if the metadata file lists it. Creating a topic writes that file last, and
- * deleting a topic writes it first, so a crash never leaves an incomplete topic. Changes are queued and run one at a time.
+ * Manages the topics and the logs of their partitions. A topic exists if the metadata file lists it. Creating a topic
+ * writes that file last, and deleting a topic writes it first, so a crash never leaves an incomplete topic. Changes are
+ * queued and run one at a time.
  */
 export class Topics {
   readonly #options: TopicsOptions;
@@ -188,8 +189,8 @@ export class Topics {
   }
 
   /**
-   * Deletes a topic. Rejects with a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION or KAFKA_STORAGE_ERROR. The id is needed because a new topic
-   * may have the same name by now.
+   * Deletes a topic. Rejects with a `KafkaError` UNKNOWN_TOPIC_OR_PARTITION or KAFKA_STORAGE_ERROR. The id is needed
+   * because a new topic may have the same name by now.
    */
   remove({ name, id }: { readonly name: string; readonly id: string }): Promise<void> {
     const { folder, logger } = this.#options;
@@ -212,8 +213,8 @@ export class Topics {
           );
         });
       }
-      // The topic's files are gone, so take its id off the list of unfinished deletions. The list is saved only with the next change of the metadata. If
-      // the broker restarts before that, it just finds no files left to delete.
+      // The topic's files are gone, so take its id off the list of unfinished deletions. The list is saved only with
+      // the next change of the metadata. If the broker restarts before that, it just finds no files left to delete.
       if (isGone) {
         const deletedIds = this.#metadata.deletedIds.filter((each) => each !== id);
         this.#metadata = { ...this.#metadata, deletedIds };
@@ -275,7 +276,10 @@ export class Topics {
     return this.#inTurn(async () => this.#write({ ...this.#metadata, quotas: change(this.#metadata.quotas) }));
   }
 
-  /** Waits for running changes to topics, then closes all logs. Later changes are refused; they can come from requests that are still running at shutdown. */
+  /**
+   * Waits for running changes to topics, then closes all logs. Later changes are refused; they can come from requests
+   * that are still running at shutdown.
+   */
   close(): Promise<void> {
     this.#closed ??= this.#inTurn(async () => {
       for (const { name, logs } of this.#byName.values()) {
@@ -292,8 +296,9 @@ export class Topics {
   }
 
   #inTurn<T>(change: () => Promise<T>): Promise<T> {
-    if (this.#closed !== undefined)
+    if (this.#closed !== undefined) {
       return Promise.reject(new KafkaError('KAFKA_STORAGE_ERROR', 'The broker has stopped.'));
+    }
     const done = this.#changes.then(change);
     this.#changes = done.catch(() => {});
     return done;
@@ -380,9 +385,9 @@ export class Topics {
     const folder = this.#folderOf(name, partition);
     const { flush, acceptsDataLoss = false, clock, logger } = this.#options;
     const owner = await topicIdIn(folder);
-    // `owner` is the topic id that is stored in the partition's folder. If that id belongs to another topic that still exists, a new partition must not take
-    // the folder. Any other foreign folder is left over from an interrupted creation or deletion, and is moved aside. If the id is unreadable, an existing
-    // partition keeps the folder.
+    // `owner` is the topic id that is stored in the partition's folder. If that id belongs to another topic that still
+    // exists, a new partition must not take the folder. Any other foreign folder is left over from an interrupted
+    // creation or deletion, and is moved aside. If the id is unreadable, an existing partition keeps the folder.
     const known = owner === undefined || owner === id ? undefined : this.#byId.get(owner);
     if (which === 'new' && known !== undefined) throw sameFolder(known);
     const isOfAnother = owner !== undefined && (which === 'new' || (owner !== id && owner !== 'unreadable'));

@@ -14,9 +14,9 @@ import { listPartitions, type TransactionState } from './transaction-state.ts';
 /** The partitions that transactions write to. */
 export interface TransactionTargets {
   /**
-   * Appends a marker to a partition. Resolves when the marker is as durable as the flush policy demands, or immediately if the partition no longer
-   * exists. Rejects with a `KafkaError` INVALID_PRODUCER_EPOCH if the partition knows a later epoch of the producer. After any other error, the
-   * caller must retry.
+   * Appends a marker to a partition. Resolves when the marker is as durable as the flush policy demands, or immediately
+   * if the partition no longer exists. Rejects with a `KafkaError` INVALID_PRODUCER_EPOCH if the partition knows a
+   * later epoch of the producer. After any other error, the caller must retry.
    */
   writeMarker(topic: string, partition: number, marker: Marker): Promise<void>;
   hasPartition(topic: string, partition: number): boolean;
@@ -33,7 +33,9 @@ export interface TransactionCoordinatorOptions {
 
 /** The longest transaction timeout that a producer may ask for, like Kafka's `transaction.max.timeout.ms`. */
 export const transactionTimeoutMaxMs = 15 * 60_000;
-/** A transactional id is forgotten when it has been unused for this long, like Kafka's `transactional.id.expiration.ms`. */
+/**
+ * A transactional id is forgotten when it has been unused for this long, like Kafka's `transactional.id.expiration.ms`.
+ */
 export const transactionalIdExpirationMs = 7 * 24 * 3_600_000;
 /** How often the coordinator looks for transactions that have timed out. Kafka checks every ten seconds. */
 const checkIntervalMs = 1_000;
@@ -45,8 +47,9 @@ const retryCapMs = 10_000;
 export const coordinatorEpoch = 0;
 
 /**
- * Manages the transactions of all transactional ids: stores their states in `__transaction_state`, writes their markers, and checks their timeouts. While a
- * change of an id is being stored, other changes of that id are refused, so that changes never overlap.
+ * Manages the transactions of all transactional ids: stores their states in `__transaction_state`, writes their
+ * markers, and checks their timeouts. While a change of an id is being stored, other changes of that id are refused, so
+ * that changes never overlap.
  */
 export class TransactionCoordinator implements Service {
   readonly name = 'transactions';
@@ -70,7 +73,10 @@ export class TransactionCoordinator implements Service {
     this.#scheduleCheck();
   }
 
-  /** Stops the coordinator, which then refuses all requests. Markers that are still missing are written at the next start. */
+  /**
+   * Stops the coordinator, which then refuses all requests. Markers that are still missing are written at the next
+   * start.
+   */
   async stop(): Promise<void> {
     this.#stopped.abort();
     this.#cancelCheck();
@@ -81,14 +87,16 @@ export class TransactionCoordinator implements Service {
     return this.#options.targets.hasPartition(topic, partition);
   }
 
-  /** Returns a new id for a producer without a transactional id. Rejects with a `KafkaError` if none can be reserved. */
+  /**
+   * Returns a new id for a producer without a transactional id. Rejects with a `KafkaError` if none can be reserved.
+   */
   newProducerId(): Promise<number> {
     return this.#options.producerIds.next();
   }
 
   /**
-   * Handles InitProducerId. `expected` is the identity that the producer claims (KIP-360). Rejects with a `KafkaError` if no producer id
-   * can be reserved.
+   * Handles InitProducerId. `expected` is the identity that the producer claims (KIP-360). Rejects with a `KafkaError`
+   * if no producer id can be reserved.
    */
   async initProducerId(id: string, timeoutMs: number, expected: ProducerIdentity | undefined): Promise<Reply> {
     this.#assertActive();
@@ -112,34 +120,43 @@ export class TransactionCoordinator implements Service {
     return this.#decide(id, (transaction, nowMs) => transaction.addPartitions(producer, partitions, nowMs));
   }
 
-  /** Adds the partition of committed offsets to the transaction. All groups share that partition, so no group id is needed. */
+  /**
+   * Adds the partition of committed offsets to the transaction. All groups share that partition, so no group id is
+   * needed.
+   */
   async addOffsets(id: string, producer: ProducerIdentity): Promise<KafkaErrorName> {
     return this.addPartitions(id, producer, [offsetsPartition]);
   }
 
   /**
-   * Commits or aborts a transaction. Resolves when the decision is in the log and each marker has been attempted once. Kafka replies before it
-   * writes the markers. This broker waits for them, so that the client's next transaction does not get CONCURRENT_TRANSACTIONS.
+   * Commits or aborts a transaction. Resolves when the decision is in the log and each marker has been attempted once.
+   * Kafka replies before it writes the markers. This broker waits for them, so that the client's next transaction does
+   * not get CONCURRENT_TRANSACTIONS.
    */
   async end(id: string, producer: ProducerIdentity, commit: boolean): Promise<KafkaErrorName> {
     return this.#decide(id, (transaction, nowMs) => transaction.end(producer, commit, nowMs));
   }
 
   /**
-   * Returns NONE if the producer may write to the partition, or else the error code for Produce and TxnOffsetCommit (KIP-890). Call this in the
-   * same turn as the append, so that no marker can end the transaction in between. `knowsAbortable` says whether the client understands
-   * TRANSACTION_ABORTABLE, which it does from Produce version 11 and TxnOffsetCommit version 4 on (KIP-1050).
+   * Returns NONE if the producer may write to the partition, or else the error code for Produce and TxnOffsetCommit
+   * (KIP-890). Call this in the same turn as the append, so that no marker can end the transaction in between.
+   * `knowsAbortable` says whether the client understands TRANSACTION_ABORTABLE, which it does from Produce version 11
+   * and TxnOffsetCommit version 4 on (KIP-1050).
    */
   verify(id: string, producer: ProducerIdentity, target: TopicPartition, knowsAbortable: boolean): KafkaErrorName {
     this.#assertActive();
     const error = this.#transactions.get(id)?.verify(producer, target) ?? 'INVALID_PRODUCER_ID_MAPPING';
-    // Clients expect different error codes from Produce and TxnOffsetCommit than from requests to the transaction coordinator.
+    // Clients expect different error codes from Produce and TxnOffsetCommit than from requests to the transaction
+    // coordinator.
     if (error === 'PRODUCER_FENCED') return 'INVALID_PRODUCER_EPOCH';
     if (error === 'CONCURRENT_TRANSACTIONS') return 'NOT_ENOUGH_REPLICAS';
     return error === 'TRANSACTION_ABORTABLE' && !knowsAbortable ? 'INVALID_TXN_STATE' : error;
   }
 
-  /** Returns the state of a transactional id, or undefined if the id is unknown. Throws a `KafkaError` unless the coordinator is running. */
+  /**
+   * Returns the state of a transactional id, or undefined if the id is unknown. Throws a `KafkaError` unless the
+   * coordinator is running.
+   */
   describe(id: string): TransactionState | undefined {
     this.#assertActive();
     return this.#transactions.get(id)?.state;
@@ -176,7 +193,10 @@ export class TransactionCoordinator implements Service {
     }
   }
 
-  /** Creates the state of a new transactional id. Without `producerId`, it returns undefined, and the caller must allocate a producer id and call again. */
+  /**
+   * Creates the state of a new transactional id. Without `producerId`, it returns undefined, and the caller must
+   * allocate a producer id and call again.
+   */
   #begin(id: string, producerId: number | undefined, timeoutMs: number): Transaction | undefined {
     if (producerId === undefined) return undefined;
     const transaction = Transaction.create(producerId, timeoutMs, this.#options.clock.nowMs());
@@ -205,7 +225,10 @@ export class TransactionCoordinator implements Service {
     return reply;
   }
 
-  /** Appends the transaction's new state to `__transaction_state`, and returns the reply for the client. Returns undefined if the append failed. */
+  /**
+   * Appends the transaction's new state to `__transaction_state`, and returns the reply for the client. Returns
+   * undefined if the append failed.
+   */
   async #persist(id: string, transaction: Transaction, outcome: Outcome): Promise<Reply | undefined> {
     const state = outcome.kind === 'persist' ? outcome.state : undefined;
     try {
@@ -227,8 +250,9 @@ export class TransactionCoordinator implements Service {
   }
 
   /**
-   * Writes the markers of a decided transaction, then stores in `__transaction_state` that the transaction is complete. Resolves after the first attempt.
-   * Retries run in the background until the broker stops, and the next start resumes them.
+   * Writes the markers of a decided transaction, then stores in `__transaction_state` that the transaction is complete.
+   * Resolves after the first attempt. Retries run in the background until the broker stops, and the next start resumes
+   * them.
    */
   async #complete(id: string, transaction: Transaction): Promise<void> {
     const { clock } = this.#options;
@@ -257,7 +281,8 @@ export class TransactionCoordinator implements Service {
         await targets.writeMarker(target.topic, target.partition, marker);
         return [];
       } catch (error) {
-        // Do not retry if the partition has seen a later epoch of the producer, because this transaction is then no longer open there.
+        // Do not retry if the partition has seen a later epoch of the producer, because this transaction is then no
+        // longer open there.
         if (error instanceof KafkaError && error.error === 'INVALID_PRODUCER_EPOCH') return [];
         logger.warn({ err: error, ...target }, 'Cannot write a transaction marker; retrying');
         return [target];

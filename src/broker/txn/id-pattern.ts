@@ -13,9 +13,9 @@ const search = new Script(`(() => {
 })()`);
 
 /**
- * Returns the ids that match a regular expression as a whole (KIP-1152). Unlike in Kafka, some expressions take almost forever in
- * JavaScript, so each search has a time limit, and other requests get their turn in between. Rejects with a `KafkaError`
- * INVALID_REGULAR_EXPRESSION if the pattern is invalid or takes too long.
+ * Returns the ids that match a regular expression as a whole (KIP-1152). Unlike in Kafka, some expressions take almost
+ * forever in JavaScript, so each search has a time limit, and other requests get their turn in between. Rejects with a
+ * `KafkaError` INVALID_REGULAR_EXPRESSION if the pattern is invalid or takes too long.
  */
 export async function matchingIds(pattern: string, ids: readonly string[]): Promise<ReadonlySet<string>> {
   const matching = new Set<string>();

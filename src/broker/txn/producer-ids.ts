@@ -10,7 +10,10 @@ export interface ProducerIdsOptions {
   reserve(firstUnreservedId: number): Promise<void>;
 }
 
-/** Allocates each producer id only once, by reserving a block of ids before using any of them. A crash may skip ids, which does no harm. */
+/**
+ * Allocates each producer id only once, by reserving a block of ids before using any of them. A crash may skip ids,
+ * which does no harm.
+ */
 export class ProducerIds {
   readonly #options: ProducerIdsOptions;
   #nextId: number;
@@ -23,7 +26,10 @@ export class ProducerIds {
     this.#endId = options.firstUnreservedId;
   }
 
-  /** Returns a new id. If none can be reserved, rejects like Kafka with a `KafkaError` COORDINATOR_LOAD_IN_PROGRESS, so that clients retry. */
+  /**
+   * Returns a new id. If none can be reserved, rejects like Kafka with a `KafkaError` COORDINATOR_LOAD_IN_PROGRESS, so
+   * that clients retry.
+   */
   async next(): Promise<number> {
     while (this.#nextId >= this.#endId) {
       this.#reserving ??= this.#reserve().finally(() => {

@@ -22,8 +22,8 @@ const logKey = message(
 );
 
 /**
- * The schema of a record's value in `__transaction_state`, as Kafka defines it. The broker writes version 1, like Kafka with
- * `transaction.version` 1. It ignores the tagged fields that `transaction.version` 2 adds.
+ * The schema of a record's value in `__transaction_state`, as Kafka defines it. The broker writes version 1, like Kafka
+ * with `transaction.version` 1. It ignores the tagged fields that `transaction.version` 2 adds.
  */
 const logValue = message(
   'TransactionLogValue',
@@ -74,7 +74,10 @@ export function transactionValue(state: TransactionState): Buffer {
   );
 }
 
-/** Returns the transactional id, or undefined if the record is of an unknown kind. Throws a `WireError` if the key is damaged. */
+/**
+ * Returns the transactional id, or undefined if the record is of an unknown kind. Throws a `WireError` if the key is
+ * damaged.
+ */
 export function readTransactionKey(key: Buffer): string | undefined {
   const version = new WireReader(key).int16();
   return version === keyVersion ? logKey.decode(key.subarray(2), version).transactionalId : undefined;

@@ -1,7 +1,10 @@
 import type { ProducerIdentity } from '../storage/log-types.ts';
 import type { TopicPartition } from '../topics/topic-name.ts';
 
-/** The statuses of a transaction, with the names that DescribeTransactions uses and the numbers that `__transaction_state` stores. */
+/**
+ * The statuses of a transaction, with the names that DescribeTransactions uses and the numbers that
+ * `__transaction_state` stores.
+ */
 export const transactionStatuses = {
   /** The producer has not begun a transaction. */
   Empty: 0,
@@ -23,8 +26,9 @@ export type PartitionSet = ReadonlyMap<string, ReadonlySet<number>>;
 export interface TransactionState extends ProducerIdentity {
   readonly status: TransactionStatus;
   /**
-   * The producer id before the last InitProducerId request, or -1 if there was none or it is unknown. It lets the coordinator recognize a retry of that
-   * request (KIP-360). Kafka's log format has no field for it, so after a restart of the broker such a retry gets PRODUCER_FENCED.
+   * The producer id before the last InitProducerId request, or -1 if there was none or it is unknown. It lets the
+   * coordinator recognize a retry of that request (KIP-360). Kafka's log format has no field for it, so after a restart
+   * of the broker such a retry gets PRODUCER_FENCED.
    */
   readonly previousProducerId: number;
   readonly lastProducerEpoch: number;

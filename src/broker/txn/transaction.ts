@@ -18,7 +18,10 @@ export interface Reply {
 /** The action that the coordinator must take for a request. */
 export type Outcome =
   | { readonly kind: 'reply'; readonly reply: Reply }
-  /** Append the state to `__transaction_state`, or a tombstone if the state is undefined. Then call `persisted` or `notPersisted`. */
+  /**
+   * Append the state to `__transaction_state`, or a tombstone if the state is undefined. Then call `persisted` or
+   * `notPersisted`.
+   */
   | { readonly kind: 'persist'; readonly state: TransactionState | undefined }
   /** The transaction needs a new producer id. Allocate one, and repeat the call with it. The state has not changed. */
   | { readonly kind: 'producer-id' };
@@ -28,20 +31,25 @@ export interface InitRequest {
   /** The identity that the producer claims (KIP-360), or undefined if it has just started. */
   readonly expected: ProducerIdentity | undefined;
   /**
-   * A newly allocated producer id, or undefined at first. If `initProducerId` returns the outcome `producer-id`, the coordinator allocates an id and repeats
-   * the call with this field set.
+   * A newly allocated producer id, or undefined at first. If `initProducerId` returns the outcome `producer-id`, the
+   * coordinator allocates an id and repeats the call with this field set.
    */
   readonly newProducerId: number | undefined;
 }
 
-/** A transaction whose outcome, commit or abort, is final, but whose markers still have to be written to its partitions. */
+/**
+ * A transaction whose outcome, commit or abort, is final, but whose markers still have to be written to its partitions.
+ */
 export interface Decided extends ProducerIdentity {
   readonly commit: boolean;
   readonly partitions: TransactionState['partitions'];
 }
 
 interface Pending {
-  /** The new state that is being written to `__transaction_state`, or undefined if the transactional id has expired and is being deleted. */
+  /**
+   * The new state that is being written to `__transaction_state`, or undefined if the transactional id has expired and
+   * is being deleted.
+   */
   readonly next: TransactionState | undefined;
   readonly reply: Reply;
 }
@@ -50,24 +58,29 @@ const noEpoch = -1;
 const noProducerId = -1;
 const epochMax = 0x7fff;
 
-/** The highest epoch that a producer can get. `epochMax` is reserved, so that this producer can still be fenced by raising the epoch. */
+/**
+ * The highest epoch that a producer can get. `epochMax` is reserved, so that this producer can still be fenced by
+ * raising the epoch.
+ */
 const epochHandedOutMax = epochMax - 1;
 
 const endedStatuses: readonly TransactionStatus[] = ['Empty', 'CompleteCommit', 'CompleteAbort'];
 
 /**
- * The state machine of one transactional id, as in Kafka's coordinator with `transaction.version` 1 (KIP-98, KIP-360). This class holds the state and makes the
- * decisions, and the coordinator does the I/O.
+ * The state machine of one transactional id, as in Kafka's coordinator with `transaction.version` 1 (KIP-98, KIP-360).
+ * This class holds the state and makes the decisions, and the coordinator does the I/O.
  *
- * A new state takes effect only when the coordinator has written it to `__transaction_state` and calls `persisted`. Until then, other changes get
- * CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old producer is fenced immediately, even if the write fails. An epoch that is too
- * high does no harm, but one that is too low would let the old producer continue.
+ * A new state takes effect only when the coordinator has written it to `__transaction_state` and calls `persisted`.
+ * Until then, other changes get CONCURRENT_TRANSACTIONS, which clients retry. Fencing is the exception: the old
+ * producer is fenced immediately, even if the write fails. An epoch that is too high does no harm, but one that is too
+ * low would let the old producer continue.
  */
 export class Transaction {
   #state: TransactionState;
   #pending: Pending | undefined;
   /**
-   * Whether the epoch was raised in memory to fence a producer, and is not persisted yet. If persisting fails, the next attempt does not raise the epoch again.
+   * Whether the epoch was raised in memory to fence a producer, and is not persisted yet. If persisting fails, the next
+   * attempt does not raise the epoch again.
    */
   #isFenced = false;
 
@@ -107,8 +120,9 @@ export class Transaction {
   }
 
   /**
-   * Handles InitProducerId from a producer that starts, or that continues after an error. If a transaction is open, it is aborted first, which
-   * fences its producer. The request then gets CONCURRENT_TRANSACTIONS, and the client must retry.
+   * Handles InitProducerId from a producer that starts, or that continues after an error. If a transaction is open, it
+   * is aborted first, which fences its producer. The request then gets CONCURRENT_TRANSACTIONS, and the client must
+   * retry.
    */
   initProducerId(request: InitRequest, nowMs: number): Outcome {
     const { expected } = request;
@@ -125,8 +139,8 @@ export class Transaction {
   }
 
   /**
-   * Whether the producer's id belongs to this transactional id. The previous producer id also counts if it was replaced for running out of epochs
-   * (KIP-360).
+   * Whether the producer's id belongs to this transactional id. The previous producer id also counts if it was replaced
+   * for running out of epochs (KIP-360).
    */
   #isKnownProducer({ producerId, producerEpoch }: ProducerIdentity): boolean {
     const state = this.#state;
@@ -137,9 +151,10 @@ export class Transaction {
   #handOut({ timeoutMs, expected, newProducerId }: InitRequest, nowMs: number): Outcome {
     const { producerId, producerEpoch, lastProducerEpoch } = this.#state;
     const isItself = expected === undefined || this.isNew || expected.producerEpoch === producerEpoch;
-    // Each successful InitProducerId request raises the epoch. If the response is lost, the producer retries with its old epoch, which is now
-    // `lastProducerEpoch`, and gets the same response again. A producer that a newer instance has replaced cannot pass as such a retry, because the newer
-    // instance's first request sets `lastProducerEpoch` to -1.
+    // Each successful InitProducerId request raises the epoch. If the response is lost, the producer retries with its
+    // old epoch, which is now `lastProducerEpoch`, and gets the same response again. A producer that a newer instance
+    // has replaced cannot pass as such a retry, because the newer instance's first request sets `lastProducerEpoch` to
+    // -1.
     const isRepeated = !isItself && expected.producerEpoch === lastProducerEpoch;
     if (!isItself && !isRepeated) return answer('PRODUCER_FENCED');
     const isExhausted = producerEpoch >= epochHandedOutMax;
@@ -180,7 +195,10 @@ export class Transaction {
     return this.#persist(next, { error: 'NONE' });
   }
 
-  /** Commits or aborts the open transaction. A retry of the request succeeds once the transaction has ended with the same outcome. */
+  /**
+   * Commits or aborts the open transaction. A retry of the request succeeds once the transaction has ended with the
+   * same outcome.
+   */
   end(producer: ProducerIdentity, commit: boolean, nowMs: number): Outcome {
     const error = this.#producerError(producer);
     if (error !== undefined) return answer(error);
@@ -191,7 +209,10 @@ export class Transaction {
     return answer(this.decided?.commit === commit ? 'CONCURRENT_TRANSACTIONS' : 'INVALID_TXN_STATE');
   }
 
-  /** If the transaction has been open for too long, fences its producer and returns the abort for the coordinator to persist. Otherwise returns undefined. */
+  /**
+   * If the transaction has been open for too long, fences its producer and returns the abort for the coordinator to
+   * persist. Otherwise returns undefined.
+   */
   timeOut(nowMs: number): Outcome | undefined {
     const { status, startedMs, timeoutMs } = this.#state;
     if (this.#pending !== undefined || status !== 'Ongoing' || startedMs + timeoutMs >= nowMs) return undefined;
@@ -199,8 +220,8 @@ export class Transaction {
   }
 
   /**
-   * If the transactional id has not been used for `expirationMs`, returns an outcome that tells the coordinator to delete the id with a tombstone. Otherwise
-   * returns undefined.
+   * If the transactional id has not been used for `expirationMs`, returns an outcome that tells the coordinator to
+   * delete the id with a tombstone. Otherwise returns undefined.
    */
   expire(nowMs: number, expirationMs: number): Outcome | undefined {
     const { status, updatedMs } = this.#state;
@@ -215,7 +236,10 @@ export class Transaction {
     return this.#persist({ ...this.#state, status, partitions: noPartitions, updatedMs: nowMs }, { error: 'NONE' });
   }
 
-  /** Applies the pending state, and returns the reply to the request that caused it. Call this when the state has been written to `__transaction_state`. */
+  /**
+   * Applies the pending state, and returns the reply to the request that caused it. Call this when the state has been
+   * written to `__transaction_state`.
+   */
   persisted(): Reply {
     const { next, reply } = this.#pending!;
     this.#pending = undefined;
@@ -230,8 +254,8 @@ export class Transaction {
   }
 
   /**
-   * Returns NONE if the partition is part of the producer's open transaction, or else an error code (KIP-890). Records outside the transaction
-   * would never get a marker, and would block readers forever.
+   * Returns NONE if the partition is part of the producer's open transaction, or else an error code (KIP-890). Records
+   * outside the transaction would never get a marker, and would block readers forever.
    */
   verify(producer: ProducerIdentity, partition: TopicPartition): KafkaErrorName {
     const error = this.#producerError(producer);
@@ -248,9 +272,9 @@ export class Transaction {
   /** Aborts the open transaction and raises the epoch, so that all further requests of its producer are refused. */
   #fence(reply: Reply, nowMs: number): Outcome {
     const { producerEpoch } = this.#state;
-    // Raise the producer epoch to lock out the current producer, unless an earlier attempt has already raised it. Stop at `epochMax`. No producer is ever given
-    // that epoch, but once it is the current epoch, a client could send it anyway and open a transaction. Such a transaction is aborted without raising the
-    // epoch.
+    // Raise the producer epoch to lock out the current producer, unless an earlier attempt has already raised it. Stop
+    // at `epochMax`. No producer is ever given that epoch, but once it is the current epoch, a client could send it
+    // anyway and open a transaction. Such a transaction is aborted without raising the epoch.
     const raised = this.#isFenced ? producerEpoch : Math.min(producerEpoch + 1, epochMax);
     this.#isFenced = true;
     this.#state = { ...this.#state, producerEpoch: raised, lastProducerEpoch: noEpoch };

@@ -80,16 +80,18 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
     if (next && after && next.equals(after)) throw new NodeError(`${flags.node} returned the same keys twice`);
     after = next;
   } while (after !== undefined);
-  if (isEmpty && flags.where !== undefined)
+  if (isEmpty && flags.where !== undefined) {
     note('No entry matches. "bitacora query" with the same --where may say why.');
+  }
   if (hasNotJson) note(notJsonNote);
   for (const line of sinceNotes(completeSince)) note(line);
   if (expiring > 0) note(`The dump leaves out when values expire. That concerns ${expiring} of them.`);
 }
 
 /**
- * Fetches the next page of the table's scan, which begins after the key `after`. `position` has the offsets that the node reported with the first page, or
- * '' for the first request. The node refuses these offsets if the table's topic has changed since, so a dump never mixes two topics.
+ * Fetches the next page of the table's scan, which begins after the key `after`. `position` has the offsets that the
+ * node reported with the first page, or '' for the first request. The node refuses these offsets if the table's topic
+ * has changed since, so a dump never mixes two topics.
  */
 async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: string): Promise<string> {
   const query = { after, where: flags.where, limit: pageEntries, consistency: position === '' ? undefined : 'session' };
@@ -97,8 +99,9 @@ async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: s
   try {
     return await askNode(flags, { path: '/scan', query, headers });
   } catch (error) {
-    if (error instanceof NodeError && error.code === 'parameter_unknown')
+    if (error instanceof NodeError && error.code === 'parameter_unknown') {
       throw olderNode(flags, 'dump with --where', error);
+    }
     if (!(error instanceof NodeError) || error.code !== 'position_unknown') throw error;
     const message =
       'the table changed to another topic, or its topic lost records, so the dump is incomplete: run it again';
@@ -119,8 +122,8 @@ function dumpEntry(entry: ReadonlyMap<string, string>, isStoredAsText: boolean):
 }
 
 /**
- * Returns `text` if it is valid JSON without extra whitespace, or else undefined. Only such text is unchanged after a dump and a `load`. The caller passes only
- * text that begins with `{`, so the result is a JSON object.
+ * Returns `text` if it is valid JSON without extra whitespace, or else undefined. Only such text is unchanged after a
+ * dump and a `load`. The caller passes only text that begins with `{`, so the result is a JSON object.
  */
 function compactObject(text: string): string | undefined {
   try {

@@ -16,7 +16,10 @@ import { type CliContext, command } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
 import { percentEncoded } from '../node-request.ts';
 
-/** The read timeout is long because the first query on a field of a large topic takes seconds, and a user would rather wait than retry. */
+/**
+ * The read timeout is long because the first query on a field of a large topic takes seconds, and a user would rather
+ * wait than retry.
+ */
 const readTimeoutMs = 30_000;
 /** The console's default port differs from a node's, so that `bitacora start` can run beside `bitacora explore`. */
 const defaultPort = 8092;
@@ -24,7 +27,8 @@ const defaultPort = 8092;
 const viewAddress: OptionType<string> = {
   label: 'the address of a view, such as #/keys/orders',
   placeholder: 'ADDRESS',
-  // Percent-encode all but printable ASCII, because the address goes into a link and into the `Location` header of a redirect.
+  // Percent-encode all but printable ASCII, because the address goes into a link and into the `Location` header of a
+  // redirect.
   parse: (text) =>
     /^#?(\/(?:keys|changes|sql)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
 };
@@ -104,12 +108,18 @@ export const exploreCommand = command({
   },
 });
 
-/** Returns a logger that passes its messages to `note`, which prints them on stderr. Standard output then has only the command's results. */
+/**
+ * Returns a logger that passes its messages to `note`, which prints them on stderr. Standard output then has only the
+ * command's results.
+ */
 export function noteLogger(level: Parameters<typeof jsonLogger>[0], note: CliContext['note']): Logger {
   return jsonLogger(level, (json) => note(`bitacora: ${JSON.parse(json).msg}`));
 }
 
-/** Returns the settings and connections for reading topics. The returned function `explain` rethrows an error, and adds advice if the login caused it. */
+/**
+ * Returns the settings and connections for reading topics. The returned function `explain` rethrows an error, and adds
+ * advice if the login caused it.
+ */
 export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environment, note }: CliContext, logger: Logger) {
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
@@ -126,9 +136,10 @@ export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environmen
 }
 
 /**
- * Returns the values of the `known` options, with the positional argument `kafka` applied. That argument counts as --kafka-config-file if it names a file, and
- * as --broker-list otherwise. The command's flags are not parsed again: `dispatch` has already copied them into `context.environment`. `sources` says where
- * each option was set, so that a flag that conflicts with `kafka` can be refused.
+ * Returns the values of the `known` options, with the positional argument `kafka` applied. That argument counts as
+ * --kafka-config-file if it names a file, and as --broker-list otherwise. The command's flags are not parsed again:
+ * `dispatch` has already copied them into `context.environment`. `sources` says where each option was set, so that a
+ * flag that conflicts with `kafka` can be refused.
  */
 export function readWith<O extends Options>(
   known: O,

@@ -70,7 +70,10 @@ export const historyCommand = command({
   },
 });
 
-/** Lists the headers of a version, except the one whose value the line already shows as the author. It shortens long headers and a long list. */
+/**
+ * Lists the headers of a version, except the one whose value the line already shows as the author. It shortens long
+ * headers and a long list.
+ */
 function headersOf({ headers = [], author }: VersionJson): string {
   const cut = (text: string, max: number): string => (text.length > max ? `${text.slice(0, max)}…` : text);
   const texts = headers

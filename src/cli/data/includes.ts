@@ -5,7 +5,8 @@ import { printable } from '../../runtime/terminal-text.ts';
 import { NodeError, olderNode } from '../node-request.ts';
 import { memberOf } from '../print/entry-text.ts';
 
-// This file has the flag --include, which joins related rows of other tables to a result. It also has the errors and notes that commands print about that flag.
+// This file has the flag --include, which joins related rows of other tables to a result. It also has the errors and
+// notes that commands print about that flag.
 
 export const includeFlag = {
   type: text(/^.+$/s, 'names of relations, such as customer,lines, or a JSON object', 'RELATION,...|JSON'),
@@ -20,7 +21,10 @@ export interface Include {
   readonly json: string;
 }
 
-/** Parses the values of --include. Returns undefined if the flag is not given. Throws a `UsageError` if the values are invalid. */
+/**
+ * Parses the values of --include. Returns undefined if the flag is not given. Throws a `UsageError` if the values are
+ * invalid.
+ */
 export function includeOf(values: readonly string[]): Include | undefined {
   if (values.length === 0) return undefined;
   if (!values.some((value) => value.trimStart().startsWith('{'))) {
@@ -38,7 +42,10 @@ export function includeOf(values: readonly string[]): Include | undefined {
   return { parameter: json, json };
 }
 
-/** Converts the error of a node that is too old for --include into one that advises an upgrade. Returns any other error unchanged. */
+/**
+ * Converts the error of a node that is too old for --include into one that advises an upgrade. Returns any other error
+ * unchanged.
+ */
 export function explainInclude<E>(flags: { readonly node: string }, error: E): E | NodeError {
   const isOlder =
     error instanceof NodeError &&
@@ -48,8 +55,8 @@ export function explainInclude<E>(flags: { readonly node: string }, error: E): E
 }
 
 /**
- * Returns the names of the lists of related rows (from --include) that the node has truncated at their limit in these entries. Array indexes are removed from
- * the names, so `lines.3.parts` becomes `lines.parts`.
+ * Returns the names of the lists of related rows (from --include) that the node has truncated at their limit in these
+ * entries. Array indexes are removed from the names, so `lines.3.parts` becomes `lines.parts`.
  */
 export function cutLists(entries: readonly string[]): string[] {
   const paths = entries.flatMap((entry) => JSON.parse(memberOf(entry, 'cut') || '[]') as string[]);

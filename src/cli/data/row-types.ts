@@ -15,15 +15,25 @@ const namesMax = 100;
 const depthMax = 32;
 const jsonTypes = ['string', 'number', 'boolean', 'array', 'object', 'null'];
 
-/** Maps a type that a schema declares to the JSON types that its values can have. A type that is not listed is a string. An empty list means any type. */
+/**
+ * Maps a type that a schema declares to the JSON types that its values can have. A type that is not listed is a string.
+ * An empty list means any type.
+ */
 const shownAs: Readonly<Record<string, readonly string[]>> = {
-  ...{ boolean: ['boolean'], int: ['number'], number: ['number'], nested: ['array', 'object'], jsonText: [], any: [] },
-  ...{ long: ['number', 'string'], double: ['number', 'string'], decimal: ['number', 'string'] },
+  boolean: ['boolean'],
+  int: ['number'],
+  number: ['number'],
+  nested: ['array', 'object'],
+  jsonText: [],
+  any: [],
+  long: ['number', 'string'],
+  double: ['number', 'string'],
+  decimal: ['number', 'string'],
 };
 
 /**
- * Infers a JSON Schema that fits all `values`. `declared` has the top-level fields that the table's own schemas declare, with their types. These
- * fields are included even if no value has them.
+ * Infers a JSON Schema that fits all `values`. `declared` has the top-level fields that the table's own schemas
+ * declare, with their types. These fields are included even if no value has them.
  */
 export function schemaOf(
   values: readonly unknown[],
@@ -59,7 +69,8 @@ function membersOf(
     return { additionalProperties: schemaOf([...fields.values()].flat(), undefined, depth + 1) };
   }
   const properties = [...fields].map(([name, values]) => {
-    const [seen, types] = [schemaOf(values, undefined, depth + 1), declared.get(name)];
+    const seen = schemaOf(values, undefined, depth + 1);
+    const types = declared.get(name);
     if (types === undefined) return [name, seen];
     return [name, { ...(seen.type ? seen : declaredSchema(types)), description: `Declared as ${types.join(' or ')}.` }];
   });

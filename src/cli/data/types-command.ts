@@ -69,7 +69,10 @@ function typeName(table: string, taken: ReadonlyMap<string, unknown>): string {
   return name;
 }
 
-/** Infers the row type of a table from a sample. The sample is read by queries, so the type reveals nothing that rights or a view hide. */
+/**
+ * Infers the row type of a table from a sample. The sample is read by queries, so the type reveals nothing that rights
+ * or a view hide.
+ */
 async function describe(flags: Flags): Promise<RowSchema> {
   const rows: unknown[] = [];
   const declared = new Map<string, readonly string[]>();

@@ -54,8 +54,8 @@ export const watchCommand = command({
 });
 
 /**
- * Yields the events of a watch as lines of JSON. If the connection breaks, it resumes after the last event. If the node no longer has that position,
- * it yields a `reset` event and starts again with all existing entries.
+ * Yields the events of a watch as lines of JSON. If the connection breaks, it resumes after the last event. If the node
+ * no longer has that position, it yields a `reset` event and starts again with all existing entries.
  */
 async function* followKeys(
   flags: ValuesOf<typeof nodeFlags>,
@@ -66,8 +66,9 @@ async function* followKeys(
   const stream = new NodeStream(flags, stop, {
     opened: ({ headers }) => {
       const shard = headers.get('bitacora-shard');
-      if (shard !== null)
+      if (shard !== null) {
         note(`bitacora: the node keeps only part ${shard} of the table; changes to other keys are not shown`);
+      }
     },
     lost: () => note(`bitacora: lost the connection to ${flags.node}; reconnecting`),
   });

@@ -40,7 +40,10 @@ export function sinceNotes(completeSince: string | undefined): string[] {
   return [`Records from before ${time} may be missing: the table keeps only the newest ones.`];
 }
 
-/** Returns the filter, as JSON, for the values of `--where` and `--filter`. Throws a `UsageError` if a condition is invalid. */
+/**
+ * Returns the filter, as JSON, for the values of `--where` and `--filter`. Throws a `UsageError` if a condition is
+ * invalid.
+ */
 export function filterOf(conditions: readonly string[], filters: readonly string[] = []): string {
   const refusal = (start: string) => (condition: string, why: string) => {
     // A condition without an operator was probably not quoted, so that the shell took `<500` for a redirection.

@@ -22,9 +22,10 @@ interface Metadata {
 
 type MetadataCall = (wanted: { readonly topics: readonly string[] }) => { readonly response: object };
 
-// Patch kafkajs so that one broken topic does not fail commands about other topics. Before most requests, kafkajs fetches the metadata of all topics, and
-// fails if any has an error, such as a partition without a leader. The patch drops such topics from that response. A metadata request for specific topics
-// still fails, because consumers rely on that to wait for leaders.
+// Patch kafkajs so that one broken topic does not fail commands about other topics. Before most requests, kafkajs
+// fetches the metadata of all topics, and fails if any has an error, such as a partition without a leader. The patch
+// drops such topics from that response. A metadata request for specific topics still fails, because consumers rely on
+// that to wait for leaders.
 const metadataApi = require('kafkajs/src/protocol/requests/metadata') as { protocol(version: object): MetadataCall };
 const { protocol } = metadataApi;
 metadataApi.protocol = (version) => (wanted) => {
@@ -43,8 +44,8 @@ const readyTriesMax = 40;
 const readyPauseMs = 250;
 
 /**
- * Connects, calls `use` with a kafkajs admin and bitacora's own Kafka client, and disconnects. `doing` names the action for errors, such as "list
- * topics". Rejects with a one-line `FatalError`, such as "cannot list topics: …".
+ * Connects, calls `use` with a kafkajs admin and bitacora's own Kafka client, and disconnects. `doing` names the action
+ * for errors, such as "list topics". Rejects with a one-line `FatalError`, such as "cannot list topics: …".
  */
 export async function withAdmin<T>(
   connection: KafkaConnection,
@@ -63,7 +64,8 @@ export async function withAdmin<T>(
     throw (await loginFault(error, doing, connection)) ?? asFatal(inKafkajsWords(error), doing, connection);
   } finally {
     brokers.close();
-    // A failure to disconnect does not matter, because the work is done. The timeout is needed because kafkajs waits for unanswered requests.
+    // A failure to disconnect does not matter, because the work is done. The timeout is needed because kafkajs waits
+    // for unanswered requests.
     await unlessAborted(admin.disconnect(), AbortSignal.timeout(disconnectTimeoutMs)).catch(() => undefined);
   }
 }
@@ -74,8 +76,9 @@ export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnect
   const answer = protocolAnswer(cause);
   const message = rootMessage(cause).replaceAll(/\s+/g, ' ');
   if (answer !== undefined) return new FatalError(`cannot ${doing}: ${answer.type}: ${message}`, { cause });
-  if (cause instanceof BitacoraError && cause.cause === undefined)
+  if (cause instanceof BitacoraError && cause.cause === undefined) {
     return new FatalError(`cannot ${doing}: ${cause.detail}`, { cause });
+  }
   const isTooLarge = cause instanceof WireClientError && cause.kind === 'too-large';
   if (isTooLarge || [...layers(cause)].some((layer) => layer instanceof TokenError)) {
     return new FatalError(`cannot ${doing}: ${message}`, { cause });
@@ -88,19 +91,23 @@ export function asFatal(cause: unknown, doing: string, { brokers }: KafkaConnect
 }
 
 /**
- * Converts a broker's error from bitacora's own Kafka client into the matching kafkajs error, so that all commands print the same messages. Returns
- * other errors unchanged.
+ * Converts a broker's error from bitacora's own Kafka client into the matching kafkajs error, so that all commands
+ * print the same messages. Returns other errors unchanged.
  */
 export function inKafkajsWords(error: unknown): unknown {
   const answer = [...layers(error)].find((layer) => layer instanceof KafkaError);
   if (answer === undefined || error instanceof FatalError) return error;
   const translated = createErrorFromCode(answer.code);
   if (translated.code === answer.code) return translated;
-  // kafkajs does not know this error code, which comes from a recent version of Kafka. So build an error with the members that a kafkajs error has.
+  // kafkajs does not know this error code, which comes from a recent version of Kafka. So build an error with the
+  // members that a kafkajs error has.
   return Object.assign(new Error(answer.message), { type: answer.error, code: answer.code });
 }
 
-/** Retries a request while the broker's error is retriable, for example while it loads its groups. kafkajs itself retries only some requests. */
+/**
+ * Retries a request while the broker's error is retriable, for example while it loads its groups. kafkajs itself
+ * retries only some requests.
+ */
 export async function untilReady<T>(request: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries += 1) {
     try {

@@ -14,12 +14,15 @@ export const compressionTypes = {
 } as const;
 
 /**
- * The size limit of a decompressed batch. It keeps a small batch that expands enormously from exhausting the memory. A batch that exceeds the limit is treated
- * as invalid.
+ * The size limit of a decompressed batch. It keeps a small batch that expands enormously from exhausting the memory. A
+ * batch that exceeds the limit is treated as invalid.
  */
 const decompressedBytesMax = 128 * 1024 * 1024;
 
-/** Registers bitacora's compression codecs with kafkajs. kafkajs has only gzip, and that one is replaced too, because it decompresses without a size limit. */
+/**
+ * Registers bitacora's compression codecs with kafkajs. kafkajs has only gzip, and that one is replaced too, because it
+ * decompresses without a size limit.
+ */
 export function registerCodecs(): void {
   for (const name of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     CompressionCodecs[compressionTypes[name]] = () => ({

@@ -14,21 +14,24 @@ export interface WatchedPartition {
 }
 
 /**
- * The state of a partition in which the consumer may have stopped advancing. `position` is the consumer's last known position. The other fields time the
- * requests that ask Kafka whether the partition has any record left to read.
+ * The state of a partition in which the consumer may have stopped advancing. `position` is the consumer's last known
+ * position. The other fields time the requests that ask Kafka whether the partition has any record left to read.
  */
 interface Halt {
   readonly position: number;
   /** When to next ask Kafka whether a record is left after `position`, by the monotonic clock. */
   lookAtMs: number;
-  /** When the requests to Kafka about this partition began to fail, by the monotonic clock. It is undefined if the last one did not fail. */
+  /**
+   * When the requests to Kafka about this partition began to fail, by the monotonic clock. It is undefined if the last
+   * one did not fail.
+   */
   failsSinceMs: number | undefined;
 }
 
 const giveUpAfterMs = 30_000;
 /**
- * If a check finds an unread record, the partition is checked again after this time. Kafka may delete the record before the consumer gets it, and without
- * another check, the command would wait for that record forever.
+ * If a check finds an unread record, the partition is checked again after this time. Kafka may delete the record before
+ * the consumer gets it, and without another check, the command would wait for that record forever.
  */
 const lookAgainMs = 10_000;
 
@@ -37,9 +40,10 @@ export function keyOf(topic: string, partition: number): string {
 }
 
 /**
- * Detects when a kafkajs consumer has reached the end of its partitions. Positions come from the records that the consumer delivers, and from its
- * instrumentation events if a batch has no readable records. The consumer reports nothing if compaction has emptied the next batches, or while tiered
- * storage withholds records. So if a position stops advancing, bitacora's own Kafka client checks whether any record is left to read.
+ * Detects when a kafkajs consumer has reached the end of its partitions. Positions come from the records that the
+ * consumer delivers, and from its instrumentation events if a batch has no readable records. The consumer reports
+ * nothing if compaction has emptied the next batches, or while tiered storage withholds records. So if a position stops
+ * advancing, bitacora's own Kafka client checks whether any record is left to read.
  */
 export class EndWatch {
   readonly #partitions: ReadonlyMap<string, WatchedPartition>;
@@ -80,17 +84,18 @@ export class EndWatch {
   }
 
   /**
-   * Asks Kafka whether records are left in each partition whose position has not advanced since the last call. If none are left, the partition counts
-   * as read. Call it repeatedly until `done`. Rejects if the checks of a partition keep failing for `giveUpAfterMs`.
+   * Asks Kafka whether records are left in each partition whose position has not advanced since the last call. If none
+   * are left, the partition counts as read. Call it repeatedly until `done`. Rejects if the checks of a partition keep
+   * failing for `giveUpAfterMs`.
    */
   async examine(): Promise<void> {
     const { clock } = this.#brokers;
     for (const watched of this.#unread()) {
       const { position } = watched;
       const halt = this.#halts.get(watched);
-      if (halt?.position !== position)
+      if (halt?.position !== position) {
         this.#halts.set(watched, { position, lookAtMs: Number.NEGATIVE_INFINITY, failsSinceMs: undefined });
-      else if (clock.monotonicMs() >= halt.lookAtMs) {
+      } else if (clock.monotonicMs() >= halt.lookAtMs) {
         const startedMs = clock.monotonicMs();
         try {
           await this.#lookAhead(watched, halt);
@@ -98,7 +103,8 @@ export class EndWatch {
         } catch (error) {
           halt.failsSinceMs ??= startedMs;
           if (watched.position === position && clock.monotonicMs() - halt.failsSinceMs >= giveUpAfterMs) throw error;
-          // After one failure, leave the other partitions for the next call. Their checks would probably fail too, each after a long wait.
+          // After one failure, leave the other partitions for the next call. Their checks would probably fail too, each
+          // after a long wait.
           return;
         }
       }
@@ -109,13 +115,16 @@ export class EndWatch {
     const brokers = this.#brokers;
     const { errorCode, partitions } = brokers.known(topic) ?? (await brokers.metadata(topic));
     if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
-    // If the partition has no leader, skip this check for remaining records, and refresh the metadata for the next attempt. Do not throw: repeated errors would
-    // end the command, whereas the consumer itself waits for a leader indefinitely.
+    // If the partition has no leader, skip this check for remaining records, and refresh the metadata for the next
+    // attempt. Do not throw: repeated errors would end the command, whereas the consumer itself waits for a leader
+    // indefinitely.
     if (partitions[partition]?.leader === -1) return void (await brokers.metadata(topic));
     const admin = new TopicAdmin({ brokers, topic, clock: brokers.clock });
-    if (await admin.hasRecords(partition, halt.position, end, this.#isolation))
+    if (await admin.hasRecords(partition, halt.position, end, this.#isolation)) {
       halt.lookAtMs = brokers.clock.monotonicMs() + lookAgainMs;
-    else this.advance(topic, partition, end);
+    } else {
+      this.advance(topic, partition, end);
+    }
   }
 
   #unread(): WatchedPartition[] {

@@ -48,7 +48,8 @@ export const exportCommand = kafkaCommand({
     const start = { kind: 'positions', positions } as const;
     const stop = AbortSignal.any([interrupted(), output.closed]);
     if (follow) await readTopic(connection, topic, { start, stopsAtEnd: false }, sink, stop);
-    // Export up to the topic's current end. With --follow, this runs after Ctrl-C, and exports the records that had been written but not read by then.
+    // Export up to the topic's current end. With --follow, this runs after Ctrl-C, and exports the records that had
+    // been written but not read by then.
     await readTopic(connection, topic, { start, stopsAtEnd: true }, sink, follow ? output.closed : stop);
     await output.flush();
     if (output.closed.aborted) throw new FatalError('the export is incomplete: its reader has stopped');

@@ -7,11 +7,13 @@ import { type LoggedRecord, type NewRecord, RecordError, recordFromLine, recordT
 /*
  * The format of `bitacora export` is text. Each line is a JSON object and ends in a line feed:
  *
- *   header   {"format":"bitacora-export","version":1,"topic":"prices","partitions":3,"settings":{"cleanup.policy":"compact"}}
+ *   header   {"format":"bitacora-export","version":1,"topic":"prices","partitions":3,
+ *            "settings":{"cleanup.policy":"compact"}}
  *   record   as `bitacora consume --format json` prints it. The records of a partition are in its order.
  *   trailer  {"records":2,"sha256":"..."}: the number of records, and the SHA-256 of all bytes before this line.
  *
- * Editors, shells and git change encodings and line ends. The decoder undoes that, and drops blank lines, before it computes the digest.
+ * Editors, shells and git change encodings and line ends. The decoder undoes that, and drops blank lines, before it
+ * computes the digest.
  */
 
 export interface ExportHeader {
@@ -24,9 +26,15 @@ const format = 'bitacora-export';
 const version = 1;
 const lineFeed = Buffer.from('\n');
 const trailerStart = Buffer.from('{"records":');
-/** The longest line that an export may have. A value has at most 64 MiB (the highest VALUE_BYTES_MAX), and a byte takes up to six bytes in JSON. */
+/**
+ * The longest line that an export may have. A value has at most 64 MiB (the highest VALUE_BYTES_MAX), and a byte takes
+ * up to six bytes in JSON.
+ */
 const lineBytesMax = 400 * 1024 * 1024;
-/** The key prefix of the records that nodes write for each other. An export leaves them out, because they mean nothing in another topic. */
+/**
+ * The key prefix of the records that nodes write for each other. An export leaves them out, because they mean nothing
+ * in another topic.
+ */
 const reservedPrefix = Buffer.from('\0bitacora/');
 
 export class ExportEncoder {
@@ -142,8 +150,8 @@ export function fingerprint({ partition, timestampMs = -1, key, value, headers }
 }
 
 /**
- * Writes a length and then the bytes into `fields`, and returns the end offset. The length keeps adjacent fields apart, so that "ab", "c" and "a",
- * "bc" get different hashes.
+ * Writes a length and then the bytes into `fields`, and returns the end offset. The length keeps adjacent fields apart,
+ * so that "ab", "c" and "a", "bc" get different hashes.
  */
 function putField(bytes: Buffer | null, start: number): number {
   const end = start + 4 + (bytes?.length ?? 0);
@@ -188,10 +196,11 @@ function recordOf(line: Buffer, number: number, partitions: number): ExportedRec
     if (partition === undefined || partition >= partitions) throw new RecordError('its partition is not in the header');
     return record as ExportedRecord;
   } catch (error) {
-    if (error instanceof RecordError)
+    if (error instanceof RecordError) {
       throw new FatalError(
         `line ${number} of the export: ${error.message}. The export is damaged or was edited: export the topic again`,
       );
+    }
     throw error;
   }
 }

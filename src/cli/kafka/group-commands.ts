@@ -81,8 +81,9 @@ export const groupCommands = [
       if (flags.to === undefined) throw new UsageError('"groups reset-offsets" needs --to');
       const named = flags.topic.map(({ topic }) => topic);
       const repeated = named.find((topic, i) => named.indexOf(topic) !== i);
-      if (repeated !== undefined)
+      if (repeated !== undefined) {
         throw new UsageError(`--topic names ${repeated} twice; for several partitions, write --topic ${repeated}:0,1`);
+      }
       const changes = await groups.planReset(connection, group, flags.topic, flags.to);
       if (!flags.dryRun) await groups.commitOffsets(connection, group, changes);
       if (flags.json) return output.json(changes);
@@ -97,20 +98,22 @@ function describeGroup({ group, type, state, protocol, members, offsets }: group
     `Group ${group}`,
     `  state ${state ?? 'unknown'}${protocol === undefined ? '' : `, assignor ${protocol}`}`,
   ].map(printable);
-  if (members === undefined)
+  if (members === undefined) {
     parts.push(printable(`  cannot list the members of this group of type "${type}"; use Kafka's tools`));
-  else if (members.length === 0) parts.push('  no members');
-  else {
+  } else if (members.length === 0) {
+    parts.push('  no members');
+  } else {
     const rows = members.map(({ memberId, clientId, host, assignment }) => {
       const assigned = Object.entries(assignment).map(([topic, partitions]) => `${topic}:${partitions.join(',')}`);
       return [memberId, clientId, host, assigned.join(' ')];
     });
     parts.push(textTable(['MEMBER', 'CLIENT', 'HOST', 'ASSIGNED'], rows));
   }
-  if (type === groups.shareType)
+  if (type === groups.shareType) {
     parts.push('  a share group commits no offsets; kafka-share-groups.sh shows its progress');
-  else if (offsets.length === 0) parts.push('  no committed offsets');
-  else {
+  } else if (offsets.length === 0) {
+    parts.push('  no committed offsets');
+  } else {
     const rows = offsets.map(({ topic, partition, offset, end, lag }) => [topic, partition, offset, end, lag]);
     parts.push(textTable(['TOPIC', 'PARTITION', 'OFFSET', 'END', 'LAG'], rows));
   }

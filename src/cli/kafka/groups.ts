@@ -34,7 +34,10 @@ export interface OffsetChange {
   readonly after: number;
 }
 
-/** The group type of share groups (KIP-932). They have no committed offsets, because Kafka keeps their progress elsewhere. */
+/**
+ * The group type of share groups (KIP-932). They have no committed offsets, because Kafka keeps their progress
+ * elsewhere.
+ */
 export const shareType = 'share';
 
 export async function listGroups(connection: KafkaConnection): Promise<GroupSummary[]> {
@@ -51,8 +54,9 @@ export async function describeGroups(connection: KafkaConnection, names: readonl
     for (const name of names) {
       const group = await existing(brokers, name);
       const committed = group.type === shareType ? [] : await committedOffsets(admin, name);
-      for (const { topic } of committed)
+      for (const { topic } of committed) {
         if (!ends.has(topic)) ends.set(topic, await boundsIfAny(admin, brokers, topic));
+      }
       details.push({
         ...group,
         offsets: committed.map(({ topic, partition, offset }) => {
@@ -79,8 +83,8 @@ export async function deleteGroup(connection: KafkaConnection, group: string): P
 }
 
 /**
- * Computes the offsets to which a reset would move the group, without committing them. Rejects if the group may have members, or if a topic or
- * partition does not exist.
+ * Computes the offsets to which a reset would move the group, without committing them. Rejects if the group may have
+ * members, or if a topic or partition does not exist.
  */
 export async function planReset(
   connection: KafkaConnection,
@@ -130,8 +134,9 @@ export async function commitOffsets(
 function checkUnused(found: Group | undefined): void {
   if (found === undefined) return;
   const { group, type, state, members } = found;
-  if (type === shareType)
+  if (type === shareType) {
     throw new FatalError(`group "${group}" is a share group: reset it with kafka-share-groups.sh`);
+  }
   if (state === 'Empty') return;
   const has = members === undefined ? `of type "${type}" may have members` : `has ${members.length} member(s)`;
   throw new FatalError(`group "${group}" ${has} and is ${state ?? 'in an unknown state'}: stop its consumers first`);

@@ -12,11 +12,14 @@ import { RecordWriter } from './record-writer.ts';
 import { ensureTopic, topicEnds } from './topics.ts';
 
 /**
- * The most bytes of new records that an import buffers while it checks that the topic's existing records come from this export. Above this limit, the
- * import fails.
+ * The most bytes of new records that an import buffers while it checks that the topic's existing records come from this
+ * export. Above this limit, the import fails.
  */
 const heldBytesMax = 256 * 1024 * 1024;
-/** The file is read in chunks of this size. Larger chunks would keep more records alive at a time, which makes garbage collection slower. */
+/**
+ * The file is read in chunks of this size. Larger chunks would keep more records alive at a time, which makes garbage
+ * collection slower.
+ */
 const chunkBytes = 128 * 1024;
 
 export const importCommand = kafkaCommand({
@@ -39,7 +42,8 @@ export const importCommand = kafkaCommand({
     const { append, verify } = flags;
     if (append && verify) throw new UsageError('--verify does not work with --append');
     if (path === undefined) {
-      // In "export --follow | import", Ctrl-C reaches both programs. The export then still sends its remaining records, so the import keeps reading.
+      // In "export --follow | import", Ctrl-C reaches both programs. The export then still sends its remaining records,
+      // so the import keeps reading.
       const rest = 'reading the rest of the export; press Ctrl-C again to stop at once';
       interrupted().addEventListener('abort', () => note(rest), { once: true });
     } else {
@@ -64,8 +68,9 @@ export const importCommand = kafkaCommand({
       await target!.finish();
     } catch (error) {
       await target?.close();
-      if (error instanceof FatalError)
+      if (error instanceof FatalError) {
         throw new FatalError(`${error.message} (${target?.written ?? 0} records written)`);
+      }
       throw error;
     }
     await target?.close();
@@ -96,17 +101,19 @@ interface Present {
 }
 
 /**
- * The topic that an import writes to. No other producer may write to it, so the n-th record of a partition in the export gets offset n. If a
- * partition already ends at offset 100, a restarted import therefore skips the export's first 100 records for it. The last skipped record must equal
- * the partition's last record. Otherwise, the topic has records from elsewhere, and the import fails. With --append, none of this applies.
+ * The topic that an import writes to. No other producer may write to it, so the n-th record of a partition in the
+ * export gets offset n. If a partition already ends at offset 100, a restarted import therefore skips the export's
+ * first 100 records for it. The last skipped record must equal the partition's last record. Otherwise, the topic has
+ * records from elsewhere, and the import fails. With --append, none of this applies.
  */
 class ImportTarget {
   readonly #options: ImportOptions;
   readonly #writer: RecordWriter;
   readonly #present: ReadonlyMap<number, Present>;
   /**
-   * The partitions that still await the check for resuming an interrupted import. If a partition already has records, its last record must equal the record at
-   * the same position in the export file. The import buffers all new records until this set is empty.
+   * The partitions that still await the check for resuming an interrupted import. If a partition already has records,
+   * its last record must equal the record at the same position in the export file. The import buffers all new records
+   * until this set is empty.
    */
   readonly #unconfirmed: Set<number>;
   #held: ExportedRecord[] = [];
@@ -179,7 +186,10 @@ class ImportTarget {
     await this.#writer.add(confirmed);
   }
 
-  /** Waits for all writes, checks that nobody else has written to the topic, and runs --verify. Call it after the whole export has been added. */
+  /**
+   * Waits for all writes, checks that nobody else has written to the topic, and runs --verify. Call it after the whole
+   * export has been added.
+   */
   async finish(): Promise<void> {
     if (this.#unconfirmed.size > 0) throw this.#otherRecordsError();
     await this.#writer.finish();
@@ -204,7 +214,8 @@ class ImportTarget {
     let compared = 0;
     await readToEnd(this.#options, { kind: 'beginning' }, (record) => {
       const { partition, offset } = record;
-      // Skip the records that follow those from the export file. Other producers may have written them after the import finished.
+      // Skip the records that follow those from the export file. Other producers may have written them after the import
+      // finished.
       if (offset >= (this.#exported.get(partition) ?? 0)) return;
       if (fingerprint(record) !== this.#fingerprints.get(partition)?.[offset]) {
         throw new FatalError(

@@ -83,16 +83,18 @@ function lineRules(values: ValuesOf<typeof flags>): LineRules {
     const found = Object.entries(those).find(([, value]) => value !== undefined);
     if (found !== undefined) throw new UsageError(`${found[0]} does not work with ${flag}`);
   };
-  if (format === 'json')
+  if (format === 'json') {
     refuse('--format json', {
       ...aboutLines,
       ...aboutRecords,
       '--whole': whole || undefined,
       '--raw': raw || undefined,
     });
+  }
   if (whole) refuse('--whole', aboutLines);
-  if (key !== undefined && keySeparator !== undefined)
+  if (key !== undefined && keySeparator !== undefined) {
     throw new UsageError('--key and --key-separator exclude each other');
+  }
   return { format, keySeparator, key, headers, partition, nullValue };
 }
 

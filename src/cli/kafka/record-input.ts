@@ -48,7 +48,10 @@ export class LineSplitter {
     return { before, lines };
   }
 
-  /** Returns the lines that are still buffered, such as a last line without a line feed. Call it at the end of the stream. */
+  /**
+   * Returns the lines that are still buffered, such as a last line without a line feed. Call it at the end of the
+   * stream.
+   */
   finish(): Lines {
     const before = this.#lines;
     return { before, lines: this.#restBytes > 0 ? [this.#complete(Buffer.alloc(0))] : [] };
@@ -77,8 +80,8 @@ export class LineSplitter {
 }
 
 /**
- * Splits a stream of UTF-8 or UTF-16 text into UTF-8 lines, without byte order marks and line ends. Its methods throw a `FatalError` for invalid text
- * or an overlong line.
+ * Splits a stream of UTF-8 or UTF-16 text into UTF-8 lines, without byte order marks and line ends. Its methods throw a
+ * `FatalError` for invalid text or an overlong line.
  */
 export class TextSplitter {
   readonly #splitter: LineSplitter;
@@ -93,7 +96,10 @@ export class TextSplitter {
     return this.#split(chunk, false);
   }
 
-  /** Returns the lines that are still buffered, such as a last line without a line feed. Call it at the end of the stream. */
+  /**
+   * Returns the lines that are still buffered, such as a last line without a line feed. Call it at the end of the
+   * stream.
+   */
   finish(): Lines {
     const { before, lines } = this.#split(Buffer.alloc(0), true);
     return { before, lines: [...lines, ...this.#splitter.finish().lines.map(bareLine)] };
@@ -110,8 +116,8 @@ export class TextSplitter {
 }
 
 /**
- * Returns a warning about the first suspicious line, such as one that is not UTF-8 or has CSV quotes. Such a line would probably not be stored as the
- * user intends. Returns undefined if all lines look right.
+ * Returns a warning about the first suspicious line, such as one that is not UTF-8 or has CSV quotes. Such a line would
+ * probably not be stored as the user intends. Returns undefined if all lines look right.
  */
 export function doubtAbout({ before, lines }: Lines, keySeparator?: string): string | undefined {
   for (const [i, line] of lines.entries()) {
@@ -130,8 +136,9 @@ function doubtAboutBytes(line: Buffer): string | undefined {
 }
 
 /**
- * Returns a warning if an input line looks like CSV with a quoted key or value, as in `"a","b"`. The command writes such quotes as part of the record. It
- * cannot strip them, because the user may mean a JSON string, which has the same quotes.
+ * Returns a warning if an input line looks like CSV with a quoted key or value, as in `"a","b"`. The command writes
+ * such quotes as part of the record. It cannot strip them, because the user may mean a JSON string, which has the same
+ * quotes.
  */
 function doubtAboutQuotes(line: Buffer, keySeparator: string | undefined): string | undefined {
   if (keySeparator !== ',' && keySeparator !== ';') return undefined;
@@ -141,8 +148,8 @@ function doubtAboutQuotes(line: Buffer, keySeparator: string | undefined): strin
 }
 
 /**
- * Returns a function that converts lines into records. That function skips a blank line unless it is a valid record, such as an empty value. For any
- * other invalid line, it throws a `FatalError` with the line number.
+ * Returns a function that converts lines into records. That function skips a blank line unless it is a valid record,
+ * such as an empty value. For any other invalid line, it throws a `FatalError` with the line number.
  */
 export function recordReader(rules: LineRules): (lines: readonly Buffer[], before: number) => NewRecord[] {
   const toRecord = rules.format === 'json' ? recordFromLine : plainRecord(rules);

@@ -6,7 +6,9 @@ export interface NewRecord {
   readonly key: Buffer | null;
   /** The value, or null for a tombstone, which deletes the key if the topic is compacted. */
   readonly value: Buffer | null;
-  /** The values of the headers, by name. A name may have several values, and null stands for a header without a value. */
+  /**
+   * The values of the headers, by name. A name may have several values, and null stands for a header without a value.
+   */
   readonly headers: ReadonlyMap<string, ReadonlyArray<Buffer | null>>;
   /** The partition, or undefined to choose it by the key. */
   readonly partition: number | undefined;
@@ -132,7 +134,8 @@ function fromJson(what: string, json: unknown): Buffer | null {
   }
   if (isObject(json) && typeof json.base64 === 'string' && Object.keys(json).length === 1) {
     const bytes = Buffer.from(json.base64, 'base64');
-    // The bytes are encoded again and compared, because Node.js skips invalid characters in base64, which would lose data.
+    // The bytes are encoded again and compared, because Node.js skips invalid characters in base64, which would lose
+    // data.
     if (bytes.toString('base64').replace(/=+$/, '') === json.base64.replace(/=+$/, '')) return bytes;
     throw new RecordError(`${what} is not base64`);
   }

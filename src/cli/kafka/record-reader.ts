@@ -23,7 +23,9 @@ export type Start =
   | { readonly kind: 'beginning' | 'end' }
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'back'; readonly records: number }
-  /** `positions` has the start offset of each partition. A partition that is not listed starts with its oldest record. */
+  /**
+   * `positions` has the start offset of each partition. A partition that is not listed starts with its oldest record.
+   */
   | { readonly kind: 'positions'; readonly positions: ReadonlyMap<number, number> };
 
 export interface ReadRequest {
@@ -39,7 +41,10 @@ export interface ReadRequest {
   readonly readUncommitted: boolean;
 }
 
-/** A callback that processes records. The reader waits for its promise before it commits the records and reads further ones. */
+/**
+ * A callback that processes records. The reader waits for its promise before it commits the records and reads further
+ * ones.
+ */
 export type RecordSink = (records: readonly LoggedRecord[]) => Promise<void>;
 
 const mebibyte = 1024 * 1024;
@@ -68,7 +73,8 @@ export async function readRecords(
       await reading.run(admin, signal);
     } finally {
       await reading.close();
-      // kafkajs cannot consume without a group, so the reader made a temporary one if the user named none. Delete that group.
+      // kafkajs cannot consume without a group, so the reader made a temporary one if the user named none. Delete that
+      // group.
       if (request.group === undefined) await admin.deleteGroups([reading.groupId]).catch(() => undefined);
     }
   });
@@ -138,7 +144,10 @@ class Reading {
   readonly #consumer: Consumer;
   readonly #watch: EndWatch;
   readonly #finished = new AbortController();
-  /** The next offset to read in each partition. If the user named no group, the consumer seeks to these offsets whenever it joins its temporary group. */
+  /**
+   * The next offset to read in each partition. If the user named no group, the consumer seeks to these offsets whenever
+   * it joins its temporary group.
+   */
   readonly #positions: Map<string, WatchedPartition>;
   #recordsLeft: number;
   #failure: unknown;
@@ -159,16 +168,16 @@ class Reading {
     this.#positions = new Map(partitions.map((each) => [keyOf(each.topic, each.partition), each]));
     this.#watch = new EndWatch(partitions, brokers, request.readUncommitted ? 'read_uncommitted' : 'read_committed');
     const share = Math.min(partitionBytesMax, Math.floor(fetchBytesMax / partitions.length));
-    // The consumer retries forever if the brokers go away. They responded a moment ago, so the addresses are right and the outage is probably
-    // temporary.
+    // The consumer retries forever if the brokers go away. They responded a moment ago, so the addresses are right and
+    // the outage is probably temporary.
     this.#consumer = kafkajsClient(connection, Number.MAX_SAFE_INTEGER).consumer({
       groupId: this.groupId,
       allowAutoTopicCreation: false,
       readUncommitted: request.readUncommitted,
       maxWaitTimeInMs: 500,
       heartbeatInterval: heartbeatEveryMs,
-      // This limit must fit the largest batch. A broker skips a partition whose next batch is larger, unless that partition is the first in the
-      // response.
+      // This limit must fit the largest batch. A broker skips a partition whose next batch is larger, unless that
+      // partition is the first in the response.
       maxBytesPerPartition: Math.max(share, batchBytesMax),
       maxBytes: fetchBytesMax,
       ...(request.partition === undefined ? {} : { partitionAssigners: [onePartitionAssigner(request.partition)] }),
@@ -193,8 +202,8 @@ class Reading {
     if (group === undefined) consumer.on(consumer.events.GROUP_JOIN, () => this.#seek());
     const reads = async (): Promise<void> => {
       await consumer.connect();
-      // If the user named no group, the reader seeks to its start offsets itself. `fromBeginning` then only says where to resume if Kafka deletes unread
-      // records.
+      // If the user named no group, the reader seeks to its start offsets itself. `fromBeginning` then only says where
+      // to resume if Kafka deletes unread records.
       await consumer.subscribe({
         topics: [...topics],
         fromBeginning: group === undefined || start.kind === 'beginning',
@@ -204,7 +213,8 @@ class Reading {
         eachBatchAutoResolve: false,
         eachBatch: (payload) => this.#onBatch(payload, ends),
       });
-      // If reading was stopped while the consumer was starting, the earlier call of `close` came too soon to stop the consumer. So close it again.
+      // If reading was stopped while the consumer was starting, the earlier call of `close` came too soon to stop the
+      // consumer. So close it again.
       if (ends.aborted) await this.close();
     };
     await unlessAborted(reads(), ends);
@@ -242,24 +252,26 @@ class Reading {
   }
 
   /**
-   * Fetches the group's committed offsets, and advances the reader's positions to them, so that the reader notices when it is at the end. kafkajs resumes from
-   * the committed offsets and does not report where that is. They can differ from what this reader has seen, because another member may have committed an
-   * offset, or Kafka may have deleted an offset.
+   * Fetches the group's committed offsets, and advances the reader's positions to them, so that the reader notices when
+   * it is at the end. kafkajs resumes from the committed offsets and does not report where that is. They can differ
+   * from what this reader has seen, because another member may have committed an offset, or Kafka may have deleted an
+   * offset.
    */
   async #followGroup(admin: Admin): Promise<void> {
     const committed = await committedOffsets(admin, this.groupId).catch(() => undefined);
     if (committed === undefined) return;
     const offsets = new Map(committed.map(({ topic, partition, offset }) => [keyOf(topic, partition), offset]));
     const fromBeginning = this.#request.start.kind === 'beginning';
-    for (const [key, { topic, partition, end }] of this.#positions)
+    for (const [key, { topic, partition, end }] of this.#positions) {
       this.#watch.advance(topic, partition, offsets.get(key) ?? (fromBeginning ? 0 : end));
+    }
   }
 
   async #onBatch(payload: EachBatchPayload, ends: AbortSignal): Promise<void> {
     const { batch, resolveOffset, heartbeat, isRunning, isStale } = payload;
     const { topic, partition, messages } = batch;
-    // Records below the reader's position are skipped. kafkajs may deliver such records if it fetched them before a seek, or if the position is in the
-    // middle of a batch.
+    // Records below the reader's position are skipped. kafkajs may deliver such records if it fetched them before a
+    // seek, or if the position is in the middle of a batch.
     const from = this.#positions.get(keyOf(topic, partition))?.position ?? 0;
     for (let at = 0; at < messages.length; ) {
       if (ends.aborted || !isRunning() || isStale()) return;
@@ -281,7 +293,8 @@ class Reading {
 
   /** Passes the records to the sink, and sends heartbeats to the group while the sink is busy. */
   async #deliver(records: readonly LoggedRecord[], heartbeat: () => Promise<void>): Promise<void> {
-    // Ignore a failed heartbeat, such as one during a rebalance. The next heartbeat that kafkajs sends itself fails the same way, and kafkajs handles that.
+    // Ignore a failed heartbeat, such as one during a rebalance. The next heartbeat that kafkajs sends itself fails the
+    // same way, and kafkajs handles that.
     const beating = setInterval(() => void heartbeat().catch(() => undefined), heartbeatEveryMs);
     try {
       await this.#sink(records);

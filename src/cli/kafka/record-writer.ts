@@ -35,8 +35,8 @@ interface Batch {
 }
 
 /**
- * Writes records to a topic with acks=all through an idempotent producer. It keeps their order within each partition. Records that
- * arrive during a request go out together in the next one.
+ * Writes records to a topic with acks=all through an idempotent producer. It keeps their order within each partition.
+ * Records that arrive during a request go out together in the next one.
  *
  * It uses the node's Kafka client, because kafkajs takes several times as long to encode a record.
  */
@@ -54,7 +54,10 @@ export class RecordWriter {
   #failure: unknown;
   /** Wakes a waiting `add`. It is called after each round of requests, when the queue may have room again. */
   #onRound: () => void = () => {};
-  /** The partition that gets records without a key. It moves on to the next partition whenever one of its batches is sent. */
+  /**
+   * The partition that gets records without a key. It moves on to the next partition whenever one of its batches is
+   * sent.
+   */
   #keylessPartition: number;
 
   private constructor(options: RecordWriterOptions, partitions: number, bytesMax: number) {
@@ -72,7 +75,9 @@ export class RecordWriter {
     this.#keylessPartition = Math.floor(Math.random() * partitions);
   }
 
-  /** Creates a writer for the topic. Rejects with a `FatalError` if Kafka is not available or the topic does not exist. */
+  /**
+   * Creates a writer for the topic. Rejects with a `FatalError` if Kafka is not available or the topic does not exist.
+   */
   static async open(options: RecordWriterOptions): Promise<RecordWriter> {
     const { connection, topic } = options;
     const doing = `write to topic "${topic}"`;
@@ -88,7 +93,10 @@ export class RecordWriter {
     return this.#written;
   }
 
-  /** Queues the records for sending, and resolves once the queue has room for more. Rejects with a `FatalError` if any record so far has failed. */
+  /**
+   * Queues the records for sending, and resolves once the queue has room for more. Rejects with a `FatalError` if any
+   * record so far has failed.
+   */
   async add(records: readonly NewRecord[]): Promise<void> {
     const nowMs = systemClock.nowMs();
     for (const record of records) {
@@ -121,7 +129,10 @@ export class RecordWriter {
     });
   }
 
-  /** Sends batches until the queue is empty or a batch has failed. It never rejects: the next `add` or `finish` reports the failure. */
+  /**
+   * Sends batches until the queue is empty or a batch has failed. It never rejects: the next `add` or `finish` reports
+   * the failure.
+   */
   async #sendQueue(): Promise<void> {
     do {
       await Promise.all([...this.#queue].map(([partition, batches]) => this.#sendFirst(partition, batches)));
@@ -133,8 +144,9 @@ export class RecordWriter {
   #partitionOf({ partition, key }: NewRecord): number {
     const { topic, partitioner } = this.#options;
     const partitions = this.#writers.length;
-    if (partition === undefined)
+    if (partition === undefined) {
       return key === null ? this.#keylessPartition : partitioners[partitioner](key, partitions);
+    }
     if (partition >= partitions) throw new FatalError(`topic "${topic}" has no partition ${partition}`);
     return partition;
   }
@@ -153,7 +165,8 @@ export class RecordWriter {
       last.bytes += bytes;
       return;
     }
-    // Start a new batch. A record above the size limit is still sent, in a batch of its own, because it may fit after compression.
+    // Start a new batch. A record above the size limit is still sent, in a batch of its own, because it may fit after
+    // compression.
     const batch = { records: [record], bytes };
     if (batches === undefined) this.#queue.set(partition, [batch]);
     else batches.push(batch);
@@ -175,7 +188,10 @@ export class RecordWriter {
   }
 }
 
-/** Sends a batch, and retries it after temporary errors, up to `retries` times. It gives up sooner if a retry could write the batch twice. */
+/**
+ * Sends a batch, and retries it after temporary errors, up to `retries` times. It gives up sooner if a retry could
+ * write the batch twice.
+ */
 async function append(writer: PartitionWriter, records: readonly EncodableRecord[]): Promise<void> {
   let mayBeWritten = false;
   for (let failures = 0; ; ) {
@@ -185,8 +201,9 @@ async function append(writer: PartitionWriter, records: readonly EncodableRecord
     // Throttling by a quota only delays the batch, so it does not count as a failure.
     if (!(error instanceof Throttled)) failures += 1;
     mayBeWritten ||= outcome.kind === 'unknown';
-    // Decide whether to retry. For a rejected batch, `outcome.retry` says how it can be sent again: under the `same` producer id, or `anew` under a new one.
-    // Kafka cannot detect a duplicate under a new producer id. So do not retry `anew` if an earlier attempt may have written the batch.
+    // Decide whether to retry. For a rejected batch, `outcome.retry` says how it can be sent again: under the `same`
+    // producer id, or `anew` under a new one. Kafka cannot detect a duplicate under a new producer id. So do not retry
+    // `anew` if an earlier attempt may have written the batch.
     const mayHelp =
       outcome.kind === 'rejected'
         ? outcome.retry === 'same' || (outcome.retry === 'anew' && !mayBeWritten)

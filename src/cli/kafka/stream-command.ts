@@ -66,8 +66,8 @@ export const streamCommand = kafkaCommand({
     stopping.addEventListener('abort', () => limitStopping());
     try {
       const start = async (stream: Topology): Promise<void> => {
-        // Pass connection settings and not a Kafka client. The user's file may import another copy of this package, and that copy would not recognize the
-        // errors that a client of this copy throws.
+        // Pass connection settings and not a Kafka client. The user's file may import another copy of this package, and
+        // that copy would not recognize the errors that a client of this copy throws.
         const started = await stream.run({ ...connection, logger, onError: flags.onError });
         // `Promise.race` below reports the error if the stream fails.
         started.ended.catch(() => {});

@@ -82,8 +82,8 @@ export async function createTopic(connection: KafkaConnection, wanted: NewTopic,
 }
 
 /**
- * Creates the topic if it does not exist. If Kafka refuses one of the settings, this tries again without that setting. So pass only settings that are
- * optional, and none that the user has asked for.
+ * Creates the topic if it does not exist. If Kafka refuses one of the settings, this tries again without that setting.
+ * So pass only settings that are optional, and none that the user has asked for.
  */
 export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<void> {
   const { topic } = wanted;
@@ -122,7 +122,8 @@ function requestCreation(admin: Admin, wanted: NewTopic, validateOnly: boolean):
 export async function deleteTopic(connection: KafkaConnection, topic: string, note: Note): Promise<void> {
   const doing = `delete topic "${topic}"`;
   const deletedId = await withAdmin(connection, doing, async (admin, brokers) => {
-    // The topic is looked up first, because kafkajs retries an unknown topic for a long time, and its error does not name the topic.
+    // The topic is looked up first, because kafkajs retries an unknown topic for a long time, and its error does not
+    // name the topic.
     const [metadata] = await topicMetadata(brokers, [topic]);
     await admin.deleteTopics({ topics: [topic] });
     return metadata!.topicId;
@@ -158,9 +159,15 @@ export async function describeTopics(
   });
 }
 
-/** An export always has these settings, because another cluster may have other defaults, which would delete or refuse records. */
+/**
+ * An export always has these settings, because another cluster may have other defaults, which would delete or refuse
+ * records.
+ */
 const alwaysExported = ['cleanup.policy', 'max.message.bytes'];
-/** An export never has these settings, because they depend on the cluster, or would replace the timestamps of imported records. */
+/**
+ * An export never has these settings, because they depend on the cluster, or would replace the timestamps of imported
+ * records.
+ */
 const neverExported = /^min\.insync\.replicas$|^message\.timestamp\.type$|\.throttled\.replicas$/;
 
 /** Returns the number of partitions and the settings that are needed to create the topic in another cluster. */
@@ -220,8 +227,9 @@ export async function alterConfigs(
 }
 
 /**
- * Changes settings on Kafka before 2.3, which only has AlterConfigs. That request resets all settings that it does not name, so this function sends
- * the present settings along with the changes. It overwrites any change that somebody else has made since the settings were read.
+ * Changes settings on Kafka before 2.3, which only has AlterConfigs. That request resets all settings that it does not
+ * name, so this function sends the present settings along with the changes. It overwrites any change that somebody else
+ * has made since the settings were read.
  */
 async function replaceConfigs(
   admin: Admin,
@@ -231,8 +239,9 @@ async function replaceConfigs(
 ): Promise<void> {
   const kept = present.filter(({ name }) => !changes.has(name));
   const hidden = kept.find(({ isSensitive }) => isSensitive);
-  if (hidden !== undefined)
+  if (hidden !== undefined) {
     throw new FatalError(`Kafka hides the value of ${hidden.name}, so it would be lost; nothing was changed`);
+  }
   const set = [...changes].flatMap(([name, value]) => (value === null ? [] : [{ name, value }]));
   await admin.alterConfigs({
     validateOnly: false,
@@ -240,7 +249,10 @@ async function replaceConfigs(
   });
 }
 
-/** Waits until all brokers show a change. Kafka has accepted the change already, so a broker that takes too long causes only a warning. */
+/**
+ * Waits until all brokers show a change. Kafka has accepted the change already, so a broker that takes too long causes
+ * only a warning.
+ */
 async function waitForBrokers(
   connection: KafkaConnection,
   topic: string,
@@ -255,15 +267,21 @@ async function waitForBrokers(
 }
 
 const { UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED } = kafkaErrors;
-/** The errors that are reported as a missing topic, because "bitacora topics list" does not show such a topic either. */
+/**
+ * The errors that are reported as a missing topic, because "bitacora topics list" does not show such a topic either.
+ */
 const missingTopicErrors = [UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED];
 
-/** Returns the metadata of the topics. Rejects with a `FatalError` that names the first topic that does not exist, or that this login may not see. */
+/**
+ * Returns the metadata of the topics. Rejects with a `FatalError` that names the first topic that does not exist, or
+ * that this login may not see.
+ */
 export async function topicMetadata(brokers: Brokers, names: readonly string[]): Promise<TopicMetadata[]> {
   const all = await Promise.all(names.map((name) => brokers.metadata(name)));
   for (const { topic, errorCode } of all) {
-    if (missingTopicErrors.some(({ code }) => code === errorCode))
+    if (missingTopicErrors.some(({ code }) => code === errorCode)) {
       throw new FatalError(`there is no topic "${topic}"; "bitacora topics list" shows all topics`);
+    }
     if (errorCode !== 0) throw kafkaErrorOf(errorCode, `topic ${topic}`);
   }
   return all;
@@ -276,8 +294,8 @@ export interface PartitionBounds {
 }
 
 /**
- * Returns the bounds of each partition. The map is empty if the topic does not exist, or if any partition has no leader, since kafkajs then returns no
- * offsets.
+ * Returns the bounds of each partition. The map is empty if the topic does not exist, or if any partition has no
+ * leader, since kafkajs then returns no offsets.
  */
 export async function boundsIfAny(
   admin: Admin,
@@ -315,7 +333,10 @@ interface OwnConfig {
   readonly isSensitive: boolean;
 }
 
-/** Returns the settings that are set on the topic itself. Settings from the broker and Kafka's defaults are included only if `always` names them. */
+/**
+ * Returns the settings that are set on the topic itself. Settings from the broker and Kafka's defaults are included
+ * only if `always` names them.
+ */
 async function ownConfigs(admin: Admin, topic: string, always: readonly string[] = []): Promise<OwnConfig[]> {
   const { resources } = await admin.describeConfigs({
     includeSynonyms: false,

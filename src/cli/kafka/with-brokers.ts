@@ -7,8 +7,8 @@ import { createLogger } from '../../runtime/logger.ts';
 import { diagnosisOf, faultOf, loginFault } from './login-fault.ts';
 
 /**
- * Calls `use` with bitacora's own Kafka client, for requests that kafkajs lacks, and closes the client afterwards. Rejects with a `FatalError`.
- * `doing` names the action for its message, such as "list transactions".
+ * Calls `use` with bitacora's own Kafka client, for requests that kafkajs lacks, and closes the client afterwards.
+ * Rejects with a `FatalError`. `doing` names the action for its message, such as "list transactions".
  */
 export async function withBrokers<T>(
   connection: KafkaConnection,
@@ -29,8 +29,8 @@ export async function withBrokers<T>(
 }
 
 /**
- * Rejects with a `FatalError` if the TLS or login settings do not match what Kafka requires. Commands that wait for Kafka call it first, because they
- * would otherwise keep retrying a login that cannot succeed.
+ * Rejects with a `FatalError` if the TLS or login settings do not match what Kafka requires. Commands that wait for
+ * Kafka call it first, because they would otherwise keep retrying a login that cannot succeed.
  */
 export function checkLogin(connection: KafkaConnection, doing: string): Promise<void> {
   return withBrokers(connection, doing, async (brokers) => {

@@ -42,7 +42,8 @@ export const brokerCommand = command({
       const { port: openPort } = (server.address() ?? {}) as { port?: number };
       const more = openPort === undefined ? '' : `, metrics at http://127.0.0.1:${openPort}/metrics`;
       const stopping = interrupted();
-      // The addresses are printed and not logged, because programs that start the broker on any free port have to read them.
+      // The addresses are printed and not logged, because programs that start the broker on any free port have to read
+      // them.
       standardOutput().write(
         `bitacora broker ${packageVersion()} listens at ${addresses.join(', ')}, data in ${options.folder}${more}\n`,
       );

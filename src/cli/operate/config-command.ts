@@ -117,8 +117,9 @@ export const configCommand = command({
 });
 
 /**
- * Returns a warning if the view filters rows by a JWT claim and no index can speed up that filter, so that queries may read all rows. An index helps if
- * one of its fields is compared with a claim, and the view's filter also tests all fields that precede that one in the index.
+ * Returns a warning if the view filters rows by a JWT claim and no index can speed up that filter, so that queries may
+ * read all rows. An index helps if one of its fields is compared with a claim, and the view's filter also tests all
+ * fields that precede that one in the index.
  */
 function indexWarning({ name, indexes }: TableSettings, view: NamedView): string | undefined {
   const { claimed, tested } = view;
@@ -129,8 +130,9 @@ function indexWarning({ name, indexes }: TableSettings, view: NamedView): string
 }
 
 /**
- * Builds a node as `bitacora start` does, without running it, and so throws the `FatalError` that the start would. It leaves out the files that cannot be
- * read, because this command may run on another machine than the node, and returns the names of their options.
+ * Builds a node as `bitacora start` does, without running it, and so throws the `FatalError` that the start would. It
+ * leaves out the files that cannot be read, because this command may run on another machine than the node, and returns
+ * the names of their options.
  */
 async function rehearse(
   config: Config,
@@ -151,7 +153,8 @@ async function rehearse(
     isThere('API_TLS_CLIENT_CA_FILE', tls?.clientCaFile),
   ].every(Boolean);
   const withKeys = issuers.filter(({ name, keysFile }) => isThere(`keysFile of issuer "${name}"`, keysFile));
-  const [clock, logger] = [systemClock, loggerTo()];
+  const clock = systemClock;
+  const logger = loggerTo();
   const checked = { ...config, accessFile: path, tls: hasTls ? tls : undefined, issuers: withKeys };
   const { createNode } = await import('../../server/node.ts');
   createNode(withCredentials(checked, environment, logger), logger, () => {});
@@ -160,8 +163,8 @@ async function rehearse(
 }
 
 /**
- * Formats the origin of an option's value for the report. An origin in a file ends with the option's name, which is removed because the row shows it
- * already.
+ * Formats the origin of an option's value for the report. An origin in a file ends with the option's name, which is
+ * removed because the row shows it already.
  */
 function sourceText(source: string | undefined): string {
   return source?.replace(/: \w+$/, '').replace(/^the text in /, '') ?? byDefault;
@@ -169,7 +172,8 @@ function sourceText(source: string | undefined): string {
 
 function valueText(option: Option, source: string | undefined, variables: NodeJS.ProcessEnv): string {
   if (source === undefined) return option.default ?? option.defaultNote ?? '';
-  // Values from a client.properties file are hidden too. Two of its lines may be joined by mistake, so any value may contain a secret.
+  // Values from a client.properties file are hidden too. Two of its lines may be joined by mistake, so any value may
+  // contain a secret.
   if (option.secret || option.hidden || source === options.kafkaConfigFile.env) return hidden;
   const text = variables[option.env!]!;
   return mayHaveSecret(text) ? hidden : text;

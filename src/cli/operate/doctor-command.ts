@@ -66,8 +66,9 @@ function unchecked(topic: string): (error: Error) => Problem {
 }
 
 /**
- * Returns the names of the clusters of nodes that serve the topics. Each cluster uses a topic `NAME-members`, and `doctor` checks the rights to it. A
- * cluster that is named after one of the topics is left out, because the check of that topic already covers `NAME-members`.
+ * Returns the names of the clusters of nodes that serve the topics. Each cluster uses a topic `NAME-members`, and
+ * `doctor` checks the rights to it. A cluster that is named after one of the topics is left out, because the check of
+ * that topic already covers `NAME-members`.
  */
 function clusterNames({ kafka, nodes }: Findings, topics: Examination['topics'], given: string | undefined): string[] {
   if (typeof kafka === 'string') return [];

@@ -8,9 +8,9 @@ import { patienceMs } from './survey.ts';
 const keyLengthMax = 80;
 
 /**
- * Returns descriptions of some keys that have records in several partitions of the topic, such as `"sku-7" (partitions 1 and 4)`. Nodes report only
- * the partitions and offsets of these records, because anybody may ask them. This function reads the keys from Kafka, so only a login that may read
- * the topic sees them.
+ * Returns descriptions of some keys that have records in several partitions of the topic, such as
+ * `"sku-7" (partitions 1 and 4)`. Nodes report only the partitions and offsets of these records, because anybody may
+ * ask them. This function reads the keys from Kafka, so only a login that may read the topic sees them.
  */
 export function splitKeyNames(brokers: Brokers, topic: string, facts: readonly NodeFacts[]): Promise<string[]> {
   const known = facts.map(({ splitExamples = {} }) =>

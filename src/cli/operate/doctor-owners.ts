@@ -4,7 +4,10 @@ import type { Findings, Problem } from './findings.ts';
 
 // This file has the checks of `bitacora doctor` for faults that `bitacora rehome` fixes.
 
-/** One item for each node that serves a table. It has the node's report on the agreement (the partitioner and the number of partitions). */
+/**
+ * One item for each node that serves a table. It has the node's report on the agreement (the partitioner and the number
+ * of partitions).
+ */
 export type Owners = readonly (NonNullable<NodeFacts['ownership']>[string] & {
   readonly id: string;
   /** The address at which this command reaches the node. */

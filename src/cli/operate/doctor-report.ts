@@ -11,9 +11,15 @@ import { count, duration } from './status-words.ts';
 
 /** The facts that `bitacora doctor` collects in addition to the findings of `bitacora status`. */
 export interface Examination {
-  /** The facts that each responding node reports about itself, by the node's id. A string says why the node did not report them. */
+  /**
+   * The facts that each responding node reports about itself, by the node's id. A string says why the node did not
+   * report them.
+   */
   readonly facts: ReadonlyMap<string, (NodeFacts & { readonly clockAheadMs: number }) | string>;
-  /** The description of each topic, by name. It is undefined if the topic does not exist. A string says why Kafka did not describe it. */
+  /**
+   * The description of each topic, by name. It is undefined if the topic does not exist. A string says why Kafka did
+   * not describe it.
+   */
   readonly topics: ReadonlyMap<string, TopicDescription | string | undefined>;
   /** The names of some keys that have records in several partitions, by topic. */
   readonly splitKeys?: ReadonlyMap<string, readonly string[]>;
@@ -25,14 +31,17 @@ type Facts = readonly (readonly [id: string, facts: NodeFacts & { readonly clock
 
 type Harm = 'fails' | 'risks';
 
-/** A clock is reported if it differs from this machine's clock by more than this. Machines that use NTP stay within this limit. */
+/**
+ * A clock is reported if it differs from this machine's clock by more than this. Machines that use NTP stay within this
+ * limit.
+ */
 const clocksDifferMsMax = 1_000;
 /** A node is reported once it has used this share of its memory. At 90%, it refuses new values. */
 const memoryPercentMax = 80;
 const fullPercent = 90;
 /**
- * The lead, in percentage points, by which another partitioner must match more keys than the current one to count as a better fit. A lead is needed
- * because some keys match any partitioner by chance.
+ * The lead, in percentage points, by which another partitioner must match more keys than the current one to count as a
+ * better fit. A lead is needed because some keys match any partitioner by chance.
  */
 const leadPercentMin = 5;
 const mebibyte = 1024 * 1024;
@@ -45,7 +54,10 @@ const producers: Readonly<Record<PartitionerName, string>> = {
   'murmur2-tag': 'only bitacora does so: let all others write through a node',
 };
 
-/** Returns the problems in order of importance: what fails now, what gives wrong results, what will fail soon, and last what is only a risk. */
+/**
+ * Returns the problems in order of importance: what fails now, what gives wrong results, what will fail soon, and last
+ * what is only a risk.
+ */
 export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, readOnly }: Examination): Problem[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   const withoutFacts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
@@ -65,7 +77,8 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
     ...[...topics].flatMap(([topic, description]) => {
       const owners = ownersOf(topic, facts, findings);
       const unused = typeof description === 'object' ? unusedPartitions(description, owners) : [];
-      // If the topic has added partitions that the nodes do not use yet, report only that. Keys in them would look like the work of a wrong partitioner.
+      // If the topic has added partitions that the nodes do not use yet, report only that. Keys in them would look like
+      // the work of a wrong partitioner.
       const homes = unused.length > 0 ? unused : partitionerFaults(topic, facts, owners);
       return homes.map((problem) => withKeys(problem, splitKeys?.get(topic) ?? []));
     }),
@@ -92,8 +105,9 @@ function withKeys({ problem, advice }: Problem, keys: readonly string[]): Proble
 }
 
 /**
- * Returns the report's remarks that are not problems. They suggest better settings, or say when Kafka's retention deletes a topic's values. Retention is a mere
- * remark only if all nodes of the topic have ALLOW_RETENTION. Otherwise `faultsOf` reports the retention as a problem.
+ * Returns the report's remarks that are not problems. They suggest better settings, or say when Kafka's retention
+ * deletes a topic's values. Retention is a mere remark only if all nodes of the topic have ALLOW_RETENTION. Otherwise
+ * `faultsOf` reports the retention as a problem.
  */
 export function notesOf({ facts: all, topics }: Examination): string[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
@@ -119,8 +133,8 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
 }
 
 /**
- * Returns whether every node has ALLOW_RETENTION on for the topic. A node reports the setting as one value or, if its tables differ, as a list of
- * `TABLE:VALUE` in the order of its topics.
+ * Returns whether every node has ALLOW_RETENTION on for the topic. A node reports the setting as one value or, if its
+ * tables differ, as a list of `TABLE:VALUE` in the order of its topics.
  */
 function allowRetention(topic: string, nodes: Facts): boolean {
   const allows = ([, facts]: Facts[number]): boolean => {
@@ -135,11 +149,15 @@ function hasRecords(topic: string, facts: NodeFacts): boolean {
 }
 
 export function topicsOf({ settings, tables }: NodeFacts): string[] {
-  // Keep only valid topic names. The report puts them into shell commands, and the response may have come from any server.
+  // Keep only valid topic names. The report puts them into shell commands, and the response may have come from any
+  // server.
   return (settings.KAFKA_TOPIC ?? Object.keys(tables).join()).split(',').filter((name) => /^[\w.-]+$/.test(name));
 }
 
-/** Groups the nodes into clusters. Nodes that serve a common topic have to work together, while other nodes only share the same Kafka. */
+/**
+ * Groups the nodes into clusters. Nodes that serve a common topic have to work together, while other nodes only share
+ * the same Kafka.
+ */
 function clustersOf(facts: Facts): Facts[] {
   let clusters: Facts[] = [];
   for (const node of facts) {
@@ -322,7 +340,8 @@ function peerFaults(id: string, { peers: { known, reachable } }: NodeFacts, node
       },
     ];
   }
-  // The node should reach every other node that responds to this command. `nodes` leaves out unresponsive ones, which are reported as a separate problem.
+  // The node should reach every other node that responds to this command. `nodes` leaves out unresponsive ones, which
+  // are reported as a separate problem.
   if (reachable >= nodes - 1) return [];
   return [
     {

@@ -39,8 +39,9 @@ export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: 
 }
 
 /**
- * Reports the rights that a node with this login would lack for the topic `NAME-members`, in which the nodes of the cluster `name` find each other. A cluster
- * that is named after a served topic does not need this check, because `rightsFaults` already checks the side topic of each served topic.
+ * Reports the rights that a node with this login would lack for the topic `NAME-members`, in which the nodes of the
+ * cluster `name` find each other. A cluster that is named after a served topic does not need this check, because
+ * `rightsFaults` already checks the side topic of each served topic.
  */
 export async function clusterRightsFaults(brokers: Brokers, name: string): Promise<Problem[]> {
   const topic = name + membersSuffix;

@@ -12,8 +12,9 @@ export interface NodeState {
   /** The age of the node's latest heartbeat in Kafka, or undefined if none was found. */
   readonly heardMs: number | undefined;
   /**
-   * The name of the node's cluster. The field is called `firstTopic` because, by default, a cluster is named after the first topic in KAFKA_TOPIC. The name is
-   * taken from the topic `NAME-members` that has the node's heartbeat, so the field is absent if no heartbeat was found.
+   * The name of the node's cluster. The field is called `firstTopic` because, by default, a cluster is named after the
+   * first topic in KAFKA_TOPIC. The name is taken from the topic `NAME-members` that has the node's heartbeat, so the
+   * field is absent if no heartbeat was found.
    */
   readonly firstTopic?: string | undefined;
   /** The node's tables. They are absent if the node does not list them. */
@@ -32,11 +33,20 @@ export interface Findings {
   readonly kafka: ClusterState | string;
   /** Whether TLS or the login failed. `kafka` then has the reason. */
   readonly isLoginRefused?: boolean;
-  /** Advice on how to fix a refused login, as a phrase without a capital letter or a period. It is absent if the brokers give no reason. */
+  /**
+   * Advice on how to fix a refused login, as a phrase without a capital letter or a period. It is absent if the brokers
+   * give no reason.
+   */
   readonly loginAdvice?: string;
-  /** The state of Kafka's controllers. The list is empty if they do not respond, and undefined if this user may not ask for them. */
+  /**
+   * The state of Kafka's controllers. The list is empty if they do not respond, and undefined if this user may not ask
+   * for them.
+   */
   readonly controllers: readonly ControllerState[] | undefined;
-  /** The cluster that the user has asked about, if no node announces itself under that name. `nodes` then has the nodes of all clusters. */
+  /**
+   * The cluster that the user has asked about, if no node announces itself under that name. `nodes` then has the nodes
+   * of all clusters.
+   */
   readonly unknownCluster?: string;
   readonly nodes: readonly NodeState[];
 }

@@ -68,7 +68,9 @@ export async function withSnapshot(path: string, use: (snapshot: SnapshotReader)
   }
 }
 
-/** Returns the metadata of a snapshot. The hash seed is left out, because it would let people write keys that collide. */
+/**
+ * Returns the metadata of a snapshot. The hash seed is left out, because it would let people write keys that collide.
+ */
 function factsOf({ header, summary, bytes, blocks }: SnapshotReader) {
   const { topic, topicId, clusterId, partitioner, ordered, entryLayout, deleteRetentionMs } = header;
   const { tombstones, splitKeys, keyBytes, valueBytes } = summary;

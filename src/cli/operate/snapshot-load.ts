@@ -14,7 +14,10 @@ import { ensureTopic } from '../kafka/topics.ts';
 import { anyText } from '../value-types.ts';
 import { withSnapshot } from './snapshot-commands.ts';
 
-/** The lowest max.message.bytes for a new topic. It is the default VALUE_BYTES_MAX plus the room that a node adds when it creates a topic. */
+/**
+ * The lowest max.message.bytes for a new topic. It is the default VALUE_BYTES_MAX plus the room that a node adds when
+ * it creates a topic.
+ */
 const messageBytesMin = 1024 * 1024 + 69_632;
 const recordsAtOnce = 500;
 

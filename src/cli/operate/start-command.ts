@@ -25,7 +25,10 @@ export const startCommand = command({
   },
 });
 
-/** Returns the configuration with credentials that follow their files. Throws a `FatalError` if the files cannot be used now. */
+/**
+ * Returns the configuration with credentials that follow their files. Throws a `FatalError` if the files cannot be used
+ * now.
+ */
 export function withCredentials(config: Config, environment: NodeJS.ProcessEnv, logger: Logger, clock?: Clock): Config {
   const renewed: Troubled[] = [];
   const log = {

@@ -7,7 +7,10 @@ import { duration } from './status-words.ts';
 const bodyBytesMax = 4 * 1024 * 1024;
 const textLengthMax = 2_000;
 
-/** Asks a node for its troubles. `troubles` is absent for a node of 0.3.0 or older, which has no such list. Rejects with a `PeerRequestError`. */
+/**
+ * Asks a node for its troubles. `troubles` is absent for a node of 0.3.0 or older, which has no such list. Rejects with
+ * a `PeerRequestError`.
+ */
 export async function askTroubles(http: PeerHttp, timeoutMs: number): Promise<{ troubles?: NodeTrouble[] }> {
   const request = { path: '/health/troubles', accept: 'application/json', timeoutMs, bodyBytesMax };
   const { status, body } = await http.send(request);
@@ -17,7 +20,10 @@ export async function askTroubles(http: PeerHttp, timeoutMs: number): Promise<{ 
   return { troubles };
 }
 
-/** Returns undefined unless the text is a list of troubles. It accepts unknown codes, because the node may be newer than this command. */
+/**
+ * Returns undefined unless the text is a list of troubles. It accepts unknown codes, because the node may be newer than
+ * this command.
+ */
 export function parseTroubles(text: string): NodeTrouble[] | undefined {
   try {
     return (JSON.parse(text).troubles as Record<string, unknown>[]).map(
@@ -64,7 +70,9 @@ function problemsWith(wanted: NodeTrouble['severity'], { id, troubles }: NodeSta
   const own = typeof troubles === 'object' ? troubles.filter(({ severity }) => severity === wanted) : [];
   return own.map(({ code, table, problem, advice }) => ({
     problem: `Node ${id}${table === undefined ? '' : `, table "${table}"`} (${code}): ${problem}`,
-    ...{ advice, code, node: id },
+    advice,
+    code,
+    node: id,
     ...(table !== undefined && { table }),
   }));
 }
@@ -89,11 +97,15 @@ const adviceByState: Readonly<Record<string, string>> = {
   draining: troubleTable.shutting_down.advice,
 };
 
-/** Returns the problems of a node without a list of troubles. It passes the node's reason on, but only the other fields decide the advice. */
+/**
+ * Returns the problems of a node without a list of troubles. It passes the node's reason on, but only the other fields
+ * decide the advice.
+ */
 function problemsByHealth({ id, served = [] }: NodeState, { ready, state, reason, logAnswers }: Health): Problem[] {
   const seeLog = 'Fix the reason. The node’s log says more.';
-  if (!ready)
+  if (!ready) {
     return [{ problem: `Node ${id} is not ready: ${reason ?? state}.`, advice: adviceByState[state] ?? seeLog }];
+  }
   if (!logAnswers) {
     const problem = `Kafka does not respond to node ${id}, so its writes fail and its reads may be out of date.`;
     return [{ problem, advice: troubleTable.kafka_unreachable.advice }];

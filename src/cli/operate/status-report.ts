@@ -151,7 +151,10 @@ export function nodeNotes(findings: Findings): readonly string[] {
   return [`${absence}, so this report covers all clusters.`, ...notes];
 }
 
-/** Returns whether all brokers respond. Otherwise nodes may only seem to be missing, because a silent broker stores their heartbeats. */
+/**
+ * Returns whether all brokers respond. Otherwise nodes may only seem to be missing, because a silent broker stores
+ * their heartbeats.
+ */
 export function hasAllHeartbeats({ kafka }: Findings): boolean {
   return typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
 }
@@ -217,7 +220,10 @@ function kafkaTables(
   ];
 }
 
-/** Returns the topics that nodes serve or switch to, by their labels in the report. A label is `TABLE`, or `TABLE (TOPIC)` if the two names differ. */
+/**
+ * Returns the topics that nodes serve or switch to, by their labels in the report. A label is `TABLE`, or
+ * `TABLE (TOPIC)` if the two names differ.
+ */
 function topicsByLabel(nodes: readonly NodeState[]): Map<string, string> {
   const labels = new Map<string, string>();
   for (const { health, served } of nodes) {

@@ -9,7 +9,8 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
     unknown
   >;
   if (typeof summary !== 'string' || typeof advice !== 'string') return undefined;
-  // Add up the rows that were lost. `withoutKey` includes the records that only announce a table's truncation. Those are not rows, so subtract them.
+  // Add up the rows that were lost. `withoutKey` includes the records that only announce a table's truncation. Those
+  // are not rows, so subtract them.
   const counts = [withoutKey, keyTooLong, headersTooLong, -Number(truncations)].filter(
     Number.isSafeInteger,
   ) as number[];
@@ -21,9 +22,10 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
 }
 
 /**
- * Reports the records that nodes have skipped, with one message for each topic. The message goes into `problems` only if the table is empty because of the
- * skipped records. Otherwise it goes into `notes`: the user cannot remove the records from the topic, so a problem would never go away.
- * A node with the whole table reports that problem itself, as the trouble `table_empty`, unless it runs 0.3.0 or older.
+ * Reports the records that nodes have skipped, with one message for each topic. The message goes into `problems` only
+ * if the table is empty because of the skipped records. Otherwise it goes into `notes`: the user cannot remove the
+ * records from the topic, so a problem would never go away. A node with the whole table reports that problem itself, as
+ * the trouble `table_empty`, unless it runs 0.3.0 or older.
  */
 export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Problem[]; readonly notes: string[] } {
   const all = nodes.flatMap(({ id, served = [], troubles }) => {
@@ -34,7 +36,8 @@ export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Pro
   const notes: string[] = [];
   for (const topic of new Set(all.map((each) => each.topic))) {
     const serving = all.filter((each) => each.topic === topic);
-    // Report the node that has skipped the most rows. The counts may differ, because with SHARD each node reads different partitions.
+    // Report the node that has skipped the most rows. The counts may differ, because with SHARD each node reads
+    // different partitions.
     const [worst] = serving.filter(({ skipped }) => skipped).sort((a, b) => b.skipped!.lost - a.skipped!.lost);
     if (worst === undefined || worst.isListed) continue;
     const { summary, advice, lost } = worst.skipped!;

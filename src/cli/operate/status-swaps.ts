@@ -21,7 +21,10 @@ export interface Swap {
 const bodyBytesMax = 4 * 1024 * 1024;
 const reasonLengthMax = 1_000;
 
-/** Returns the tables of a node. It asks `/health/ready`, because `/tables` needs a login. Rejects with a `PeerRequestError`. */
+/**
+ * Returns the tables of a node. It asks `/health/ready`, because `/tables` needs a login. Rejects with a
+ * `PeerRequestError`.
+ */
 export async function askTables(http: PeerHttp, timeoutMs: number): Promise<NodeTable[]> {
   const { body } = await http.send({ path: '/health/ready', accept: 'application/json', timeoutMs, bodyBytesMax });
   try {
@@ -43,7 +46,10 @@ export function parseTables(text: string): NodeTable[] {
     const skipped = parseSkipped(said);
     const isBlocked = page.partitions?.some((each) => each.table === table && each.blocked !== undefined);
     const served = {
-      ...{ table, topic, ...(skipped && { skipped }), ...(isBlocked && { isBlocked }) },
+      table,
+      topic,
+      ...(skipped && { skipped }),
+      ...(isBlocked && { isBlocked }),
       ...(typeof empty === 'boolean' && { isEmpty: empty }),
     };
     const swap = page.swaps?.find((each) => each.table === table) ?? {};
@@ -54,8 +60,9 @@ export function parseTables(text: string): NodeTable[] {
 }
 
 /**
- * Returns the tables that are being swapped, or that nodes serve from different topics. Only nodes of the same cluster are compared, because another
- * cluster may have a table of the same name. Nodes whose cluster is unknown, because they have no heartbeat in Kafka, are treated as one cluster.
+ * Returns the tables that are being swapped, or that nodes serve from different topics. Only nodes of the same cluster
+ * are compared, because another cluster may have a table of the same name. Nodes whose cluster is unknown, because they
+ * have no heartbeat in Kafka, are treated as one cluster.
  */
 export function swapsOf(nodes: readonly NodeState[]): Swap[] {
   const groups = new Map<string, (NodeTable & { readonly id: string })[]>();
@@ -102,7 +109,9 @@ export function swapText({ table, topic: target, nodes }: Swap): string {
   return `${title}\n${textTable(['NODE', 'SERVES TOPIC', 'SWAP'], rows)}`;
 }
 
-/** Returns whether the value is a valid name. Names are printed on a terminal, so only harmless characters are allowed. */
+/**
+ * Returns whether the value is a valid name. Names are printed on a terminal, so only harmless characters are allowed.
+ */
 function isName(value: unknown): value is string {
   return typeof value === 'string' && /^[\w.-]{1,249}$/.test(value);
 }

@@ -14,7 +14,10 @@ import { type SuggestedTable, suggestedYaml } from '../../server/guess/suggest.t
 import { kafkaCommand } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
 
-/** The most topics that the command suggests if the user names none. The limit exists because a node keeps all its tables in memory. */
+/**
+ * The most topics that the command suggests if the user names none. The limit exists because a node keeps all its
+ * tables in memory.
+ */
 const unnamedMax = 100;
 const guessedAtOnce = 8;
 
@@ -51,13 +54,16 @@ export const suggestCommand = kafkaCommand({
         );
       }
       const leftOut = tables.filter(({ problem }) => problem !== undefined);
-      for (const { topic, problem, notes = [] } of tables)
+      for (const { topic, problem, notes = [] } of tables) {
         for (const line of problem === undefined ? notes : [problem]) note(`bitacora: ${topic}: ${line}`);
-      if (leftOut.length === tables.length)
+      }
+      if (leftOut.length === tables.length) {
         throw new FatalError('no topic could be read, so there is nothing to serve');
+      }
       await output.write(suggestedYaml({ ...flags, kafka: connection }, tables));
-      if (positionals.length > 0 && leftOut.length > 0)
+      if (positionals.length > 0 && leftOut.length > 0) {
         throw new FatalError(`the file lacks ${leftOut.length} of the ${tables.length} topics`);
+      }
     } finally {
       registry?.stop();
       await kafka.stop();

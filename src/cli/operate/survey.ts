@@ -19,9 +19,9 @@ import { askTables } from './status-swaps.ts';
 export const patienceMs = 3_000;
 
 /**
- * Returns the state of Kafka and the nodes. It asks the nodes that `names` lists as HOST:PORT, and those that announce themselves in Kafka. With
- * `clusterName`, only the announcements of that cluster count. If it has no node, the nodes of all clusters count, because other programs set the
- * variable CLUSTER_NAME too.
+ * Returns the state of Kafka and the nodes. It asks the nodes that `names` lists as HOST:PORT, and those that announce
+ * themselves in Kafka. With `clusterName`, only the announcements of that cluster count. If it has no node, the nodes
+ * of all clusters count, because other programs set the variable CLUSTER_NAME too.
  */
 export async function survey(
   connection: KafkaConnection,
@@ -79,9 +79,9 @@ function addressOf(text: string): string {
 }
 
 /**
- * Removes duplicate nodes, and lists each under the id that it reports. Duplicates arise because a user may name a node by any address that leads to
- * it, such as an alias, a forwarded port or a load balancer. If a different process responds at the reported id, the node's NODENAME is wrong, so the
- * node stays listed under the user's address.
+ * Removes duplicate nodes, and lists each under the id that it reports. Duplicates arise because a user may name a node
+ * by any address that leads to it, such as an alias, a forwarded port or a load balancer. If a different process
+ * responds at the reported id, the node's NODENAME is wrong, so the node stays listed under the user's address.
  */
 export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
   const nodes = new Map(asked.map((node) => [node.id, node]));
@@ -94,7 +94,8 @@ export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
     const there = typeof own?.health === 'object' ? own.health : undefined;
     if (there !== undefined && there.instance !== health.instance) continue;
     nodes.delete(address);
-    // Remember the address that the user gave, besides the node's id. The id may be a host name that only other nodes can reach, as in containers.
+    // Remember the address that the user gave, besides the node's id. The id may be a host name that only other nodes
+    // can reach, as in containers.
     if (there === undefined) nodes.set(id, { ...own, ...node, id, address, heardMs: own?.heardMs });
   }
   return [...nodes.keys()].sort().map((id) => nodes.get(id)!);
@@ -102,7 +103,10 @@ export function byOwnIds(asked: readonly NodeState[]): NodeState[] {
 
 type Announcement = Pick<NodeState, 'heardMs' | 'firstTopic'>;
 
-/** Reads the heartbeats in all `-members` topics. Returns the age of each node's latest heartbeat and the name of its cluster, by the node's id. */
+/**
+ * Reads the heartbeats in all `-members` topics. Returns the age of each node's latest heartbeat and the name of its
+ * cluster, by the node's id.
+ */
 async function announced(brokers: Brokers, topics: readonly string[]): Promise<ReadonlyMap<string, Announcement>> {
   const heard = new Map<string, Announcement>();
   const read = topics
@@ -124,8 +128,8 @@ async function announced(brokers: Brokers, topics: readonly string[]): Promise<R
 }
 
 /**
- * Calls `ask` with a plain HTTP connection to the node. After any failure other than a timeout, it tries again with TLS. If the node cannot be asked,
- * it returns the reason as a string.
+ * Calls `ask` with a plain HTTP connection to the node. After any failure other than a timeout, it tries again with
+ * TLS. If the node cannot be asked, it returns the reason as a string.
  */
 export async function fromNode<T extends object>(id: string, ask: (http: PeerHttp) => Promise<T>): Promise<T | string> {
   for (const tls of [false, true]) {

@@ -16,13 +16,15 @@ export interface EntryColumns {
 }
 
 /**
- * The flag --include joins related rows of other tables to a result. Such a row may have further rows joined to it, which are in its JSON member of this name.
+ * The flag --include joins related rows of other tables to a result. Such a row may have further rows joined to it,
+ * which are in its JSON member of this name.
  */
 const nested = '$included';
 
 /**
- * Chooses the columns for printing entries as a table or CSV: one for each path in `fields`. If `fields` is empty, each field that occurs in the values
- * gets a column, up to `most` of them. The fields of the rows that --include adds get up to `most` further columns.
+ * Chooses the columns for printing entries as a table or CSV: one for each path in `fields`. If `fields` is empty, each
+ * field that occurs in the values gets a column, up to `most` of them. The fields of the rows that --include adds get
+ * up to `most` further columns.
  */
 export function entryColumns(entries: readonly string[], fields: readonly string[], most: number): EntryColumns {
   const own = valueColumns(entries, fields, most);
@@ -32,9 +34,11 @@ export function entryColumns(entries: readonly string[], fields: readonly string
   const names = new Set<string>(own.names);
   const added = paths.map((path) => {
     const steps = JSON.parse(path) as string[];
-    // Name the column after its path. If a row is joined to another joined row, its path has `$included` as the second element, which is left out of the name.
+    // Name the column after its path. If a row is joined to another joined row, its path has `$included` as the second
+    // element, which is left out of the name.
     let name = (steps.length > 2 ? steps.toSpliced(1, 1) : steps).join('.');
-    // Make the column name unique, because a relation in --include may have the same name as a field, such as its foreign key.
+    // Make the column name unique, because a relation in --include may have the same name as a field, such as its
+    // foreign key.
     while (names.has(name)) name += '_';
     names.add(name);
     return name;
@@ -48,8 +52,8 @@ export function entryColumns(entries: readonly string[], fields: readonly string
 }
 
 /**
- * Returns the paths of the fields that --include has joined to the entries and that need a column, grouped by relation. Each path is a JSON array of names,
- * such as `["customer","name"]`.
+ * Returns the paths of the fields that --include has joined to the entries and that need a column, grouped by relation.
+ * Each path is a JSON array of names, such as `["customer","name"]`.
  */
 function includedPaths(entries: readonly string[]): string[] {
   const byInclude = new Map<string, Set<string>>();
@@ -63,15 +67,16 @@ function includedPaths(entries: readonly string[]): string[] {
   const paths = [...byInclude.values()].flatMap((each) => [...each]);
   const above = (steps: string[]): string[] => steps.map((_, end) => JSON.stringify(steps.slice(0, end)));
   const parents = new Set(paths.flatMap((path) => above(JSON.parse(path))));
-  // A joined row is null in the entries that have no related row. If its fields have columns, add no column for the null. The fields' columns just stay empty
-  // for these entries.
+  // A joined row is null in the entries that have no related row. If its fields have columns, add no column for the
+  // null. The fields' columns just stay empty for these entries.
   return paths.filter((path) => filled.has(path) || !parents.has(path));
 }
 
 /**
- * Flattens an entry's `included` object into cells. That object holds the related rows that --include has joined to the entry, by the name of each relation. A
- * single related row gives one cell for each of its fields, and a list of rows gives one cell in all. Each cell has its path as a JSON array of names, its JSON
- * value, and the relation's name with which the path begins.
+ * Flattens an entry's `included` object into cells. That object holds the related rows that --include has joined to the
+ * entry, by the name of each relation. A single related row gives one cell for each of its fields, and a list of rows
+ * gives one cell in all. Each cell has its path as a JSON array of names, its JSON value, and the relation's name with
+ * which the path begins.
  */
 function includedCells(
   included: string,
@@ -125,13 +130,14 @@ export function memberCells(json: string, names: readonly string[]): Cells {
 }
 
 /**
- * Returns the JSON at a path. If the path crosses an array, the rest of the path is applied to each item, and the result is an array. A member's name
- * may contain dots, as in a filter.
+ * Returns the JSON at a path. If the path crosses an array, the rest of the path is applied to each item, and the
+ * result is an array. A member's name may contain dots, as in a filter.
  */
 function valueAt(json: string | undefined, path: readonly string[], showsEmpty = true): string | undefined {
   if (json === undefined || path.length === 0) return json;
   if (json.startsWith('{')) {
-    // A member's name may contain dots. So for the path `a.b.c`, try the members named `a`, `a.b.c` and `a.b`, in the same order as a query's filter does.
+    // A member's name may contain dots. So for the path `a.b.c`, try the members named `a`, `a.b.c` and `a.b`, in the
+    // same order as a query's filter does.
     const ends = [1, ...path.slice(1).map((_, cut) => path.length - cut)];
     const members = memberCells(
       json,

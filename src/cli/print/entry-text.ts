@@ -5,7 +5,10 @@ import { type Destination, escaped } from './escapes.ts';
 export interface EntryJson {
   readonly key: string;
   readonly keyEncoding?: 'base64';
-  /** The value, which is text unless the table has a format. It is absent if only keys were asked for, or if the key was deleted. */
+  /**
+   * The value, which is text unless the table has a format. It is absent if only keys were asked for, or if the key was
+   * deleted.
+   */
   readonly value?: unknown;
   readonly encoding?: 'base64';
 }
@@ -28,15 +31,18 @@ export function entryLine(json: string, destination: Destination): Buffer {
 }
 
 /**
- * Returns the bytes of an entry's value, in the form that `bitacora set` accepts. Text and binary values stay as they are. A value that the table's
- * format has decoded is returned as JSON.
+ * Returns the bytes of an entry's value, in the form that `bitacora set` accepts. Text and binary values stay as they
+ * are. A value that the table's format has decoded is returned as JSON.
  */
 export function valueBytes(json: string): Buffer {
   const { value, encoding } = JSON.parse(json) as EntryJson;
   return typeof value === 'string' ? Buffer.from(value, encoding) : Buffer.from(memberOf(json, 'value'));
 }
 
-/** Returns the JSON of an object's member, or '' if it is missing. Unlike `JSON.parse`, this keeps all digits of a number. `json` must be valid. */
+/**
+ * Returns the JSON of an object's member, or '' if it is missing. Unlike `JSON.parse`, this keeps all digits of a
+ * number. `json` must be valid.
+ */
 export function memberOf(json: string, name: string): string {
   return membersOf(json).find(([each]) => each === name)?.[1] ?? '';
 }

@@ -8,7 +8,10 @@ import { escaped } from './escapes.ts';
 
 const progressEveryMs = 2_000;
 
-/** Writes a command's output to a stream, with backpressure. If the reader goes away, as with `| head`, further writes do nothing. */
+/**
+ * Writes a command's output to a stream, with backpressure. If the reader goes away, as with `| head`, further writes
+ * do nothing.
+ */
 export class Output {
   readonly #stream: Writable;
   readonly #closed = new AbortController();
@@ -46,7 +49,10 @@ export class Output {
     return this.#closed.signal;
   }
 
-  /** Writes the chunk, and resolves once the stream has room for more. Rejects with a `FatalError` if the stream fails, as on a full disk. */
+  /**
+   * Writes the chunk, and resolves once the stream has room for more. Rejects with a `FatalError` if the stream fails,
+   * as on a full disk.
+   */
   async write(chunk: string | Uint8Array): Promise<void> {
     this.#check();
     this.#hasWritten = true;
@@ -66,7 +72,8 @@ export class Output {
   /** Resolves once all written data has been passed to the operating system. */
   async flush(): Promise<void> {
     this.#check();
-    // Skip the flush if nothing was written. The flush is an empty write, which can fail too. That must not end a server that never used this stream.
+    // Skip the flush if nothing was written. The flush is an empty write, which can fail too. That must not end a
+    // server that never used this stream.
     if (this.closed.aborted || !this.#hasWritten) return;
     await new Promise<void>((resolve) => {
       this.closed.addEventListener('abort', () => resolve(), { once: true });
@@ -80,7 +87,10 @@ export class Output {
   }
 }
 
-/** Returns a function that passes progress lines to `note`. It passes at most one line every two seconds, and none unless stderr is a terminal. */
+/**
+ * Returns a function that passes progress lines to `note`. It passes at most one line every two seconds, and none
+ * unless stderr is a terminal.
+ */
 export function progressTo(note: (line: string) => void): (line: string) => void {
   let notedAtMs = Date.now();
   return (line) => {
@@ -92,7 +102,10 @@ export function progressTo(note: (line: string) => void): (line: string) => void
 
 type Cell = string | number | undefined;
 
-/** Formats rows as a text table. Columns are padded with spaces, and numbers are aligned to the right. An empty cell becomes a dash. */
+/**
+ * Formats rows as a text table. Columns are padded with spaces, and numbers are aligned to the right. An empty cell
+ * becomes a dash.
+ */
 export function textTable(headings: readonly string[], rows: ReadonlyArray<readonly Cell[]>): string {
   const texts = rows.map((row) =>
     row.map((cell) => (cell === undefined || cell === '' ? '-' : printable(String(cell)))),

@@ -5,11 +5,14 @@ import { type Cells, entryColumns, memberCells } from './cells.ts';
 import type { EntryJson } from './entry-text.ts';
 import { escaped } from './escapes.ts';
 
-/** The most fields that get a column. A limit is needed because values that are maps may have different field names in each row. */
+/**
+ * The most fields that get a column. A limit is needed because values that are maps may have different field names in
+ * each row.
+ */
 export const columnsMax = 100;
 /**
- * The widest that a cell may be on a terminal. Longer cells are truncated, except numbers. In a pipe or a file, nothing is truncated. There, a cell of
- * more than twice this width sticks out of its column instead of widening it.
+ * The widest that a cell may be on a terminal. Longer cells are truncated, except numbers. In a pipe or a file, nothing
+ * is truncated. There, a cell of more than twice this width sticks out of its column instead of widening it.
  */
 const cellWidthMax = 40;
 const missing = '-';
@@ -29,7 +32,10 @@ export interface RowTable {
   readonly fieldsLeftOut: number;
 }
 
-/** Formats entries of the HTTP API as a table, with a column for the key and one for each field. Values that are not objects share one column. */
+/**
+ * Formats entries of the HTTP API as a table, with a column for the key and one for each field. Values that are not
+ * objects share one column.
+ */
 export function rowTable(entries: readonly string[], { fields, isTerminal }: RowTableOptions): RowTable {
   const { names, hasOthers, fieldsLeftOut, cellsOf } = entryColumns(entries, fields, columnsMax);
   const headings = [...names, ...(hasOthers ? ['VALUE'] : [])];
@@ -73,8 +79,9 @@ export function keyOf(entry: string): string {
 }
 
 /**
- * Returns the text of a cell. A string is printed without quotes unless that is ambiguous: if it is blank, is a dash, or equals one of `others`, the
- * non-strings in its column. For example, the string "1" keeps its quotes if the column also has the number 1.
+ * Returns the text of a cell. A string is printed without quotes unless that is ambiguous: if it is blank, is a dash,
+ * or equals one of `others`, the non-strings in its column. For example, the string "1" keeps its quotes if the column
+ * also has the number 1.
  */
 function cellOf(json: string | undefined, others: ReadonlySet<string | undefined>): string {
   if (json === undefined) return missing;
@@ -83,7 +90,9 @@ function cellOf(json: string | undefined, others: ReadonlySet<string | undefined
   return text.trim() === '' || text === missing || others.has(text) ? printable(json) : printable(text);
 }
 
-/** Pads the cells of a column to one width. The first cell is the heading. A column of numbers is aligned to the right. */
+/**
+ * Pads the cells of a column to one width. The first cell is the heading. A column of numbers is aligned to the right.
+ */
 function aligned(cells: readonly string[]): string[] {
   const widths = cells.map(widthOf);
   const width = widths.reduce((most, each) => (each > 2 * cellWidthMax ? most : Math.max(most, each)), 0);
@@ -98,7 +107,8 @@ function aligned(cells: readonly string[]): string[] {
 /** Cuts the text to `width` columns of a terminal. A text that was cut ends with an ellipsis. */
 export function cut(text: string, width: number): string {
   if (widthOf(text) <= width) return text;
-  let [kept, keptWidth] = ['', 0];
+  let kept = '';
+  let keptWidth = 0;
   for (const character of charactersOf(text)) {
     keptWidth += wide.test(character) ? 2 : 1;
     if (keptWidth >= width) break;
@@ -107,7 +117,10 @@ export function cut(text: string, width: number): string {
   return `${kept}…`;
 }
 
-/** Returns how many terminal columns the text takes. Very long text is measured only in part, which still shows that it is too wide for a cell. */
+/**
+ * Returns how many terminal columns the text takes. Very long text is measured only in part, which still shows that it
+ * is too wide for a cell.
+ */
 export function widthOf(text: string): number {
   if (ascii.test(text)) return text.length;
   return charactersOf(text).reduce((sum, character) => sum + (wide.test(character) ? 2 : 1), 0);
@@ -116,8 +129,8 @@ export function widthOf(text: string): number {
 let segmenter: Intl.Segmenter | undefined;
 
 /**
- * Splits the first few hundred characters of the text into graphemes. The rest is ignored, because the time of `Intl.Segmenter` grows with the square
- * of the length.
+ * Splits the first few hundred characters of the text into graphemes. The rest is ignored, because the time of
+ * `Intl.Segmenter` grows with the square of the length.
  */
 function charactersOf(text: string): string[] {
   segmenter ??= new Intl.Segmenter();

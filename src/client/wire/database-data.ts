@@ -4,7 +4,8 @@ export type ConsistencySymbol = 'LOCAL' | 'SESSION' | 'LINEARIZABLE';
 export type WaitSymbol = 'APPLIED' | 'LOGGED';
 
 /**
- * The next offset to read in a partition. `topic` names the topic to which the offset belongs. It has these special values:
+ * The next offset to read in a partition. `topic` names the topic to which the offset belongs. It has these special
+ * values:
  * - In a response, null means the topic that has the table's name.
  * - In a request, '' means the topic that has the table's name.
  * - In a request, null tells the node not to check whether the table still uses the same topic.
@@ -113,7 +114,10 @@ export interface FailureData {
   readonly current: ConditionData | null;
 }
 
-/** The outcome for one key in the response to `multiGet`. It is an Avro union, whose value avsc wraps in an object under the name of its type. */
+/**
+ * The outcome for one key in the response to `multiGet`. It is an Avro union, whose value avsc wraps in an object under
+ * the name of its type.
+ */
 export type EachReading = { readonly 'bitacora.rpc.Reading': ReadingData } | EachFailure;
 export type EachWritten = { readonly 'bitacora.rpc.Written': WrittenData } | EachFailure;
 export interface EachFailure {

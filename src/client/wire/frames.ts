@@ -2,7 +2,10 @@
 export class FrameError extends Error {
   /** The reason `http` means that the other side speaks HTTP. */
   readonly reason: 'malformed' | 'too_large' | 'http';
-  /** The serial number of the invalid message, so that an error response can be sent for it. It is undefined if no response is possible. */
+  /**
+   * The serial number of the invalid message, so that an error response can be sent for it. It is undefined if no
+   * response is possible.
+   */
   readonly serial: number | undefined;
 
   constructor(reason: FrameError['reason'], message: string, serial?: number) {
@@ -16,7 +19,10 @@ export class FrameError extends Error {
 export interface Frame {
   /** A signed 32-bit number that the client chooses. The response has the same one. */
   readonly serial: number;
-  /** The message's content. It shares memory with the chunk passed to `feed` if it arrived in one piece, and is a copy otherwise. */
+  /**
+   * The message's content. It shares memory with the chunk passed to `feed` if it arrived in one piece, and is a copy
+   * otherwise.
+   */
   readonly body: Buffer;
 }
 
@@ -24,8 +30,8 @@ export interface Frame {
 const headBytes = 8;
 const lengthBytes = 4;
 /**
- * Limits the number of buffers in one message to about `bodyBytesMax / smallestBufferBytes`. So even the largest message may be split into buffers of this
- * size. Avro's own writers use buffers of 8 KiB.
+ * Limits the number of buffers in one message to about `bodyBytesMax / smallestBufferBytes`. So even the largest
+ * message may be split into buffers of this size. Avro's own writers use buffers of 8 KiB.
  */
 const smallestBufferBytes = 1024;
 const firstBodyBytes = 4096;
@@ -42,9 +48,10 @@ export function writeFrameHead(buffer: Buffer, at: number, serial: number, bodyB
 }
 
 /**
- * Parses Avro's Netty framing: `serial:int32 count:int32 (length:int32 byte*)*`, big-endian (Avro's NettyTransportCodec; the
- * specification does not describe it). Feed it bytes as they arrive, and take frames one at a time, so that reading can pause
- * between them. Its memory grows with the bytes that have arrived, and not with the length that a frame claims to have.
+ * Parses Avro's Netty framing: `serial:int32 count:int32 (length:int32 byte*)*`, big-endian (Avro's
+ * NettyTransportCodec; the specification does not describe it). Feed it bytes as they arrive, and take frames one at a
+ * time, so that reading can pause between them. Its memory grows with the bytes that have arrived, and not with the
+ * length that a frame claims to have.
  */
 export class FrameReader {
   readonly #bodyBytesMax: number;
@@ -87,8 +94,8 @@ export class FrameReader {
   }
 
   /**
-   * Returns the next complete frame, or undefined if more bytes are needed.
-   * Throws a `FrameError` if the input is malformed or a frame is too large. Do not use this object after it has thrown.
+   * Returns the next complete frame, or undefined if more bytes are needed. Throws a `FrameError` if the input is
+   * malformed or a frame is too large. Do not use this object after it has thrown.
    */
   next(): Frame | undefined {
     for (;;) {
@@ -144,7 +151,10 @@ export class FrameReader {
     this.#contentLeft = length;
   }
 
-  /** Reads the input that belongs to the current buffer, which is one length-prefixed part of the message. Returns whether all of that part has arrived. */
+  /**
+   * Reads the input that belongs to the current buffer, which is one length-prefixed part of the message. Returns
+   * whether all of that part has arrived.
+   */
   #takeContent(): boolean {
     const isWhole = this.#input.length - this.#at >= this.#contentLeft;
     // Nearly every message is one buffer that arrives in one piece, and needs no copy.

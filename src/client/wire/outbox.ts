@@ -7,27 +7,36 @@ const freeBytesMin = 1_024;
 
 /** Encodes values of one Avro type. avsc's `Type` implements this interface. */
 export interface Encoder<T = unknown> {
-  /** Returns the offset at which the value ends. If the buffer is too small, returns minus the number of missing bytes. */
+  /**
+   * Returns the offset at which the value ends. If the buffer is too small, returns minus the number of missing bytes.
+   */
   encode(value: T, buffer: Buffer, at: number): number;
 }
 
 /** Fields of a socket that node:net does not document. */
 type SocketWithHandle = Pick<Socket, 'writableLength'> & {
   readonly bytesWritten?: number;
-  /** The number of bytes that the socket's stream has passed on to its native handle. The handle may not have written them all yet. */
+  /**
+   * The number of bytes that the socket's stream has passed on to its native handle. The handle may not have written
+   * them all yet.
+   */
   readonly _bytesDispatched?: number;
   readonly _handle?: { readonly writeQueueSize?: number } | null;
 };
 
-/** A write buffer to which messages are appended. Connections can share one, so that an idle connection needs no buffer of its own. */
+/**
+ * A write buffer to which messages are appended. Connections can share one, so that an idle connection needs no buffer
+ * of its own.
+ */
 export class Slab {
   buffer: Buffer = Buffer.alloc(0);
   filled = 0;
 }
 
 /**
- * Collects messages and writes them to a socket together, because one socket write per message would be the largest cost of a message. Connections may
- * share a write buffer (`Slab`), so call `open`, `put` and `send` without a turn of the event loop in between.
+ * Collects messages and writes them to a socket together, because one socket write per message would be the largest
+ * cost of a message. Connections may share a write buffer (`Slab`), so call `open`, `put` and `send` without a turn of
+ * the event loop in between.
  */
 export class Outbox {
   readonly #socket: Socket;
@@ -48,9 +57,9 @@ export class Outbox {
   }
 
   /**
-   * The total number of bytes that the kernel has accepted. `writableLength` falls only when a whole write is complete, which can take minutes on a
-   * slow network. So this reads the queue of the socket's handle, as node:net's idle timer does. For a stream without those internal fields, only
-   * complete writes count.
+   * The total number of bytes that the kernel has accepted. `writableLength` falls only when a whole write is complete,
+   * which can take minutes on a slow network. So this reads the queue of the socket's handle, as node:net's idle timer
+   * does. For a stream without those internal fields, only complete writes count.
    */
   get takenBytes(): number {
     const { bytesWritten, _bytesDispatched, _handle, writableLength } = this.#socket as SocketWithHandle;
@@ -62,7 +71,10 @@ export class Outbox {
     this.#start = this.#slab.filled;
   }
 
-  /** Adds a message: the prefix, then `value`. Returns its size. Throws the encoder's error if the value is not of its type. */
+  /**
+   * Adds a message: the prefix, then `value`. Returns its size. Throws the encoder's error if the value is not of its
+   * type.
+   */
   put(serial: number, prefix: Buffer, type: Encoder, value: unknown): number {
     const before = frameOverheadBytes + prefix.length;
     const slab = this.#slab;
@@ -86,7 +98,8 @@ export class Outbox {
     const piece = buffer.subarray(this.#start, filled);
     this.#start = filled;
     this.#sentBytes += piece.length;
-    // Copy a small piece if it has to wait in the socket's queue. Otherwise it would keep the whole write buffer in memory while it waits.
+    // Copy a small piece if it has to wait in the socket's queue. Otherwise it would keep the whole write buffer in
+    // memory while it waits.
     const isWasteful = this.#socket.writableLength > 0 && 2 * piece.length < buffer.length;
     this.#socket.write(isWasteful ? copyOf(piece) : piece);
   }

@@ -30,15 +30,18 @@ const hashBytes = 16;
 export const protocolTextBytesMax = 65_536;
 /** A protocol's JSON may have at most this many objects, arrays and names. */
 const nodesMax = 3_000;
-/** The most named types and messages that a protocol may define in total. The limit exists because avsc compiles functions for each of them. */
+/**
+ * The most named types and messages that a protocol may define in total. The limit exists because avsc compiles
+ * functions for each of them.
+ */
 const namedTypesMax = 100;
 const depthMax = 32;
 /** Limits the length of names, because avsc splits and joins a name at each use. */
 const nameCharactersMax = 256;
 /**
- * The schema attributes that are kept in a protocol from the other side. All others are removed.
- * Aliases and defaults are not needed, because only the reader's schema uses them. Defaults are also dangerous: avsc checks each one against all nested
- * types. A chain of thirty records, each with two fields of the next, would keep it busy for hours.
+ * The schema attributes that are kept in a protocol from the other side. All others are removed. Aliases and defaults
+ * are not needed, because only the reader's schema uses them. Defaults are also dangerous: avsc checks each one against
+ * all nested types. A chain of thirty records, each with two fields of the next, would keep it busy for hours.
  */
 const neededAttributes = new Set(
   'protocol namespace types messages request response errors one-way type name fields symbols size items values'.split(
@@ -83,7 +86,10 @@ function protocolOf(text: string, hash: Buffer, json: unknown): Protocol {
   return { name: service.name, text, hash, messages: new Map(messages.map((message) => [message.name, message])) };
 }
 
-/** Removes unneeded attributes from a protocol, and throws if it exceeds a limit. Even a small schema can cause avsc a lot of work. */
+/**
+ * Removes unneeded attributes from a protocol, and throws if it exceeds a limit. Even a small schema can cause avsc a
+ * lot of work.
+ */
 function stripAndBound(protocol: unknown): void {
   let nodes = 0;
   let definitions = 0;
@@ -94,12 +100,13 @@ function stripAndBound(protocol: unknown): void {
     if (depth > depthMax) throw new SchemaRefusedError(`a protocol is nested at most ${depthMax} deep`);
     if (typeof node === 'string') checkName(node);
     if (!isObject(node)) return;
-    // Delete the schema attributes that are not needed from each object. The object `messages` is the exception: its keys are the names of messages, so they
-    // are only validated.
+    // Delete the schema attributes that are not needed from each object. The object `messages` is the exception: its
+    // keys are the names of messages, so they are only validated.
     if (node === messages && !Array.isArray(node)) Object.keys(node).forEach(checkName);
     else if (!Array.isArray(node)) {
       for (const key of Object.keys(node)) if (!neededAttributes.has(key)) delete node[key];
-      // Count the definitions of types and messages. Recognize them by their attributes, because avsc also accepts an invalid `type`, such as ["record"].
+      // Count the definitions of types and messages. Recognize them by their attributes, because avsc also accepts an
+      // invalid `type`, such as ["record"].
       if (['fields', 'symbols', 'size', 'request'].some((key) => Object.hasOwn(node, key))) definitions += 1;
     }
     if (definitions > namedTypesMax) {
@@ -114,8 +121,8 @@ function checkName(name: string): void {
   if (name.length > nameCharactersMax) {
     throw new SchemaRefusedError(`a name in a protocol has at most ${nameCharactersMax} characters`);
   }
-  // avsc looks names up in plain objects, which inherit names such as `toString`. It would find a type that was never defined, and read fields
-  // at the wrong offsets. avsc ignores a leading dot.
+  // avsc looks names up in plain objects, which inherit names such as `toString`. It would find a type that was never
+  // defined, and read fields at the wrong offsets. avsc ignores a leading dot.
   if (name.replace(/^\./, '') in Object.prototype) {
     throw new SchemaRefusedError(`${JSON.stringify(name)} is not allowed as a name`);
   }
@@ -133,7 +140,9 @@ export interface HandshakeRequest {
 }
 
 export interface HandshakeResponse {
-  /** BOTH: each side knows the other's protocol. CLIENT: the server sends its own. NONE: the client must send its own. */
+  /**
+   * BOTH: each side knows the other's protocol. CLIENT: the server sends its own. NONE: the client must send its own.
+   */
   readonly match: 'BOTH' | 'CLIENT' | 'NONE';
   readonly serverProtocol: string | null;
   readonly serverHash: Buffer | null;
@@ -165,7 +174,10 @@ export const handshakeResponses = onDemand(
     ),
 );
 
-/** The Avro type of the metadata that precedes every call and response. A client sends its access token there, under the name `token`. */
+/**
+ * The Avro type of the metadata that precedes every call and response. A client sends its access token there, under the
+ * name `token`.
+ */
 export const callMetadata = onDemand(() => new CheckedType<Readonly<Record<string, Buffer>>>(typeOf(metadata)));
 
 function handshakeType(name: string, fields: readonly object[]): Type {

@@ -1,15 +1,18 @@
 import { canonicalHostPort } from '../../runtime/host-port.ts';
 
 /**
- * The most peers that a node tracks, which is more than any cluster has. Without a limit, anybody who can write to the heartbeat topic or ZooKeeper could make
- * a node connect to the whole network.
+ * The most peers that a node tracks, which is more than any cluster has. Without a limit, anybody who can write to the
+ * heartbeat topic or ZooKeeper could make a node connect to the whole network.
  */
 export const membersMax = 256;
 
 /** Reports that another node has joined or left. */
 export type MembershipEvent = { readonly kind: 'joined' | 'left'; readonly id: string };
 
-/** The ids of the other nodes, as the heartbeat topic, ZooKeeper or PEERS lists them. This class validates the ids, and notifies listeners of changes. */
+/**
+ * The ids of the other nodes, as the heartbeat topic, ZooKeeper or PEERS lists them. This class validates the ids, and
+ * notifies listeners of changes.
+ */
 export class MemberSet {
   /** Whether a list of members has arrived at least once from the heartbeat topic, ZooKeeper or PEERS. */
   isListed = false;
@@ -21,7 +24,10 @@ export class MemberSet {
     return this.#ids;
   }
 
-  /** How many ids in the last list of members were ignored, because they were invalid or there were more than `membersMax`. */
+  /**
+   * How many ids in the last list of members were ignored, because they were invalid or there were more than
+   * `membersMax`.
+   */
   get ignored(): number {
     return this.#ignored;
   }
@@ -32,8 +38,8 @@ export class MemberSet {
   }
 
   /**
-   * Replaces the members with `entries`, leaving out `ownId`. `invalidCount` is the number of entries that the caller has already rejected. If there are
-   * more than `membersMax` entries, existing members take priority.
+   * Replaces the members with `entries`, leaving out `ownId`. `invalidCount` is the number of entries that the caller
+   * has already rejected. If there are more than `membersMax` entries, existing members take priority.
    */
   replace(entries: Iterable<string>, ownId: string, invalidCount = 0): void {
     const before = this.#ids;

@@ -2,7 +2,10 @@ import type { MemberSet } from './member-set.ts';
 
 /** This node as it announces itself to the other nodes, in the heartbeat topic or in ZooKeeper. */
 export interface Self {
-  /** The node's id, which is unique in the cluster. It is the `host:port` at which other nodes reach the node's HTTP API. */
+  /**
+   * The node's id, which is unique in the cluster. It is the `host:port` at which other nodes reach the node's HTTP
+   * API.
+   */
   readonly id: string;
   /** `host:port` of its Avro socket, if it has one. */
   readonly socket?: string;
@@ -11,9 +14,9 @@ export interface Self {
 }
 
 /**
- * Tracks the other nodes of the cluster. Each implementation gets them from its own membership service, which `registry` names: the heartbeat topic, ZooKeeper,
- * or the list in PEERS. All implementations know nodes by `host:port` only, validate every id, and keep the last known members while the service is not
- * available.
+ * Tracks the other nodes of the cluster. Each implementation gets them from its own membership service, which
+ * `registry` names: the heartbeat topic, ZooKeeper, or the list in PEERS. All implementations know nodes by `host:port`
+ * only, validate every id, and keep the last known members while the service is not available.
  */
 export interface Membership {
   readonly registry: 'topic' | 'zookeeper' | 'list';
@@ -24,22 +27,35 @@ export interface Membership {
   /** Whether this node is listed as a member, as far as it knows, so that other nodes find it. */
   readonly isRegistered: boolean;
 
-  /** Why the membership service, such as the heartbeat topic, refuses this node, as text for users. It is undefined if no refusal is known. */
+  /**
+   * Why the membership service, such as the heartbeat topic, refuses this node, as text for users. It is undefined if
+   * no refusal is known.
+   */
   readonly refusal?: string | undefined;
 
-  /** Whether a quota of Kafka may delay this node's heartbeats. An implementation that sends no heartbeats through Kafka leaves this out. */
+  /**
+   * Whether a quota of Kafka may delay this node's heartbeats. An implementation that sends no heartbeats through Kafka
+   * leaves this out.
+   */
   readonly isThrottled?: boolean;
 
-  /** Keeps a member listed although its heartbeats are late. Call it when the member reports that a quota of Kafka is delaying them. */
+  /**
+   * Keeps a member listed although its heartbeats are late. Call it when the member reports that a quota of Kafka is
+   * delaying them.
+   */
   excuse?(id: string): void;
 
   /**
-   * Registers this node and starts to watch the others. It resolves without waiting for the membership service, and continues in the background. While the
-   * service is unavailable, it retries until `leave` is called. If another node has the same id, the implementation calls its `onFatal`.
+   * Registers this node and starts to watch the others. It resolves without waiting for the membership service, and
+   * continues in the background. While the service is unavailable, it retries until `leave` is called. If another node
+   * has the same id, the implementation calls its `onFatal`.
    */
   join(self: Self): Promise<void>;
 
-  /** Removes this node from the list of members, so that others stop sending it requests. It gives up if the membership service does not respond soon. */
+  /**
+   * Removes this node from the list of members, so that others stop sending it requests. It gives up if the membership
+   * service does not respond soon.
+   */
   withdraw(): Promise<void>;
 
   /** Removes this node from the list of members, and stops watching the other nodes. */

@@ -2,7 +2,9 @@ import { canonicalHostPort } from '../../runtime/host-port.ts';
 import { MemberSet } from './member-set.ts';
 import type { Membership, Self } from './membership.ts';
 
-/** Takes the members from the option `PEERS`. All nodes can have the same list, because each node ignores its own entry. */
+/**
+ * Takes the members from the option `PEERS`. All nodes can have the same list, because each node ignores its own entry.
+ */
 export class StaticMembership implements Membership {
   readonly registry = 'list';
   readonly members = new MemberSet();

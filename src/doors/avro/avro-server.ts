@@ -7,7 +7,10 @@ import { databaseMessages, originalMessages } from './messages.ts';
 import { CallMetrics } from './metrics.ts';
 import { Handshakes } from './protocols.ts';
 
-/** The size limit of an Avro message. If the largest allowed value plus `aroundValueBytes` is more than this, that sum is the limit instead. */
+/**
+ * The size limit of an Avro message. If the largest allowed value plus `aroundValueBytes` is more than this, that sum
+ * is the limit instead.
+ */
 const batchBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
 const callsMax = 1_024;
@@ -20,12 +23,14 @@ const heldCallBytesMax = 512 * 1024 * 1024;
 const handshakeTimeoutMs = 60_000;
 const messageTimeoutMs = 60_000;
 /**
- * An idle connection is closed after this time, the default of Kafka's connections.max.idle.ms. It is long, because clients keep their connections
- * open, and reconnect by themselves.
+ * An idle connection is closed after this time, the default of Kafka's connections.max.idle.ms. It is long, because
+ * clients keep their connections open, and reconnect by themselves.
  */
 const idleTimeoutMs = 600_000;
 
-/** Serves binary clients: Avro RPC in its Netty framing, with the database's protocol and that of the original bitacora. */
+/**
+ * Serves binary clients: Avro RPC in its Netty framing, with the database's protocol and that of the original bitacora.
+ */
 export class AvroServer extends SocketServer<Connection> {
   readonly #shared: Omit<ConnectionOptions, 'socket' | 'handshakes'>;
   readonly #handshakes: () => Handshakes;

@@ -23,11 +23,14 @@ export interface ConnectionLimits {
   /** The most calls that one connection may have in progress. */
   readonly callsMax: number;
   /**
-   * Limits the bytes of one connection's requests in progress. Each decoded value counts `overheadBytesPerValue` extra bytes, because even a one-byte
-   * key takes that much memory.
+   * Limits the bytes of one connection's requests in progress. Each decoded value counts `overheadBytesPerValue` extra
+   * bytes, because even a one-byte key takes that much memory.
    */
   readonly callBytesMax: number;
-  /** The most long polls (calls that wait for a change) that one connection may have. They do not count toward `callsMax`. */
+  /**
+   * The most long polls (calls that wait for a change) that one connection may have. They do not count toward
+   * `callsMax`.
+   */
   readonly waitsMax: number;
   /** The node stops reading from the connection while more than this many bytes of responses wait for the client. */
   readonly responseBytesMax: number;
@@ -65,7 +68,10 @@ export interface ConnectionOptions {
   readonly metrics: CallMetrics;
 }
 
-/** After the last response, the node reads and ignores requests for this long, so that a TCP reset does not make the client lose the response. */
+/**
+ * After the last response, the node reads and ignores requests for this long, so that a TCP reset does not make the
+ * client lose the response.
+ */
 const lingerMs = 1_000;
 /** While the node drains, it assumes that a client which has been quiet for this long has no call in transit. */
 const quietMs = 500;
@@ -75,20 +81,21 @@ const overheadBytesPerValue = 512;
 /** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
 const pageBytes = 256 * 1024;
 /**
- * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs ten times as much as an ordinary
- * successful call, which is not counted. Scans, queries, watches and large responses count as the constants below say.
+ * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs
+ * ten times as much as an ordinary successful call, which is not counted. Scans, queries, watches and large responses
+ * count as the constants below say.
  */
 const turnWorkMax = 200;
 const costlyCallWork = 12;
 /**
- * The request of a scan, query or watch counts as extra work, because its filter has to be parsed. This many bytes add one unit toward `turnWorkMax`, at which
- * the connection yields to the event loop.
+ * The request of a scan, query or watch counts as extra work, because its filter has to be parsed. This many bytes add
+ * one unit toward `turnWorkMax`, at which the connection yields to the event loop.
  */
 const requestBytesPerWorkUnit = 256;
 const responseBytesPerWorkUnit = 16 * 1024;
 /**
- * The connection closes after this many handshakes in which the node does not know the client's protocol. A correct client needs at most one, and
- * then sends the protocol's text.
+ * The connection closes after this many handshakes in which the node does not know the client's protocol. A correct
+ * client needs at most one, and then sends the protocol's text.
  */
 const unknownProtocolsMax = 8;
 const systemErrors = onDemand(() => typeOf(['string']));
@@ -98,8 +105,8 @@ const succeeded = Buffer.from([0, 0]);
 const failed = Buffer.from([0, 1]);
 
 /**
- * The connection of one Avro client. It passes the client's frames to the handlers as calls, and sends the responses in the order in which the
- * calls finish. It stops reading while there is too much to do or to send.
+ * The connection of one Avro client. It passes the client's frames to the handlers as calls, and sends the responses in
+ * the order in which the calls finish. It stops reading while there is too much to do or to send.
  */
 export class Connection {
   readonly #options: ConnectionOptions;
@@ -114,18 +121,27 @@ export class Connection {
   #openCalls = 0;
   #callBytes = 0;
   #waits = 0;
-  /** Aborts the long polls when the connection closes. It is created at the first long poll, because most connections never have one. */
+  /**
+   * Aborts the long polls when the connection closes. It is created at the first long poll, because most connections
+   * never have one.
+   */
   #waitsEnd: AbortController | undefined;
   #heldBytes = 0;
   #isPumpDue = false;
   #isTurnDue = false;
-  /** Whether a call is still starting its work, such as the writes of a large batch. Later calls wait meanwhile, so that they cannot overtake it. */
+  /**
+   * Whether a call is still starting its work, such as the writes of a large batch. Later calls wait meanwhile, so that
+   * they cannot overtake it.
+   */
   #isStarting = false;
-  /** The call whose token is being verified. Its bytes count toward the limit on incomplete messages, because the sender has not logged in yet. */
+  /**
+   * The call whose token is being verified. Its bytes count toward the limit on incomplete messages, because the sender
+   * has not logged in yet.
+   */
   #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
   /**
-   * An estimate of the CPU work since this connection last yielded to the event loop. It grows with failed calls, with scans, queries and watches, and with
-   * large responses. The connection yields when it reaches `turnWorkMax`.
+   * An estimate of the CPU work since this connection last yielded to the event loop. It grows with failed calls, with
+   * scans, queries and watches, and with large responses. The connection yields when it reaches `turnWorkMax`.
    */
   #work = 0;
   #unknownProtocols = 0;
@@ -164,8 +180,8 @@ export class Connection {
   }
 
   /**
-   * Enforces the connection's timeouts. It closes the connection if the client is idle, leaves a handshake or message unfinished, or does not read its
-   * responses for too long. Call it about once a second.
+   * Enforces the connection's timeouts. It closes the connection if the client is idle, leaves a handshake or message
+   * unfinished, or does not read its responses for too long. Call it about once a second.
    */
   check(nowMs: number): void {
     const { handshakeTimeoutMs, messageTimeoutMs, idleTimeoutMs } = this.#options.limits;
@@ -173,8 +189,8 @@ export class Connection {
       sinceMs !== undefined && nowMs - sinceMs > timeoutMs;
     const { socket } = this.#options;
     if (socket.isPaused()) {
-      // Reading may be paused because the calls of other connections have used up a shared memory budget. No event tells this connection when that memory is
-      // free again, so this periodic check tries to resume reading.
+      // Reading may be paused because the calls of other connections have used up a shared memory budget. No event
+      // tells this connection when that memory is free again, so this periodic check tries to resume reading.
       this.#pump();
       // Count a paused connection as active, because the node cannot see the client's activity while it does not read.
       this.#activeMs = nowMs;
@@ -201,8 +217,8 @@ export class Connection {
   }
 
   /**
-   * Answers the calls in progress, and then closes the connection. New calls get the error `shutting_down` for a while first. If the connection
-   * closed at once, a client could not know the outcome of a call that was in transit.
+   * Answers the calls in progress, and then closes the connection. New calls get the error `shutting_down` for a while
+   * first. If the connection closed at once, a client could not know the outcome of a call that was in transit.
    */
   drain(): void {
     const nowMs = this.#options.clock.monotonicMs();
@@ -223,7 +239,10 @@ export class Connection {
     this.#pump();
   }
 
-  /** Sends the responses of finished calls and starts new calls, until a limit is reached or no complete request is left. */
+  /**
+   * Sends the responses of finished calls and starts new calls, until a limit is reached or no complete request is
+   * left.
+   */
   #pump(): void {
     const { socket } = this.#options;
     if (socket.destroyed || this.#isLingering) return;
@@ -233,7 +252,8 @@ export class Connection {
       for (;;) {
         if (this.#isFull()) {
           this.#outbox.send();
-          // Do not wait for `drain` without checking again: that event never comes if the kernel has just taken all bytes.
+          // Do not wait for `drain` without checking again: that event never comes if the kernel has just taken all
+          // bytes.
           isBlocked = this.#isFull();
           if (isBlocked) break;
         }
@@ -336,8 +356,8 @@ export class Connection {
     try {
       const name = nameAt(walk);
       if (name === '') {
-        // A call with an empty message name is a ping. Check its token, so that the client learns early if it is wrong. A ping without a token succeeds,
-        // because some clients send their token later.
+        // A call with an empty message name is a ping. Check its token, so that the client learns early if it is wrong.
+        // A ping without a token succeeds, because some clients send their token later.
         if (this.#credentials !== undefined) this.#enter('login');
         this.#outbox.put(serial, headOf(handshake, succeeded), nothing(), null);
         return;
@@ -377,14 +397,18 @@ export class Connection {
     this.#callBytes += requestBytes;
     this.#options.held.callBytes += requestBytes;
     if (mayWait) value = this.#awaitLongPoll(value, requestBytes, tables);
-    const [sent, known] = [handshake, method];
+    const sent = handshake;
+    const known = method;
     (value as Promise<unknown>).then(
       (result) => this.#finishCall(requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
       (error: unknown) => this.#finishCall(requestBytes, () => this.#respondFailure(serial, sent, known, error, topic)),
     );
   }
 
-  /** Reads a call's metadata. A token in it also applies to all later calls of the connection, so clients may send it once or each time. */
+  /**
+   * Reads a call's metadata. A token in it also applies to all later calls of the connection, so clients may send it
+   * once or each time.
+   */
   #readMetadata(walk: Walk): void {
     if (this.#options.access === undefined) {
       callMetadata().pass(walk);
@@ -397,15 +421,16 @@ export class Connection {
   #enter(need: Need): ClientTables {
     const { access, tables, socket } = this.#options;
     if (access === undefined) return tables;
-    // `need` is the permission that the call requires, and only a ping requires just `login`. Pings do not count toward the request limit of a user. Clients
-    // send their handshake with a ping, so refusing a ping could fail the whole connection.
+    // `need` is the permission that the call requires, and only a ping requires just `login`. Pings do not count toward
+    // the request limit of a user. Clients send their handshake with a ping, so refusing a ping could fail the whole
+    // connection.
     const isFree = need === 'login';
     return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
   }
 
   /**
-   * Handles a handshake. If it succeeds, returns the encoded response, which must be sent in front of the first call's response. If the client's
-   * protocol is unknown, sends the response itself and returns undefined.
+   * Handles a handshake. If it succeeds, returns the encoded response, which must be sent in front of the first call's
+   * response. If the client's protocol is unknown, sends the response itself and returns undefined.
    */
   #shakeHands(serial: number, walk: Walk): Buffer | undefined {
     const { response, methods } = this.#options.handshakes.agree(handshakeRequests().read(walk));
@@ -419,8 +444,8 @@ export class Connection {
   }
 
   /**
-   * Awaits the response of a call that may become a long poll. While it waits for a change, the call counts toward `waitsMax` instead of the limits
-   * on calls in progress.
+   * Awaits the response of a call that may become a long poll. While it waits for a change, the call counts toward
+   * `waitsMax` instead of the limits on calls in progress.
    */
   async #awaitLongPoll(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
     const result = await response;
@@ -438,8 +463,9 @@ export class Connection {
     };
     count(-1);
     this.#pumpSoon();
-    // When this call's JWT stops being valid, make the call return with an empty page, so that the client polls again and its token is checked. All long polls
-    // of a connection share one abort signal, so the others end too, even if they have a newer token.
+    // When this call's JWT stops being valid, make the call return with an empty page, so that the client polls again
+    // and its token is checked. All long polls of a connection share one abort signal, so the others end too, even if
+    // they have a newer token.
     const stopWaiting = client?.whenLoginEnds?.(() => {
       this.#waitsEnd?.abort();
       this.#waitsEnd = undefined;
@@ -453,8 +479,8 @@ export class Connection {
   }
 
   #finishCall(requestBytes: number, respond: () => void): void {
-    // Return the request's bytes to the memory budget that all connections share. Do it now and not when the response is sent, so that a client that reads
-    // slowly does not block other clients.
+    // Return the request's bytes to the memory budget that all connections share. Do it now and not when the response
+    // is sent, so that a client that reads slowly does not block other clients.
     this.#options.held.callBytes -= requestBytes;
     this.#pendingResponses.push(() => {
       this.#openCalls -= 1;
@@ -466,7 +492,8 @@ export class Connection {
 
   #pumpSoon(): void {
     if (this.#isPumpDue) return;
-    // Call `#pump` in a microtask. All writes of one Kafka batch finish at the same instant, and their responses then share one write to the socket.
+    // Call `#pump` in a microtask. All writes of one Kafka batch finish at the same instant, and their responses then
+    // share one write to the socket.
     this.#isPumpDue = true;
     queueMicrotask(() => {
       this.#isPumpDue = false;
@@ -485,7 +512,10 @@ export class Connection {
     this.#options.metrics.count(method.name, 'ok');
   }
 
-  /** Sends an error. Without a `method`, the client's error type is unknown, so it gets the error as a string, which every client can read. */
+  /**
+   * Sends an error. Without a `method`, the client's error type is unknown, so it gets the error as a string, which
+   * every client can read.
+   */
   #respondFailure(
     serial: number,
     handshake: Buffer | undefined,
@@ -507,7 +537,9 @@ export class Connection {
     this.#outbox.put(serial, headOf(handshake, failed), type, value);
   }
 
-  /** Ends the connection after invalid bytes or an internal error, because the bytes that follow cannot be understood. */
+  /**
+   * Ends the connection after invalid bytes or an internal error, because the bytes that follow cannot be understood.
+   */
   #refuse(error: unknown): void {
     const { logger, socket } = this.#options;
     const isClients =
@@ -570,7 +602,10 @@ export class Connection {
     if (held.bytes > held.bytesMax) this.#closeLargest();
   }
 
-  /** Closes the connection that holds the most memory. It need not be this connection, which only happened to cross the limit. */
+  /**
+   * Closes the connection that holds the most memory. It need not be this connection, which only happened to cross the
+   * limit.
+   */
   #closeLargest(): void {
     const { held, logger } = this.#options;
     let largest: Connection = this;

@@ -10,18 +10,22 @@ import {
   type StoredValue,
 } from '../../table/table.ts';
 
-// These encoders write the types of `schemas/database.avdl` exactly as avsc does, but take values straight from the store. avsc would need an
-// object with a Buffer for each value, which takes a fifth of the time of a read (`npm run bench -- avro`).
+// These encoders write the types of `schemas/database.avdl` exactly as avsc does, but take values straight from the
+// store. avsc would need an object with a Buffer for each value, which takes a fifth of the time of a read
+// (`npm run bench -- avro`).
 
 /**
- * The most bytes that a `Reading`, `Entry` or `Failure` needs besides its keys, values and texts: six 10-byte numbers, three 5-byte lengths and four
- * flags.
+ * The most bytes that a `Reading`, `Entry` or `Failure` needs besides its keys, values and texts: six 10-byte numbers,
+ * three 5-byte lengths and four flags.
  */
 const overheadBytesMax = 80;
 const positionBytesMax = 20;
 /** The most UTF-8 bytes that one character of a JavaScript string can take. */
 const utf8BytesMax = 3;
-/** The largest number that these encoders can write. Avro's zigzag encoding doubles a number, and the result must still be exact in JavaScript. */
+/**
+ * The largest number that these encoders can write. Avro's zigzag encoding doubles a number, and the result must still
+ * be exact in JavaScript.
+ */
 const exactMax = 2 ** 52;
 /** The bytes that select the first or the second branch of a union. Avro writes twice the branch's index. */
 const firstBranch = 0;
@@ -39,9 +43,9 @@ export const readingEncoder: Encoder<WithTopic<Reading>> = {
 };
 
 /**
- * Returns the encoder for `array<union { Reading, Failure }>`, the response of `multiGet`. To save memory, values are copied only during encoding,
- * because a client may have many such calls in progress. Once the values exceed `valueBytesMax`, the remaining ones are left out, and their keys get
- * `answer_too_large`.
+ * Returns the encoder for `array<union { Reading, Failure }>`, the response of `multiGet`. To save memory, values are
+ * copied only during encoding, because a client may have many such calls in progress. Once the values exceed
+ * `valueBytesMax`, the remaining ones are left out, and their keys get `answer_too_large`.
  */
 export function readingsEncoder(valueBytesMax: number): Encoder<readonly (WithTopic<Reading> | BitacoraError)[]> {
   const tooLarge = new BitacoraError(
@@ -74,7 +78,10 @@ export function readingsEncoder(valueBytesMax: number): Encoder<readonly (WithTo
   };
 }
 
-/** A page of a scan that is read only when it is encoded. That saves memory, since many scans may be in progress, and each page can be large. */
+/**
+ * A page of a scan that is read only when it is encoded. That saves memory, since many scans may be in progress, and
+ * each page can be large.
+ */
 export class LazyPage {
   readonly scan: Pick<RangeScan, 'positions' | 'range'>;
   readonly topic: string | undefined;
@@ -91,7 +98,9 @@ export class LazyPage {
     return this.scan.range.keysOnly ?? false;
   }
 
-  /** Reads the page at the first call, and returns the cached page afterwards. Throws if the scan cannot read the page. */
+  /**
+   * Reads the page at the first call, and returns the cached page afterwards. Throws if the scan cannot read the page.
+   */
   read(): ScanPage {
     this.#page ??= this.#read();
     return this.#page;
@@ -211,7 +220,8 @@ function writeVersion(buffer: Buffer, start: number, stored: Omit<StoredValue, '
 function writeFailure(buffer: Buffer, start: number, { code, detail }: BitacoraError): number {
   let at = writeLong(buffer, writeText(buffer, start, code), errorTable[code].status);
   at = writeText(buffer, at, detail);
-  // The Avro type `Failure` ends with a list of positions and a version. The error of a read has neither, so write an empty list and a null.
+  // The Avro type `Failure` ends with a list of positions and a version. The error of a read has neither, so write an
+  // empty list and a null.
   buffer[at++] = 0;
   buffer[at++] = 0;
   return at;

@@ -46,7 +46,10 @@ interface Wait {
   readonly wait: WaitSymbol;
 }
 
-/** Returns the handlers for the protocol in `schemas/database.avdl`. One response to `multiGet` has at most `responseBytesMax` bytes of values. */
+/**
+ * Returns the handlers for the protocol in `schemas/database.avdl`. One response to `multiGet` has at most
+ * `responseBytesMax` bytes of values.
+ */
 export function databaseMessages(clock: Clock, responseBytesMax: number): ServedProtocol {
   /** Performs one write. Callers must handle both a synchronous throw and a rejected promise. */
   const write = (table: TableApi, data: WriteData, wait: WaitSymbol): Promise<Written> => {
@@ -171,7 +174,10 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
   };
 }
 
-/** Returns the handlers for `schemas/rpc.avdl`, the protocol of the original bitacora. Its keys, values and errors are strings. */
+/**
+ * Returns the handlers for `schemas/rpc.avdl`, the protocol of the original bitacora. Its keys, values and errors are
+ * strings.
+ */
 export const originalMessages = (): ServedProtocol => ({
   protocol: ownProtocol('rpc.avpr'),
   failureOf: ({ message }) => message,
@@ -213,16 +219,16 @@ function withTopic({ found, source, partition, position }: Reading, topic: strin
 }
 
 /**
- * Returns whether a client's position or version belongs to another topic than the table's. Returns false if `topic` is null, which means that the
- * client's protocol lacks the field.
+ * Returns whether a client's position or version belongs to another topic than the table's. Returns false if `topic` is
+ * null, which means that the client's protocol lacks the field.
  */
 function isForeign({ topic }: PositionData | ConditionData, table: TableApi): boolean {
   return topic !== null && isOtherTopic(topic === '' ? undefined : topic, table);
 }
 
 /**
- * Runs a read with the consistency that the parameters ask for. If the read fails because the client sent a position from another topic, as happens after a
- * swap, the error is rewritten to say so.
+ * Runs a read with the consistency that the parameters ask for. If the read fails because the client sent a position
+ * from another topic, as happens after a swap, the error is rewritten to say so.
  */
 function inSession<T>(
   parameters: ReadParameters,
@@ -235,8 +241,8 @@ function inSession<T>(
 }
 
 /**
- * Returns the result of `write`. If the write fails because its condition has a version from another topic, as happens after a swap, the error is rewritten
- * to say so.
+ * Returns the result of `write`. If the write fails because its condition has a version from another topic, as happens
+ * after a swap, the error is rewritten to say so.
  */
 function explained<T>(write: Promise<T>, onlyIf: Condition | undefined, table: TableApi): Promise<T> {
   if (onlyIf !== foreignVersion) return write;

@@ -38,7 +38,10 @@ export class CallMetrics {
     metrics.gauge('bitacora_avro_connections', 'Open connections of the Avro port.', connections);
   }
 
-  /** Counts a call. `message` must be a message name of the node's protocols, or empty. Otherwise clients could create any number of metric labels. */
+  /**
+   * Counts a call. `message` must be a message name of the node's protocols, or empty. Otherwise clients could create
+   * any number of metric labels.
+   */
   count(message: string, outcome: 'ok' | ErrorCode): void {
     let outcomes = this.#calls.get(message);
     if (outcomes === undefined) {

@@ -18,27 +18,33 @@ import type { TableApi } from '../../table/api/table-api.ts';
 export interface Handler {
   /** The right that a client needs if there is an ACCESS_FILE. */
   readonly needs: Right;
-  /** Whether even a small request may take milliseconds. A connection starts only a few such calls in one turn of the event loop. */
+  /**
+   * Whether even a small request may take milliseconds. A connection starts only a few such calls in one turn of the
+   * event loop.
+   */
   readonly isCostly?: boolean;
   readonly mayWait?: boolean;
   /**
-   * Whether a call needs much memory while it runs, as a query does for its page of results. The connection then counts an extra `pageBytes` for the call
-   * toward its memory limits.
+   * Whether a call needs much memory while it runs, as a query does for its page of results. The connection then counts
+   * an extra `pageBytes` for the call toward its memory limits.
    */
   readonly keepsPage?: boolean;
-  /** Whether the message may name a view instead of a table. Only messages that return values as JSON, and never as stored bytes, can allow that. */
+  /**
+   * Whether the message may name a view instead of a table. Only messages that return values as JSON, and never as
+   * stored bytes, can allow that.
+   */
   readonly takesViews?: boolean;
   /**
-   * Runs one call. `table` is the table that the parameters name, with the client's rights. Returns the response or a promise of it, and throws or
-   * rejects on failure.
+   * Runs one call. `table` is the table that the parameters name, with the client's rights. Returns the response or a
+   * promise of it, and throws or rejects on failure.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the parameters have been checked against the message's schema.
   run(parameters: any, table: TableApi): unknown;
 }
 
 /**
- * A handler returns this if it needs several steps to start its work, such as the writes of a large batch. The connection starts no other call until
- * `started` resolves, so that later calls cannot overtake this one.
+ * A handler returns this if it needs several steps to start its work, such as the writes of a large batch. The
+ * connection starts no other call until `started` resolves, so that later calls cannot overtake this one.
  */
 export class StartedCall {
   readonly started: Promise<void>;
@@ -51,11 +57,15 @@ export class StartedCall {
 }
 
 /**
- * A handler with `mayWait` returns this when it has to wait for a change before it can respond. The object must hold no reference to the call's parameters,
- * because their memory no longer counts toward the connection's limit while the call waits.
+ * A handler with `mayWait` returns this when it has to wait for a change before it can respond. The object must hold no
+ * reference to the call's parameters, because their memory no longer counts toward the connection's limit while the
+ * call waits.
  */
 export class LongPoll {
-  /** Waits for a change, and resolves with the response. If the signal aborts, it stops waiting and resolves with the response that it has by then. */
+  /**
+   * Waits for a change, and resolves with the response. If the signal aborts, it stops waiting and resolves with the
+   * response that it has by then.
+   */
   readonly response: (signal: AbortSignal) => Promise<unknown>;
 
   constructor(response: (signal: AbortSignal) => Promise<unknown>) {
@@ -69,13 +79,16 @@ export interface ServedProtocol {
   /** Encoders by message name, for the handlers whose results avsc cannot write. */
   readonly encoders?: Readonly<Record<string, Encoder<never>>>;
   /**
-   * Converts an error to a value of the protocol's error type. Versions and positions in the error must name their Kafka topic, which `topic` supplies. `topic`
-   * is undefined if the table is named like its topic.
+   * Converts an error to a value of the protocol's error type. Versions and positions in the error must name their
+   * Kafka topic, which `topic` supplies. `topic` is undefined if the table is named like its topic.
    */
   failureOf(error: BitacoraError, topic: string | undefined): unknown;
 }
 
-/** A message that is compiled for one version of the client's protocol: how to parse its requests, run them, and encode the responses. */
+/**
+ * A message that is compiled for one version of the client's protocol: how to parse its requests, run them, and encode
+ * the responses.
+ */
 export interface Method {
   readonly name: string;
   readonly responseType: Encoder;
@@ -87,13 +100,17 @@ export interface Method {
 }
 
 /**
- * The RPC methods, which Avro calls messages, of one of the node's protocols. There is one instance for each version of the protocol that clients use. It
- * compiles each method at its first call, to read requests that were written with the client's version.
+ * The RPC methods, which Avro calls messages, of one of the node's protocols. There is one instance for each version of
+ * the protocol that clients use. It compiles each method at its first call, to read requests that were written with the
+ * client's version.
  */
 export class Methods {
   readonly served: ServedProtocol;
   readonly #client: Protocol;
-  /** Caches the compiled messages. It caches errors too, because an incompatible message costs as much to compile as a compatible one. */
+  /**
+   * Caches the compiled messages. It caches errors too, because an incompatible message costs as much to compile as a
+   * compatible one.
+   */
   readonly #methods = new Map<string, Method | BitacoraError>();
 
   constructor(served: ServedProtocol, client: Protocol) {
@@ -102,14 +119,15 @@ export class Methods {
   }
 
   /**
-   * Returns the compiled message with this name. Throws a `BitacoraError` if the node's or the client's protocol lacks it, or if their definitions
-   * are incompatible.
+   * Returns the compiled message with this name. Throws a `BitacoraError` if the node's or the client's protocol lacks
+   * it, or if their definitions are incompatible.
    */
   named(name: string): Method {
     let method = this.#methods.get(name);
     if (method === undefined) {
       const { protocol } = this.served;
-      const [ours, theirs] = [protocol.messages.get(name), this.#client.messages.get(name)];
+      const ours = protocol.messages.get(name);
+      const theirs = this.#client.messages.get(name);
       if (ours === undefined || theirs === undefined) {
         const whose = ours === undefined ? `The node's ${protocol.name}` : "The client's own protocol";
         throw new BitacoraError('message_unknown', `${whose} has no message ${JSON.stringify(name.slice(0, 100))}.`);
@@ -149,12 +167,15 @@ export class Methods {
 
 /** The most client protocols to cache. A client whose protocol is cached only needs to send its hash. */
 const rememberedMax = 256;
-/** Limits the total size of the remembered protocols' texts. A compiled protocol takes memory in proportion to its text. */
+/**
+ * Limits the total size of the remembered protocols' texts. A compiled protocol takes memory in proportion to its text.
+ */
 const rememberedTextBytesMax = 4 * 1024 * 1024;
 
 /**
- * Answers Avro handshakes: finds out which protocol a client speaks, and which of the node's protocols serves it. Clients' protocols are cached under
- * a hash that the node computes itself. If clients could choose that hash, one client could replace another's protocol.
+ * Answers Avro handshakes: finds out which protocol a client speaks, and which of the node's protocols serves it.
+ * Clients' protocols are cached under a hash that the node computes itself. If clients could choose that hash, one
+ * client could replace another's protocol.
  */
 export class Handshakes {
   /** The node's protocols. The first one serves clients that match none of them. */
@@ -170,7 +191,10 @@ export class Handshakes {
     this.#own = new Map(served.map((each) => [each.protocol.hash.toString('hex'), new Methods(each, each.protocol)]));
   }
 
-  /** Answers a handshake. `methods` is undefined if the client must send its protocol first. Throws a `SchemaRefusedError` for an unusable protocol. */
+  /**
+   * Answers a handshake. `methods` is undefined if the client must send its protocol first. Throws a
+   * `SchemaRefusedError` for an unusable protocol.
+   */
   agree({ clientHash, clientProtocol, serverHash }: HandshakeRequest): {
     readonly response: HandshakeResponse;
     readonly methods: Methods | undefined;
@@ -191,7 +215,10 @@ export class Handshakes {
     return this.#remembered.size;
   }
 
-  /** Whether a protocol was compiled in this turn of the event loop. Compiling can take tens of milliseconds, so the next one should wait. */
+  /**
+   * Whether a protocol was compiled in this turn of the event loop. Compiling can take tens of milliseconds, so the
+   * next one should wait.
+   */
   get isBusy(): boolean {
     return this.#isBusy;
   }
@@ -228,7 +255,10 @@ export class Handshakes {
     return methods;
   }
 
-  /** Chooses the node's protocol for a client: the one with the same name, or else one that has all of the client's messages, or else the first. */
+  /**
+   * Chooses the node's protocol for a client: the one with the same name, or else one that has all of the client's
+   * messages, or else the first.
+   */
   #servedTo(client: Protocol): ServedProtocol {
     const names = [...client.messages.keys()];
     return (

@@ -16,7 +16,10 @@ import { namedTopic, viewedTopic } from '../other-topic.ts';
 import { writableTimeMs } from './encoders.ts';
 
 const pageOptions = { lengthMax: 4 * 1024 * 1024, showsKeys: false };
-/** The most entries in a page. The TypeScript client refuses a response with more than `valuesMax` Avro values, and an entry has up to 14 of them. */
+/**
+ * The most entries in a page. The TypeScript client refuses a response with more than `valuesMax` Avro values, and an
+ * entry has up to 14 of them.
+ */
 const pageEntriesMax = 5_000;
 
 /** Runs the query of the message `query` or `queryIncluding`, and returns the response. */
@@ -45,8 +48,8 @@ export async function queryPage(
     expiresAtMs: stored.expiresAtMs ?? null,
     contentType: shownType(stored.contentType) ?? null,
     included: included?.json ?? null,
-    // `cut` names the lists of included rows that were truncated. The names are joined into one string, because an array in each entry could exceed the
-    // client's limit on the number of Avro values in a response (`valuesMax`).
+    // `cut` names the lists of included rows that were truncated. The names are joined into one string, because an
+    // array in each entry could exceed the client's limit on the number of Avro values in a response (`valuesMax`).
     cut: included?.cut.join() || null,
   }));
   const tables = (page.included?.tables ?? []).map((each) => ({

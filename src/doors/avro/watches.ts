@@ -9,11 +9,17 @@ import type { WithTopic } from './encoders.ts';
 import { LongPoll } from './protocols.ts';
 
 const waitMsMax = 60_000;
-/** How long the node keeps a watch's filter after a call has ended. Meanwhile, it goes on tracking which changes match, for the client's next call. */
+/**
+ * How long the node keeps a watch's filter after a call has ended. Meanwhile, it goes on tracking which changes match,
+ * for the client's next call.
+ */
 const filterKeptMs = 5_000;
 const filtersKeptMax = 1_000;
 
-/** The error for a watch that would cover only this node's shard. Such a watch is refused, because Avro clients assume that they get all changes. */
+/**
+ * The error for a watch that would cover only this node's shard. Such a watch is refused, because Avro clients assume
+ * that they get all changes.
+ */
 const partialWatch = new BitacoraError(
   'watch_partial',
   'This node has a SHARD, so it would send only a part of the changes. Use GET /rpc/watch, which says what it covers.',
@@ -45,7 +51,8 @@ export class Watches {
     const after = position === null ? (initial ? 'start' : 'now') : parseWatchPosition(position);
     if (table.facts.shard !== undefined && (key === null || !table.facts.isPartitionerFollowed)) throw partialWatch;
     const keys = key === null ? { prefix } : { key };
-    // A filtered watch treats all spellings of a key as one row, as a query does. A watch of one key follows only the spelling that the client sent.
+    // A filtered watch treats all spellings of a key as one row, as a query does. A watch of one key follows only the
+    // spelling that the client sent.
     const changes =
       'where' in parameters && key === null ? await table.watches.rows({ prefix }, true) : table.watches.bytes(keys);
     const next = 'where' in parameters ? this.#filtered(changes, parameters.where, table) : changes;

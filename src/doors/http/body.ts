@@ -2,10 +2,16 @@ import type { IncomingMessage } from 'node:http';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 
-/** After this many chunks of a body, the node concatenates them to save memory, and lets other requests run. A client may send each byte as its own chunk. */
+/**
+ * After this many chunks of a body, the node concatenates them to save memory, and lets other requests run. A client
+ * may send each byte as its own chunk.
+ */
 const chunksPerTurn = 1_024;
 
-/** The error for a body over its limit. The rest of the body is still on the connection, so the connection must be closed. */
+/**
+ * The error for a body over its limit. The rest of the body is still on the connection, so the connection must be
+ * closed.
+ */
 export class BodyTooLargeError extends BitacoraError {
   constructor({ code, detail }: BodyLimit) {
     super(code, detail);
@@ -23,7 +29,10 @@ export function valueLimit(bytesMax: number): BodyLimit {
   return { bytesMax, code: 'value_too_large', detail: `A value may have up to ${bytesMax} bytes (VALUE_BYTES_MAX).` };
 }
 
-/** Returns the limit for an operation that takes no body. A body is refused, so that the client does not believe that it had an effect. */
+/**
+ * Returns the limit for an operation that takes no body. A body is refused, so that the client does not believe that it
+ * had an effect.
+ */
 export function noBody(method: string | undefined): BodyLimit {
   const detail = `This ${method} request takes no body. Put its parameters into the query.`;
   return { bytesMax: 0, code: 'body_unexpected', detail };
@@ -39,8 +48,9 @@ export function announcesTooMuch(request: IncomingMessage, { bytesMax }: BodyLim
 }
 
 /**
- * Reads the whole body, or resolves with undefined if the request has none. Fails with `BodyTooLargeError` as soon as the limit is passed, with
- * `content_encoding_unsupported`, or with `request_malformed` if the client closes the connection too early.
+ * Reads the whole body, or resolves with undefined if the request has none. Fails with `BodyTooLargeError` as soon as
+ * the limit is passed, with `content_encoding_unsupported`, or with `request_malformed` if the client closes the
+ * connection too early.
  */
 export function readBody(request: IncomingMessage, limit: BodyLimit): Promise<Buffer | undefined> {
   const { 'content-length': length, 'transfer-encoding': transfer, 'content-encoding': encoding } = request.headers;
@@ -68,7 +78,8 @@ export function readBody(request: IncomingMessage, limit: BodyLimit): Promise<Bu
       }
     });
     request.on('end', () => resolve(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));
-    // Detect an aborted request by "close", because node:http emits no "error" without a listener. "close" also follows a normal "end".
+    // Detect an aborted request by "close", because node:http emits no "error" without a listener. "close" also follows
+    // a normal "end".
     request.on('close', () => {
       if (request.readableEnded) return;
       reject(new BitacoraError('request_malformed', 'The body ended before its announced length.'));

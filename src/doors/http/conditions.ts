@@ -5,12 +5,16 @@ import { foreignVersion, isOtherTopic, type TableNames } from '../other-topic.ts
 import { topicSuffix } from './session-position.ts';
 
 /**
- * Matches an ETag, `"PARTITION-OFFSET-SUFFIX@TOPIC"`, and captures the partition, the offset and the topic. `-SUFFIX` and `@TOPIC` are optional. The suffix is
- * ignored, because it differs between forms of one value, such as JSON and text.
+ * Matches an ETag, `"PARTITION-OFFSET-SUFFIX@TOPIC"`, and captures the partition, the offset and the topic. `-SUFFIX`
+ * and `@TOPIC` are optional. The suffix is ignored, because it differs between forms of one value, such as JSON and
+ * text.
  */
 const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-[^"@]*)?(?:@([\w.-]{1,249}))?" *$/;
 
-/** Returns the condition in the request's headers. Throws for an unsupported condition, because ignoring it could overwrite a value. */
+/**
+ * Returns the condition in the request's headers. Throws for an unsupported condition, because ignoring it could
+ * overwrite a value.
+ */
 export function conditionOf({ headers }: Pick<IncomingMessage, 'headers'>, table: TableNames): Condition | undefined {
   if (headers['if-unmodified-since'] !== undefined) throw unsupported();
   return conditionFrom(headers['if-match'], headers['if-none-match'], table);

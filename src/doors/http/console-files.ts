@@ -12,12 +12,16 @@ import { Query } from './parameters.ts';
 
 const express = packageOnDemand<typeof import('express')>('express');
 const consoleFolder = packageFile(import.meta.url.endsWith('.ts') ? 'src/console/' : 'dist/console/');
-/** The file name under which the package oauth4webapi, a single module, is served. The console uses it to log in at an identity provider. */
+/**
+ * The file name under which the package oauth4webapi, a single module, is served. The console uses it to log in at an
+ * identity provider.
+ */
 const oauthFile = 'oauth4webapi.js';
 
 /**
- * Returns the console's Content-Security-Policy. The console may load files only from this node, and send requests only to this node and to the
- * issuers at which it logs in. No other page may embed it, and its scripts cannot turn text into HTML.
+ * Returns the console's Content-Security-Policy. The console may load files only from this node, and send requests only
+ * to this node and to the issuers at which it logs in. No other page may embed it, and its scripts cannot turn text
+ * into HTML.
  */
 function policyOf(issuers: readonly Issuer[]): string {
   const origins = issuers
@@ -79,8 +83,8 @@ GET    /openapi.json       describes all requests
 `;
 
 /**
- * Parses the query string of `/`, but ignores it in a login callback. An identity provider sends the browser back to `/` with parameters that only
- * the console reads.
+ * Parses the query string of `/`, but ignores it in a login callback. An identity provider sends the browser back to
+ * `/` with parameters that only the console reads.
  */
 export class ConsoleQuery extends Query {
   override read(url: string, queryAt: number): ReturnType<Query['read']> {
@@ -101,7 +105,8 @@ const app = onDemand(() => {
 
 /** Responds to a request for `/` or one of `consoleFiles`. */
 export function showConsole({ issuers }: { issuers(): readonly Issuer[] }, response: ServerResponse): Promise<void> {
-  // Set the policy on every response, even one with status 304, so that browsers with cached files learn of new issuers.
+  // Set the policy on every response, even one with status 304, so that browsers with cached files learn of new
+  // issuers.
   response.setHeader('Content-Security-Policy', policyOf(issuers()));
   return new Promise((resolve, reject) => {
     response.once('finish', resolve);

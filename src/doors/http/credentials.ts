@@ -4,7 +4,10 @@ import type { Credentials } from '../../node/access.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
 import { certificateOf } from '../tls.ts';
 
-/** Returns the credentials in `Authorization`, or else the client's certificate. Returns undefined if there is neither, or the scheme is unknown. */
+/**
+ * Returns the credentials in `Authorization`, or else the client's certificate. Returns undefined if there is neither,
+ * or the scheme is unknown.
+ */
 export function credentialsOf({
   headers,
   url = '',

@@ -84,7 +84,10 @@ export interface HttpServerOptions {
   readonly identity: NodeIdentity;
   /** Access control. If it is undefined, everybody who can reach the node may read and write. */
   readonly access: Access | undefined;
-  /** Whether the `Host` header of a request may have any name. Otherwise only localhost, IP addresses and the node's own name are accepted. */
+  /**
+   * Whether the `Host` header of a request may have any name. Otherwise only localhost, IP addresses and the node's own
+   * name are accepted.
+   */
   readonly anyHost: boolean;
   /** Web pages of these origins may use the API, besides the node's own. */
   readonly allowedOrigins: readonly string[];
@@ -110,7 +113,10 @@ export class HttpServer implements Service {
   #nextOriginLineMs = Number.NEGATIVE_INFINITY;
   readonly #bodyLimits: Readonly<Record<NonNullable<Operation['body']>, BodyLimit>>;
   readonly #requests: RequestMetrics;
-  /** The table that served each request, for error responses. After a swap, a new look-up by name could find another table. */
+  /**
+   * The table that served each request, for error responses. After a swap, a new look-up by name could find another
+   * table.
+   */
   readonly #tableOf = new WeakMap<IncomingMessage, TableNames>();
   readonly #plainReads: PlainReads;
   readonly #borders = new WeakMap<Socket, RequestBorder>();
@@ -175,17 +181,19 @@ export class HttpServer implements Service {
       keepAliveTimeout: keepAliveTimeoutMs,
       connectionsCheckingInterval: 1_000,
       noDelay: true,
-      // Turn off node:http's check for a missing Host header. `checkTarget` makes that check, so that the error response is a problem document.
+      // Turn off node:http's check for a missing Host header. `checkTarget` makes that check, so that the error
+      // response is a problem document.
       requireHostHeader: false,
     };
     this.#server =
       tls === undefined
         ? createServer(serverOptions)
         : tls.serve((more) => createTlsServer({ ...serverOptions, ...more }));
-    // A client may finish sending and still wait for its responses. Without this option, which has no public name, node:http drops them.
+    // A client may finish sending and still wait for its responses. Without this option, which has no public name,
+    // node:http drops them.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
-    // node:http silently drops headers beyond this count, even If-Match or Content-Length. Allow one extra, so that `checkFraming` can detect too many and
-    // refuse the request.
+    // node:http silently drops headers beyond this count, even If-Match or Content-Length. Allow one extra, so that
+    // `checkFraming` can detect too many and refuse the request.
     this.#server.maxHeadersCount = headersMax + 1;
     limitConnections(this.#server);
     this.#listenToServer();
@@ -194,8 +202,8 @@ export class HttpServer implements Service {
   /** Starts the server. Rejects with a `FatalError` if it cannot listen on its port. */
   async run({ port, portOption } = { port: this.#options.port, portOption: 'API_PORT' }): Promise<void> {
     const { host, hasThreads, logger } = this.#options;
-    // With reader threads, this server does not listen. Emit the event anyway, because node:http only then starts its timeouts for idle and slow
-    // connections.
+    // With reader threads, this server does not listen. Emit the event anyway, because node:http only then starts its
+    // timeouts for idle and slow connections.
     if (hasThreads) this.#server.emit('listening');
     else await listen(this.#server, { host, port, portOption, name: 'HTTP server', logger });
     this.#stalled.run();
@@ -227,9 +235,11 @@ export class HttpServer implements Service {
     this.#retiring = true;
     this.#draining = true;
     this.#api.watchers.end();
-    // Use `close` of node:net. That of node:http would end idle connections at once, even if their client has not read its response yet.
+    // Use `close` of node:net. That of node:http would end idle connections at once, even if their client has not read
+    // its response yet.
     NetServer.prototype.close.call(this.#server);
-    // Close connections that have sent nothing. `closeIdleConnections` would miss them, because node:http does not count them as idle.
+    // Close connections that have sent nothing. `closeIdleConnections` would miss them, because node:http does not
+    // count them as idle.
     for (const socket of this.#sockets) if (socket.bytesRead === 0) socket.destroy();
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + drainWithinMs;
@@ -257,7 +267,8 @@ export class HttpServer implements Service {
 
   #listenToServer(): void {
     this.#server.on(this.#connectionEvent, (socket: Socket) => {
-      // With TLS, `httpAllowHalfOpen` works only together with this flag. Set it after the handshake, so that a client that leaves earlier is disconnected.
+      // With TLS, `httpAllowHalfOpen` works only together with this flag. Set it after the handshake, so that a client
+      // that leaves earlier is disconnected.
       socket.allowHalfOpen = true;
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -287,8 +298,8 @@ export class HttpServer implements Service {
   }
 
   /**
-   * Intercepts the socket's data, so that `PlainReads` can answer simple requests before node:http parses them. On a connection from a reader thread,
-   * nothing is answered here, because that thread has already tried.
+   * Intercepts the socket's data, so that `PlainReads` can answer simple requests before node:http parses them. On a
+   * connection from a reader thread, nothing is answered here, because that thread has already tried.
    */
   #respondEarly(socket: Socket): void {
     const { clock } = this.#options;
@@ -306,8 +317,8 @@ export class HttpServer implements Service {
         this.#requests.count(answered.route, answered, answered, clock.monotonicMs() - startedMs);
         return;
       }
-      // Restore the idle timeout, which `#returnToReaderThread` switched off. Otherwise a client that sends only a line break would stay connected
-      // forever.
+      // Restore the idle timeout, which `#returnToReaderThread` switched off. Otherwise a client that sends only a line
+      // break would stay connected forever.
       if (isTunnel && border.isReached) socket.setTimeout(keepAliveTimeoutMs);
       border.pass(bytes, (piece) => parse.call(socket, piece));
       this.#returnToReaderThread(socket);
@@ -320,7 +331,10 @@ export class HttpServer implements Service {
     if (Tunnel.of(socket) !== undefined) response.once('finish', () => this.#returnToReaderThread(socket));
   }
 
-  /** Hands an idle connection back to its reader thread. That thread may then answer plain reads again, and enforces the idle timeout. */
+  /**
+   * Hands an idle connection back to its reader thread. That thread may then answer plain reads again, and enforces the
+   * idle timeout.
+   */
   #returnToReaderThread(socket: Socket): void {
     const tunnel = Tunnel.of(socket);
     if (tunnel === undefined || !this.#borders.get(socket)?.isReached) return;
@@ -350,7 +364,10 @@ export class HttpServer implements Service {
     return table && responseAtOnce(table, values, body);
   }
 
-  /** Returns the table for a simple read or query that is answered straight on the socket. Returns undefined if node:http must handle the request. */
+  /**
+   * Returns the table for a simple read or query that is answered straight on the socket. Returns undefined if
+   * node:http must handle the request.
+   */
   #plainTable(name: string | undefined, credentials: PlainRead['credentials']): TableApi | undefined {
     const { tables, access, explore } = this.#options;
     return this.#draining || isTracing() || explore !== undefined
@@ -360,7 +377,8 @@ export class HttpServer implements Service {
 
   /** Responds to a request and counts it. If `refusal` is given, the response is that error. */
   #handle(request: IncomingMessage, response: ServerResponse, refusal?: BitacoraError): void {
-    // While draining, close the connection only after its last waiting request, so that all requests that have arrived get responses.
+    // While draining, close the connection only after its last waiting request, so that all requests that have arrived
+    // get responses.
     if (this.#draining && !this.#turns.isFollowed(response)) response.setHeader('Connection', 'close');
     const target = targetOf(request);
     const route = this.#routes.get(target.path);
@@ -412,7 +430,8 @@ export class HttpServer implements Service {
     if (access === undefined) return this.#dispatch({ url, path }, route, tables, request, response);
     const need = this.#isPrivate(path) ? 'login' : (operationOf(route, request.method)?.needs ?? 'login');
     const entrance = { credentials: credentialsOf(request), need, address: request.socket.remoteAddress };
-    // The login is checked before the path and the parameters, so that a client without a token learns nothing from their errors.
+    // The login is checked before the path and the parameters, so that a client without a token learns nothing from
+    // their errors.
     const enter = () => this.#dispatch({ url, path }, route, access.enter(entrance), request, response);
     const verifying = need === 'nothing' ? undefined : access.verify(entrance.credentials);
     return verifying === undefined ? enter() : verifying.then(() => (request.socket.destroyed ? undefined : enter()));
@@ -438,8 +457,8 @@ export class HttpServer implements Service {
     const values = operation.query.read(url, path.length);
     const api = this.#api;
     const { explore } = this.#options;
-    // Skip the table look-up and its access check if the operation finds its own tables. In the command `bitacora explore`, also skip them if the operation has
-    // no parameter `table`: the only user there has all rights.
+    // Skip the table look-up and its access check if the operation finds its own tables. In the command
+    // `bitacora explore`, also skip them if the operation has no parameter `table`: the only user there has all rights.
     if (operation.findsTables || (explore !== undefined && !('table' in values))) {
       return this.#call(operation, { api, table: undefined!, tables, values, body: undefined, request, response });
     }
@@ -463,16 +482,16 @@ export class HttpServer implements Service {
   }
 
   /**
-   * Returns whether a page that is normally public needs a login. In `explore`, the health pages need one, because they reveal topic names, and no
-   * orchestrator or peer reads them.
+   * Returns whether a page that is normally public needs a login. In `explore`, the health pages need one, because they
+   * reveal topic names, and no orchestrator or peer reads them.
    */
   #isPrivate(path: string): boolean {
     return this.#options.explore !== undefined && path.startsWith('/health/');
   }
 
   /**
-   * Logs a request that was refused for its origin, because the browser hides the reason from the web page. Any web page can cause such a request, so
-   * at most one is logged per minute.
+   * Logs a request that was refused for its origin, because the browser hides the reason from the web page. Any web
+   * page can cause such a request, so at most one is logged per minute.
    */
   #logOrigin({ socket }: IncomingMessage, { detail }: BitacoraError): void {
     const { clock, logger } = this.#options;
@@ -503,7 +522,8 @@ export class HttpServer implements Service {
       socket.refuse({ status, fields: fields + moreFields, body });
       return;
     }
-    // A script, such as the console, asks the user for a token itself, so the browser should not show its password dialog.
+    // A script, such as the console, asks the user for a token itself, so the browser should not show its password
+    // dialog.
     const isScript = /^(cors|same-origin)$/.test(String(request.headers['sec-fetch-mode']));
     const login = status === 401 && !isScript ? basicChallenge : '';
     const own = status === 401 ? fields.replace('Bearer', () => bearerChallenge(this.#api, request)) : fields;
@@ -512,8 +532,8 @@ export class HttpServer implements Service {
 }
 
 /**
- * Starts the tracing span of a request under `/rpc`, and returns undefined for other routes. The span contains no keys or values, and ends with the
- * response.
+ * Starts the tracing span of a request under `/rpc`, and returns undefined for other routes. The span contains no keys
+ * or values, and ends with the response.
  */
 function spanOf(route: string, request: IncomingMessage, response: ServerResponse): RequestSpan | undefined {
   if (!route.startsWith('/rpc')) return undefined;
@@ -536,8 +556,8 @@ interface Target {
 }
 
 /**
- * Returns the request's URL and path. If the target has the absolute form `http://host/path`, the host is moved from the URL into the `Host` header
- * (RFC 9112, 3.2.2).
+ * Returns the request's URL and path. If the target has the absolute form `http://host/path`, the host is moved from
+ * the URL into the `Host` header (RFC 9112, 3.2.2).
  */
 function targetOf(request: IncomingMessage): Target {
   let { url = '' } = request;

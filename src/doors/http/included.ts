@@ -2,7 +2,8 @@ import type { Included, IncludedTables } from '../../table/api/table-api.ts';
 import { namedTopic } from '../other-topic.ts';
 import { formatAllPositions } from './session-position.ts';
 
-// These functions write the JSON members that `include` adds to a response. Each text begins with a comma, or is empty without `include`.
+// These functions write the JSON members that `include` adds to a response. Each text begins with a comma, or is empty
+// without `include`.
 
 export function includedMembers(included: Included | undefined): string {
   if (included === undefined) return '';

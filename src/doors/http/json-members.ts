@@ -1,7 +1,8 @@
 import { membersOf } from '../../formats/json/text.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 
-// These functions validate the members of a request's JSON. Their parameter `place` names the member in error messages, such as `writes[0].key`.
+// These functions validate the members of a request's JSON. Their parameter `place` names the member in error messages,
+// such as `writes[0].key`.
 
 /** Returns the JSON text of each member of an object, by name. Throws if a name is repeated, or is not in `known`. */
 export function memberTexts(json: string, known: readonly string[], place: string): ReadonlyMap<string, string> {

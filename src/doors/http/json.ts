@@ -12,7 +12,10 @@ export function isJson(contentType: string | undefined): boolean {
   return contentType !== undefined && /^application\/json *(;|$)/i.test(contentType);
 }
 
-/** The partition, offset and timestamp as text. A response needs them several times, and V8 converts numbers to text slowly. */
+/**
+ * The partition, offset and timestamp as text. A response needs them several times, and V8 converts numbers to text
+ * slowly.
+ */
 export type VersionText = readonly [partition: string, offset: string, timestamp: string];
 
 export function versionText({ partition, offset, timestampMs }: StoredValue): VersionText {
@@ -22,7 +25,10 @@ export function versionText({ partition, offset, timestampMs }: StoredValue): Ve
 const firstDigits = Array.from({ length: 1_000 }, (_, i) => String(i));
 const laterDigits = firstDigits.map((digits) => digits.padStart(3, '0'));
 
-/** Returns the same text as `String`, but faster for whole numbers. `String` calls into V8's runtime for every number that is not in its cache. */
+/**
+ * Returns the same text as `String`, but faster for whole numbers. `String` calls into V8's runtime for every number
+ * that is not in its cache.
+ */
 export function digitsOf(number: number): string {
   if (!(number >= 0 && Number.isSafeInteger(number))) return String(number);
   let text = '';
@@ -49,7 +55,10 @@ export interface EntryOptions {
   readonly more?: string | undefined;
 }
 
-/** Returns the JSON of an entry. It concatenates the text by hand, because this is the API's hottest function, and most members are numbers. */
+/**
+ * Returns the JSON of an entry. It concatenates the text by hand, because this is the API's hottest function, and most
+ * members are numbers.
+ */
 export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue, options: EntryOptions): string {
   const { version: [partition, offset, timestamp] = versionText(stored), source, keysOnly = false, headers } = options;
   const { expiresAtMs, contentType } = stored;
@@ -74,7 +83,9 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
   );
 }
 
-/** Returns the member `topic` with a comma before it, or nothing without a topic. The name of a topic needs no escapes. */
+/**
+ * Returns the member `topic` with a comma before it, or nothing without a topic. The name of a topic needs no escapes.
+ */
 export function topicMember(topic: string | undefined): string {
   return topic === undefined ? '' : `,"topic":"${topic}"`;
 }
@@ -84,7 +95,10 @@ export function hintsMember(hints: readonly Hint[] = []): string {
   return hints.length === 0 ? '' : `,"hints":${JSON.stringify(hints)}`;
 }
 
-/** Fetches any missing schemas that `jsonEntry` needs for these entries. Returns undefined if there is nothing to wait for. */
+/**
+ * Fetches any missing schemas that `jsonEntry` needs for these entries. Returns undefined if there is nothing to wait
+ * for.
+ */
 export function prepareEntries(
   { key: keys, value: values }: TableFormat,
   entries: readonly (readonly [key: Buffer, stored: StoredValue | undefined])[],
@@ -101,19 +115,24 @@ export function prepareEntries(
 }
 
 /**
- * Whether the table's keys or values have the format gzip, and so may be far larger in a response than in memory. The size limits of scans and batches then
- * count the decompressed JSON. For other formats they count the stored bytes. Do not change that, or responses that clients now get in full would be cut short.
+ * Whether the table's keys or values have the format gzip, and so may be far larger in a response than in memory. The
+ * size limits of scans and batches then count the decompressed JSON. For other formats they count the stored bytes. Do
+ * not change that, or responses that clients now get in full would be cut short.
  */
 export function inflates({ names }: TableFormat): boolean {
   return names.key === 'gzip' || names.value === 'gzip';
 }
 
-/** A `LongList` converts its text to a buffer whenever it has this many characters, so that the strings can be freed early. */
+/**
+ * A `LongList` converts its text to a buffer whenever it has this many characters, so that the strings can be freed
+ * early.
+ */
 const pieceLength = 64 * 1024;
 
 /**
- * Builds the text of a long list without blocking the event loop. Decoding one item may be slow, so the class yields between items. An item's text may be far
- * larger than its stored bytes, so the class collects the text in pieces, which a subclass can send early.
+ * Builds the text of a long list without blocking the event loop. Decoding one item may be slow, so the class yields
+ * between items. An item's text may be far larger than its stored bytes, so the class collects the text in pieces,
+ * which a subclass can send early.
  */
 export class LongList {
   readonly #separator: string;
@@ -132,7 +151,10 @@ export class LongList {
     return this.#length;
   }
 
-  /** Appends the texts of the items until `length` reaches `lengthMax`. It yields to the event loop now and then. Returns the number of items added. */
+  /**
+   * Appends the texts of the items until `length` reaches `lengthMax`. It yields to the event loop now and then.
+   * Returns the number of items added.
+   */
   async add<Item>(
     items: readonly Item[],
     textOf: (item: Item, i: number) => string,
@@ -155,7 +177,10 @@ export class LongList {
     return items.length;
   }
 
-  /** Is called after each new piece. A subclass may send pieces and remove them from `pieces`, so that `end` does not return them. */
+  /**
+   * Is called after each new piece. A subclass may send pieces and remove them from `pieces`, so that `end` does not
+   * return them.
+   */
   protected passOn?(pieces: Buffer[]): Promise<void>;
 
   end(closing: string): Buffer {
@@ -166,7 +191,8 @@ export class LongList {
 
 /** Parses a JSON object. Returns undefined for anything else, and for more than `valuesMax` values, nested or not. */
 export function parseObject(body: Buffer, valuesMax: number): Readonly<Record<string, unknown>> | undefined {
-  // Check the encoding and size first. Decoding would silently change invalid UTF-8, and 1 MiB can hold half a million values, which take 100 ms to parse.
+  // Check the encoding and size first. Decoding would silently change invalid UTF-8, and 1 MiB can hold half a million
+  // values, which take 100 ms to parse.
   if (!isUtf8(body) || countValues(body, valuesMax) > valuesMax) return undefined;
   try {
     const value: unknown = JSON.parse(body.toString('utf8'));

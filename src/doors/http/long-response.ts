@@ -7,7 +7,10 @@ import type { FieldText } from './transport/response-writer.ts';
 /** A response up to this size is sent whole, with its length. */
 const wholeBytesMax = 8 * 1024 * 1024;
 
-/** A response with a JSON array. Decoded values may be far larger than the stored ones, so a long response is sent in pieces. */
+/**
+ * A response with a JSON array. Decoded values may be far larger than the stored ones, so a long response is sent in
+ * pieces.
+ */
 export class LongResponse extends LongList {
   readonly #call: Call;
   readonly #fields: FieldText;
@@ -26,8 +29,9 @@ export class LongResponse extends LongList {
   }
 
   /**
-   * Is called with the buffered pieces of the response body whenever a piece is added. Up to `wholeBytesMax`, it leaves them buffered, so that the response can
-   * be sent whole. Beyond that, it streams them to the client, and waits for the socket to drain, so that a slow client holds no more memory than a fast one.
+   * Is called with the buffered pieces of the response body whenever a piece is added. Up to `wholeBytesMax`, it leaves
+   * them buffered, so that the response can be sent whole. Beyond that, it streams them to the client, and waits for
+   * the socket to drain, so that a slow client holds no more memory than a fast one.
    */
   protected override async passOn(pieces: Buffer[]): Promise<void> {
     const { api, request, response } = this.#call;

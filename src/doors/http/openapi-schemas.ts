@@ -92,29 +92,43 @@ const hints = {
   description: 'Why the result may be empty, incomplete, or not what was meant.',
   items: object({
     code: { ...string, description: `One of ${hintCodes.join(', ')}. Later versions may have more.` },
-    ...{ field: string, message: string, 'suggestions?': { type: 'array', items: string } },
+    field: string,
+    message: string,
+    'suggestions?': { type: 'array', items: string },
   }),
 };
 const valueMembers = {
-  ...{ ...key, value: stored, 'encoding?': base64, ...decoded, ...version, ...origin },
+  ...key,
+  value: stored,
+  'encoding?': base64,
+  ...decoded,
+  ...version,
+  ...origin,
   'headers?': recordHeaders,
   source: choice('log', 'peer'),
-  ...{ ...included, 'positions?': positions, 'hints?': hints },
+  ...included,
+  'positions?': positions,
+  'hints?': hints,
 };
 const entry = object({
   ...key,
   'value?': { description: `${stored.description} Absent with keysOnly.` },
-  ...{ 'encoding?': base64, ...decoded, ...version, ...origin, ...included },
+  'encoding?': base64,
+  ...decoded,
+  ...version,
+  ...origin,
+  ...included,
 });
 
 const writtenMembers = {
-  ...{ ...key, ...version },
+  ...key,
+  ...version,
   'applied?': { type: 'boolean', description: 'Present, and false, if reads from this node do not see the write yet.' },
   'reason?': { type: 'string', description: 'Why reads do not see the write for some time.' },
 };
 /**
- * Returns the schema of one result of a batch: a success or a failure. It avoids `anyOf`, because Java's clients would read a failure as an empty
- * success.
+ * Returns the schema of one result of a batch: a success or a failure. It avoids `anyOf`, because Java's clients would
+ * read a failure as an empty success.
  */
 const resultOrProblem = (members: Readonly<Record<string, object>>): object => ({
   ...object(optional({ ...members, ...problem })),
@@ -125,8 +139,15 @@ const change = object({
   event: choice('put', 'delete', 'synced', 'bookmark', 'reset'),
   id: { ...string, description: 'The position after the event, for Last-Event-ID.' },
   'key?': string,
-  ...{ 'keyEncoding?': base64, 'value?': stored, 'encoding?': base64, ...decoded },
-  ...{ 'partition?': integer, 'offset?': long, 'timestamp?': long, 'topic?': topic, ...origin },
+  'keyEncoding?': base64,
+  'value?': stored,
+  'encoding?': base64,
+  ...decoded,
+  'partition?': integer,
+  'offset?': long,
+  'timestamp?': long,
+  'topic?': topic,
+  ...origin,
   'reason?': choice('deleted', 'expired', 'unmatched'),
 });
 
@@ -137,17 +158,35 @@ const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string };
 
 const nodeState = { 'lagMs?': long, 'logAnswers?': boolean, 'splitKeys?': long, 'shard?': string };
 const tableStatus = open({
-  ...{ table: string, 'topic?': topic, 'view?': boolean, 'readOnly?': boolean, state: string, ready: boolean },
-  ...{ 'reason?': string, 'keys?': long, 'memoryBytes?': long, 'lagMs?': long, 'completeSince?': completeSince },
+  table: string,
+  'topic?': topic,
+  'view?': boolean,
+  'readOnly?': boolean,
+  state: string,
+  ready: boolean,
+  'reason?': string,
+  'keys?': long,
+  'memoryBytes?': long,
+  'lagMs?': long,
+  'completeSince?': completeSince,
   format: open({ key: string, value: string }),
   'fields?': { ...listOf(string), description: 'The fields that a view shows.' },
   'timeFields?': listOf(string),
   'types?': mapOf(string),
 });
 const slowQuery = object({
-  ...{ table: string, query: string, live: boolean, runs: long, failures: long, lastTime: string },
-  ...{ durationMs: { type: 'number' }, 'error?': string, 'index?': {}, 'examined?': long },
-  ...{ addIndexes: listOf(listOf(string)), advice: string },
+  table: string,
+  query: string,
+  live: boolean,
+  runs: long,
+  failures: long,
+  lastTime: string,
+  durationMs: { type: 'number' },
+  'error?': string,
+  'index?': {},
+  'examined?': long,
+  addIndexes: listOf(listOf(string)),
+  advice: string,
 });
 
 export const schemas = {
@@ -162,15 +201,13 @@ export const schemas = {
       items: object({
         key: string,
         'value?': { description: `${stored.description} Absent when the key is deleted.` },
-        ...{
-          'encoding?': base64,
-          'delete?': { type: 'boolean' },
-          'ttlMs?': long,
-          'ifMatch?': string,
-          'ifNoneMatch?': { ...string, description: '*: write only if the key has no value.' },
-          'headers?': recordHeaders,
-          'keepHeaders?': { type: 'boolean' },
-        },
+        'encoding?': base64,
+        'delete?': { type: 'boolean' },
+        'ttlMs?': long,
+        'ifMatch?': string,
+        'ifNoneMatch?': { ...string, description: '*: write only if the key has no value.' },
+        'headers?': recordHeaders,
+        'keepHeaders?': { type: 'boolean' },
       }),
     },
     'keyEncoding?': base64,
@@ -198,9 +235,13 @@ export const schemas = {
         'Return groups in place of entries: `by` has fields, or ranges such as `{"field":"ts","every":"1h","zone":"Europe/Madrid"}` and `{"field":"price","every":10}`. `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
     },
     'sort?': { type: 'array', items: string },
-    // Allow null, because generated Java clients otherwise send an empty list when `fields` is unset, and an empty list asks for no fields at all.
+    // Allow null, because generated Java clients otherwise send an empty list when `fields` is unset, and an empty list
+    // asks for no fields at all.
     'fields?': { type: ['array', 'null'], items: string, minItems: 1, description: 'Return only these fields.' },
-    ...{ 'limit?': integer, 'after?': string, 'prefix?': string, 'count?': { type: 'boolean' } },
+    'limit?': integer,
+    'after?': string,
+    'prefix?': string,
+    'count?': { type: 'boolean' },
     'include?': { description: 'Rows of other tables: an array with names of relations, or an object of includes.' },
   }),
   QueryPage: object({
@@ -250,8 +291,16 @@ export const schemas = {
     versions: {
       type: 'array',
       items: object({
-        ...{ ...key, 'value?': stored, 'encoding?': base64, ...decoded, 'deleted?': { type: 'boolean' } },
-        ...{ partition: integer, offset: long, timestamp: long, ...origin, 'author?': string },
+        ...key,
+        'value?': stored,
+        'encoding?': base64,
+        ...decoded,
+        'deleted?': { type: 'boolean' },
+        partition: integer,
+        offset: long,
+        timestamp: long,
+        ...origin,
+        'author?': string,
         time: { description: 'The timestamp in ISO 8601, or null if it is no date.' },
         'current?': { type: 'boolean' },
         'lost?': { ...string, description: 'Why a record in another partition or spelling counts in its place.' },
@@ -262,7 +311,10 @@ export const schemas = {
     },
     'after?': { ...string, description: 'Where to continue; absent on the last page.' },
     searched: object({ offsets: long, offsetsLeft: long }),
-    ...{ mayBeCompacted: { type: 'boolean' }, 'note?': string, mayWrite: { type: 'boolean' }, 'topic?': topic },
+    mayBeCompacted: { type: 'boolean' },
+    'note?': string,
+    mayWrite: { type: 'boolean' },
+    'topic?': topic,
   }),
   Written: object(writtenMembers),
   Rehomed: object({ table: string, 'before?': homes, 'after?': homes, removedRecords: long }),
@@ -270,7 +322,9 @@ export const schemas = {
   Liveness: object({ status: string }),
   Readiness: open({ status: string, node: string, state: string, 'reason?': string, ...nodeState }),
   NodeFacts: open({
-    ...{ version: string, settings: mapOf(string), maxMessageBytes: long },
+    version: string,
+    settings: mapOf(string),
+    maxMessageBytes: long,
     memory: object({ usedBytes: long, maxBytes: long }),
     peers: object({ known: integer, reachable: integer }),
   }),

@@ -10,7 +10,10 @@ const binary = { schema: { type: 'string', format: 'binary' } };
 const text = { schema: { type: 'string' } };
 const anyObject = { 'application/json': { schema: { type: 'object' } } };
 
-/** Returns the API's description (OpenAPI 3.1), which nodes serve at /openapi.json. Paths, methods and parameters come from the route table. */
+/**
+ * Returns the API's description (OpenAPI 3.1), which nodes serve at /openapi.json. Paths, methods and parameters come
+ * from the route table.
+ */
 export function openApi(version: string, valueBytesMax: number): Json {
   const bodies = {
     value: {

@@ -56,7 +56,10 @@ export interface ApiContext {
 /** A request as its handler gets it, with its query parameters parsed and its body read. */
 export interface Call<Values = unknown> {
   readonly api: ApiContext;
-  /** The request's table, with the client's rights. Despite its type, it may be undefined if the operation has `findsTables`, or has no parameter `table`. */
+  /**
+   * The request's table, with the client's rights. Despite its type, it may be undefined if the operation has
+   * `findsTables`, or has no parameter `table`.
+   */
   readonly table: TableApi;
   readonly tables: ClientTables;
   readonly values: Values;

@@ -12,7 +12,10 @@ export interface Parameter<Value> {
   readonly schema: object;
   /** The default value, for a request that lacks the parameter. */
   readonly absent?: Value;
-  /** Parses the parameter. `latin1` is its percent-decoded text, with one character for each byte. Throws `parameter_invalid`. */
+  /**
+   * Parses the parameter. `latin1` is its percent-decoded text, with one character for each byte. Throws
+   * `parameter_invalid`.
+   */
   read(latin1: string, name: string): Value;
 }
 
@@ -20,7 +23,10 @@ export type Parameters = Readonly<Record<string, Parameter<unknown>>>;
 
 export type ValuesOf<P extends Parameters> = { readonly [Name in keyof P]: ReturnType<P[Name]['read']> };
 
-/** The required parameter `key`. `Query.read` throws `key_missing` if an operation has this parameter and the request lacks it. */
+/**
+ * The required parameter `key`. `Query.read` throws `key_missing` if an operation has this parameter and the request
+ * lacks it.
+ */
 export const key: Parameter<Buffer> = {
   description: '1 to 65,536 bytes; percent-encoding carries any byte.',
   schema: { type: 'string', minLength: 1 },
@@ -44,8 +50,8 @@ export const headers: Parameter<HeaderList | undefined> = {
   read: (latin1, name) => parseHeaders(bytesOf(latin1), name),
 };
 /**
- * An alias of the parameter `headers`. The OpenAPI document uses the alias, because generated Python and Java clients have their own variable named
- * `headers`.
+ * An alias of the parameter `headers`. The OpenAPI document uses the alias, because generated Python and Java clients
+ * have their own variable named `headers`.
  */
 export const headersAlias = 'record';
 export const keepHeaders = flag('Keep the headers of the present value, except ids and those that `headers` replaces.');
@@ -195,8 +201,9 @@ export class Query<P extends Parameters = Parameters> {
   }
 
   /**
-   * Parses the query string of `url`, whose `?` is at the index `queryAt`. `url` has one character for each byte, as Node.js provides it. Unknown and
-   * repeated parameters are refused, because a misspelt `consistency` must not silently become a local read.
+   * Parses the query string of `url`, whose `?` is at the index `queryAt`. `url` has one character for each byte, as
+   * Node.js provides it. Unknown and repeated parameters are refused, because a misspelt `consistency` must not
+   * silently become a local read.
    */
   read(url: string, queryAt: number): ValuesOf<P> {
     const { parameters } = this;
@@ -209,7 +216,8 @@ export class Query<P extends Parameters = Parameters> {
         const equals = url.indexOf('=', at);
         const nameEnd = equals < 0 || equals > end ? end : equals;
         const given = url.slice(at, nameEnd);
-        // Use the interned name from `#names`. With the freshly sliced string, V8 would search its string table at each property access.
+        // Use the interned name from `#names`. With the freshly sliced string, V8 would search its string table at each
+        // property access.
         const name = this.#names[this.#names.indexOf(given === headersAlias ? 'headers' : given)];
         if (name === undefined) throw unknownParameter(given, parameters);
         if (names.includes(name)) {
@@ -237,8 +245,8 @@ function unknownParameter(name: string, parameters: Parameters): BitacoraError {
 }
 
 /**
- * Decodes percent-encoding into one character for each byte: `%FF` is the byte 0xFF. A plus sign is a space, as form encoders write it (WHATWG URL,
- * application/x-www-form-urlencoded); a literal plus is `%2B`.
+ * Decodes percent-encoding into one character for each byte: `%FF` is the byte 0xFF. A plus sign is a space, as form
+ * encoders write it (WHATWG URL, application/x-www-form-urlencoded); a literal plus is `%2B`.
  */
 export function percentDecode(text: string, parameter: string): string {
   const spaced = text.includes('+') ? text.replaceAll('+', ' ') : text;

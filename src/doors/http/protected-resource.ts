@@ -26,7 +26,10 @@ export function bearerChallenge(api: ApiContext, request: IncomingMessage): stri
   return `Bearer resource_metadata="${originOf(api, request)}${resourcePath}${path}"`;
 }
 
-/** Returns the node's origin as the client sees it, which may be a proxy's. Clients compare it with the origin that they requested. */
+/**
+ * Returns the node's origin as the client sees it, which may be a proxy's. Clients compare it with the origin that they
+ * requested.
+ */
 export function originOf({ cluster }: ApiContext, { headers }: IncomingMessage): string {
   const isSecure = cluster.ownUrl.startsWith('https:') || headers['x-forwarded-proto'] === 'https';
   return /^[\w.:[\]-]+$/.test(headers.host ?? '') ? `http${isSecure ? 's' : ''}://${headers.host}` : cluster.ownUrl;

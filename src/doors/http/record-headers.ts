@@ -4,9 +4,13 @@ import { itemsOf } from '../../formats/json/text.ts';
 import type { HeaderList } from '../../table/table.ts';
 import { base64, invalid, memberTexts, text } from './json-members.ts';
 
-// Converts the headers of a Kafka record to and from JSON. The JSON is a list, because names may repeat and their order matters.
+// Converts the headers of a Kafka record to and from JSON. The JSON is a list, because names may repeat and their order
+// matters.
 
-/** The size limit for the JSON of headers. It fits the largest headers that a write may set, even if every byte is escaped. */
+/**
+ * The size limit for the JSON of headers. It fits the largest headers that a write may set, even if every byte is
+ * escaped.
+ */
 const jsonBytesMax = 32 * 1024;
 
 export function headersJson(headers: HeaderList): string {

@@ -12,8 +12,8 @@ interface Count {
 const bucketsSeconds = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5];
 
 /**
- * A histogram of response times. Item 0 is the number of responses, and item 1 their total seconds. The other items count the responses in each
- * bucket of `bucketsSeconds`, not cumulatively. Another thread may read the numbers.
+ * A histogram of response times. Item 0 is the number of responses, and item 1 their total seconds. The other items
+ * count the responses in each bucket of `bucketsSeconds`, not cumulatively. Another thread may read the numbers.
  */
 export type Durations = Float64Array;
 
@@ -27,13 +27,16 @@ export function addDuration(durations: Durations, seconds: number): void {
 }
 
 /**
- * Counts HTTP responses and their durations. This runs for every request, so the counts are plain numbers, which are converted to metrics only on a
- * scrape.
+ * Counts HTTP responses and their durations. This runs for every request, so the counts are plain numbers, which are
+ * converted to metrics only on a scrape.
  */
 export class RequestMetrics {
   readonly #counts = new Map<string, Count>();
   readonly #others: Durations[] = [];
-  /** Caches the counter of the previous response. Most responses have the same labels, so this saves a look-up in the map. */
+  /**
+   * Caches the counter of the previous response. Most responses have the same labels, so this saves a look-up in the
+   * map.
+   */
   #last: { route: string; method: string | undefined; status: number; count: Count } | undefined;
 
   constructor(metrics: Metrics) {
@@ -55,8 +58,8 @@ export class RequestMetrics {
   }
 
   /**
-   * Adds a reader thread's histogram of response times to the metrics. A reader thread answers only successful reads of one key, so all of its responses count
-   * as `GET /rpc` with status 200.
+   * Adds a reader thread's histogram of response times to the metrics. A reader thread answers only successful reads of
+   * one key, so all of its responses count as `GET /rpc` with status 200.
    */
   include(durations: Durations): void {
     this.#others.push(durations);
@@ -75,8 +78,8 @@ export class RequestMetrics {
   }
 
   /**
-   * Counts one response and its duration. `route` must come from a fixed set, and unknown methods count as "other", so that clients cannot add labels
-   * without limit.
+   * Counts one response and its duration. `route` must come from a fixed set, and unknown methods count as "other", so
+   * that clients cannot add labels without limit.
    */
   count(
     route: string,

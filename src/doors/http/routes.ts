@@ -58,7 +58,10 @@ import {
 
 export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
 
-/** Returns the description unchanged. It exists so that TypeScript checks the handler's parameters against those in `query`. */
+/**
+ * Returns the description unchanged. It exists so that TypeScript checks the handler's parameters against those in
+ * `query`.
+ */
 export function operation<P extends Parameters>(
   description: Omit<Operation, 'handle'> & {
     readonly query: Query<P>;
@@ -104,8 +107,9 @@ const sqlErrors = [
 ] as const;
 
 /**
- * The route table: the HTTP API's paths with their methods, rights and parameters. The server derives from it the errors 404 and 405, the refusal of
- * unknown parameters, the route label in metrics, and the OpenAPI document. HEAD is served wherever GET is.
+ * The route table: the HTTP API's paths with their methods, rights and parameters. The server derives from it the
+ * errors 404 and 405, the refusal of unknown parameters, the route label in metrics, and the OpenAPI document. HEAD is
+ * served wherever GET is.
  */
 export const routes: Readonly<Record<string, Route>> = {
   '/rpc': {

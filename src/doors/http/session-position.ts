@@ -8,7 +8,10 @@ const entriesMax = 4096;
 /** The maximum length of `Bitacora-Position` in a response. Many clients and proxies reject longer headers. */
 export const positionHeaderMax = 4_096;
 
-/** Returns the suffix `@TOPIC` for versions and positions. Returns '' if `topic` is undefined, which means that the topic has the table's name. */
+/**
+ * Returns the suffix `@TOPIC` for versions and positions. Returns '' if `topic` is undefined, which means that the
+ * topic has the table's name.
+ */
 export function topicSuffix(topic: string | undefined): string {
   return topic === undefined ? '' : `@${topic}`;
 }
@@ -34,7 +37,10 @@ export function formatAllPositions(positions: readonly number[], topic: string |
   return text;
 }
 
-/** Returns the header `Bitacora-Position`. Returns nothing if there are no positions or the header would be too long; the body has them too. */
+/**
+ * Returns the header `Bitacora-Position`. Returns nothing if there are no positions or the header would be too long;
+ * the body has them too.
+ */
 export function positionField(positions: string): FieldText {
   return positions === '' || positions.length > positionHeaderMax ? '' : `Bitacora-Position: ${positions}\r\n`;
 }
@@ -46,8 +52,9 @@ export function viewField(table: TableNames): FieldText {
 }
 
 /**
- * Returns the header fields on how current and complete the data is. `Bitacora-Stale-Ms` is the age of data that is served from a snapshot.
- * `Bitacora-Complete-Since` is the time since which a table of records has all records. Usually neither applies, and the result is empty.
+ * Returns the header fields on how current and complete the data is. `Bitacora-Stale-Ms` is the age of data that is
+ * served from a snapshot. `Bitacora-Complete-Since` is the time since which a table of records has all records. Usually
+ * neither applies, and the result is empty.
  */
 export function ageFields(table: Pick<Table, 'staleMs' | 'completeSince'>, staleMs = table.staleMs): FieldText {
   const since = table.completeSince === undefined ? '' : `Bitacora-Complete-Since: ${table.completeSince}\r\n`;
@@ -59,7 +66,10 @@ export function sinceMember({ completeSince }: Pick<Table, 'completeSince'>): st
   return completeSince === undefined ? '' : `,"completeSince":"${completeSince}"`;
 }
 
-/** Parses a client's `Bitacora-Position`, whose entries are separated by commas. The highest position of each partition counts. */
+/**
+ * Parses a client's `Bitacora-Position`, whose entries are separated by commas. The highest position of each partition
+ * counts.
+ */
 export function parsePositions(text: string, table: TableNames): ReadonlyMap<number, number> {
   const positions = new Map<number, number>();
   const entries = text.split(',', entriesMax + 1);
@@ -73,7 +83,9 @@ export function parsePositions(text: string, table: TableNames): ReadonlyMap<num
   return positions;
 }
 
-/** Returns whether a well-formed `Bitacora-Position` header has an entry that belongs to another topic than the table's. */
+/**
+ * Returns whether a well-formed `Bitacora-Position` header has an entry that belongs to another topic than the table's.
+ */
 export function hasForeignPosition(text: string, table: TableNames): boolean {
   return text.split(',').some((entry) => isOtherTopic(entry.trim().split('@')[1], table));
 }

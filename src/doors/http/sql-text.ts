@@ -10,14 +10,28 @@ import { formatAllPositions } from './session-position.ts';
 
 type Cell = string | null;
 
-/** Maps the OID of a PostgreSQL type to the way in which its values are formatted. Types that are not listed are formatted as text. */
+/**
+ * Maps the OID of a PostgreSQL type to the way in which its values are formatted. Types that are not listed are
+ * formatted as text.
+ */
 const kinds: Readonly<Record<number, 'boolean' | 'number' | 'json' | 'time'>> = {
   16: 'boolean',
-  ...{ 20: 'number', 21: 'number', 23: 'number', 26: 'number', 700: 'number', 701: 'number', 1700: 'number' },
-  ...{ 114: 'json', 3802: 'json', 1114: 'time', 1184: 'time' },
+  20: 'number',
+  21: 'number',
+  23: 'number',
+  26: 'number',
+  700: 'number',
+  701: 'number',
+  1700: 'number',
+  114: 'json',
+  3802: 'json',
+  1114: 'time',
+  1184: 'time',
 };
 
-/** Maps a SQLSTATE to an error code. The first matching pattern wins. A state that matches none becomes `sql_invalid`. */
+/**
+ * Maps a SQLSTATE to an error code. The first matching pattern wins. A state that matches none becomes `sql_invalid`.
+ */
 const codes: readonly (readonly [RegExp, ErrorCode])[] = [
   [/^(0A|25006|55P02)/, 'sql_unsupported'],
   [/^(40001|53300|57P)/, 'sql_unavailable'],
@@ -26,8 +40,8 @@ const codes: readonly (readonly [RegExp, ErrorCode])[] = [
 ];
 
 /**
- * Yields the result as JSON, with one row on each line. If an error occurs after the first rows, the list of rows is closed, and the error follows as
- * the member `error`.
+ * Yields the result as JSON, with one row on each line. If an error occurs after the first rows, the list of rows is
+ * closed, and the error follows as the member `error`.
  */
 export async function* resultJson(result: SqlResult): AsyncGenerator<string> {
   const { columns, notices } = result;

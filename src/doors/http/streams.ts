@@ -4,7 +4,10 @@ import { beginStreaming } from './transport/response-writer.ts';
 
 // Helpers for responses that stay open: watches and live results.
 
-/** Bytes to send. `framed` has the framing of HTTP's chunked encoding or of a WebSocket, and `bare` is the same memory without the framing. */
+/**
+ * Bytes to send. `framed` has the framing of HTTP's chunked encoding or of a WebSocket, and `bare` is the same memory
+ * without the framing.
+ */
 export interface Chunk {
   readonly framed: Buffer;
   readonly bare: Buffer;
@@ -27,16 +30,16 @@ export function openStream({ request, response }: Call, contentType: string, mor
     'X-Accel-Buffering': 'no',
     ...more,
   };
-  // Use chunked encoding, because otherwise some clients, such as Python's requests, hold events back until a buffer is full. HTTP/1.0 does not
-  // support chunks.
+  // Use chunked encoding, because otherwise some clients, such as Python's requests, hold events back until a buffer is
+  // full. HTTP/1.0 does not support chunks.
   response.useChunkedEncodingByDefault = request.httpVersion === '1.1';
   beginStreaming(response, 200, { ...fields, Connection: 'close' });
   response.flushHeaders();
 }
 
 /**
- * Aborts `stream` when the client disconnects or its JWT expires. For an expiry, the abort reason is the login error. Call the returned function when
- * the stream ends, to remove the listeners.
+ * Aborts `stream` when the client disconnects or its JWT expires. For an expiry, the abort reason is the login error.
+ * Call the returned function when the stream ends, to remove the listeners.
  */
 export function abortWhenClientLeaves(
   { request: { socket }, response, tables }: Call,
@@ -45,7 +48,8 @@ export function abortWhenClientLeaves(
   const stopWaiting = tables.client?.whenLoginEnds?.((error) => stream.abort(error));
   const abort = () => stream.abort();
   response.once('close', abort);
-  // End the stream when the client closes its side, because TCP cannot distinguish a client that has left from one that has only finished sending.
+  // End the stream when the client closes its side, because TCP cannot distinguish a client that has left from one that
+  // has only finished sending.
   if (socket.readable) socket.once('end', abort);
   else abort();
   return () => {
@@ -61,8 +65,9 @@ export function endStream(response: ServerResponse): void {
 }
 
 /**
- * Writes a framed chunk straight to the socket, because node:http would frame it anew for each client. All events must use this function to stay in
- * order: in Node.js 24, node:http holds its own chunks back until the next tick. A response has no socket while earlier responses are in progress.
+ * Writes a framed chunk straight to the socket, because node:http would frame it anew for each client. All events must
+ * use this function to stay in order: in Node.js 24, node:http holds its own chunks back until the next tick. A
+ * response has no socket while earlier responses are in progress.
  */
 export function send(response: ServerResponse, { framed, bare }: Chunk): void {
   if (response.socket === null) response.write(bare);

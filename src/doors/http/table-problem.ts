@@ -6,16 +6,16 @@ import { problemOf } from './problem.ts';
 import { formatPositions, hasForeignPosition, positionField } from './session-position.ts';
 
 /**
- * Whether the server may need the table's name and topic to build an error response to this request. If not, it skips remembering which table served the
- * request, which saves work for most requests.
+ * Whether the server may need the table's name and topic to build an error response to this request. If not, it skips
+ * remembering which table served the request, which saves work for most requests.
  */
 export function mayFailByTopic({ headers }: IncomingMessage, table: TableNames): boolean {
   return namedTopic(table) !== undefined || (headers['if-match'] ?? headers['bitacora-position']) !== undefined;
 }
 
 /**
- * Returns the response for an error of a table. Its headers have the current positions or version, if the error has them, so that the client can
- * continue from there.
+ * Returns the response for an error of a table. Its headers have the current positions or version, if the error has
+ * them, so that the client can continue from there.
  */
 export function tableProblem(
   error: BitacoraError,
@@ -29,7 +29,10 @@ export function tableProblem(
   return { status, fields: fields + positionField(formatPositions(ends ?? [], topic)) + version, body };
 }
 
-/** Rewrites the error to name the real reason if the request's headers have a version or position from another topic, as happens after a swap. */
+/**
+ * Rewrites the error to name the real reason if the request's headers have a version or position from another topic, as
+ * happens after a swap.
+ */
 export function explained(error: BitacoraError, request: IncomingMessage, table: TableNames): BitacoraError {
   if (error.code === 'condition_failed' && hasForeignVersion(request, table)) return explainVersion(error, table);
   const positions = request.headers['bitacora-position'];

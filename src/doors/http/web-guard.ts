@@ -5,18 +5,22 @@ import { BitacoraError } from '../../runtime/errors.ts';
 export interface WebGuardOptions {
   /** `host:port` under which other nodes reach this one. */
   readonly nodeId: string;
-  /** Whether the `Host` header may have any name. That is the case if tokens protect the node, or if everybody may read and write anyway. */
+  /**
+   * Whether the `Host` header may have any name. That is the case if tokens protect the node, or if everybody may read
+   * and write anyway.
+   */
   readonly anyHost: boolean;
   readonly allowedOrigins: readonly string[];
 }
 
 /**
- * Refuses requests from web pages whose origin is not allowed. A page can make a visitor's browser send requests to the visitor's machine and
- * network, so without this check any page could write to a node on a developer's laptop.
+ * Refuses requests from web pages whose origin is not allowed. A page can make a visitor's browser send requests to the
+ * visitor's machine and network, so without this check any page could write to a node on a developer's laptop.
  *
- * Browsers say where a request comes from: in `Sec-Fetch-Site`, which they send to localhost and over TLS, and in `Origin`, which they send with
- * everything but simple reads. Neither helps if a page's host name begins to resolve to the node's address (DNS rebinding), since the browser then
- * takes the node for the page's own server. `Host` still has the page's name, so the guard checks it too.
+ * Browsers say where a request comes from: in `Sec-Fetch-Site`, which they send to localhost and over TLS, and in
+ * `Origin`, which they send with everything but simple reads. Neither helps if a page's host name begins to resolve to
+ * the node's address (DNS rebinding), since the browser then takes the node for the page's own server. `Host` still has
+ * the page's name, so the guard checks it too.
  */
 export class WebGuard {
   readonly #nodeName: string;
@@ -32,8 +36,9 @@ export class WebGuard {
   }
 
   /**
-   * Checks a request's host and origin, and throws `host_not_allowed` or `origin_not_allowed`. For programs other than browsers, only `Host` is
-   * checked. An allowed origin gets the CORS headers. Returns `preflight` if the request is the CORS preflight of such an origin.
+   * Checks a request's host and origin, and throws `host_not_allowed` or `origin_not_allowed`. For programs other than
+   * browsers, only `Host` is checked. An allowed origin gets the CORS headers. Returns `preflight` if the request is
+   * the CORS preflight of such an origin.
    */
   admit({ method, headers }: IncomingMessage, response: ServerResponse): 'preflight' | undefined {
     const { host, origin, 'sec-fetch-site': site } = headers;
@@ -53,7 +58,8 @@ export class WebGuard {
       headers['sec-fetch-mode'] === 'navigate' &&
       headers['sec-fetch-dest'] === 'document'
     ) {
-      // The user followed a link to the node. That is safe, because the browser hides the response from the page with the link.
+      // The user followed a link to the node. That is safe, because the browser hides the response from the page with
+      // the link.
       return;
     }
     const page = origin === undefined || origin === 'null' ? 'another site' : JSON.stringify(origin.slice(0, 200));

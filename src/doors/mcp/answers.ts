@@ -1,17 +1,23 @@
 import { itemsOf, membersOf, withoutSpace } from '../../formats/json/text.ts';
 
 /**
- * The result of an MCP tool. Text from rows must never get into the explanations in `words`: any producer can write that text, and an agent could take it for
- * instructions.
+ * The result of an MCP tool. Text from rows must never get into the explanations in `words`: any producer can write
+ * that text, and an agent could take it for instructions.
  */
 export interface Answer {
-  /** Explanations for the agent. The server writes them itself, and they never quote a row. Items that are `false` are left out. */
+  /**
+   * Explanations for the agent. The server writes them itself, and they never quote a row. Items that are `false` are
+   * left out.
+   */
   readonly words: readonly (string | false)[];
   /** The data of the result. It stays text, because parsing would round its numbers. */
   readonly json: string;
 }
 
-/** The size limits of results, as docs/AGENTS.md states them. The rows of a list may take `listBytes` together, which leaves room for hints and `after`. */
+/**
+ * The size limits of results, as docs/AGENTS.md states them. The rows of a list may take `listBytes` together, which
+ * leaves room for hints and `after`.
+ */
 export const limits = {
   rows: 20,
   rowsMax: 200,
@@ -27,8 +33,8 @@ export interface Fitting {
 }
 
 /**
- * Cuts JSON to `bytesMax`. Returns the JSON unchanged if it fits and `skip` is 0.
- * Otherwise returns a JSON object whose member `part` has as much of the text as fits, starting at the character `skip`.
+ * Cuts JSON to `bytesMax`. Returns the JSON unchanged if it fits and `skip` is 0. Otherwise returns a JSON object whose
+ * member `part` has as much of the text as fits, starting at the character `skip`.
  */
 export function partOf(json: string, bytesMax: number, skip = 0, more?: object): string {
   if (skip === 0 && Buffer.byteLength(json) <= bytesMax) return json;
@@ -40,11 +46,15 @@ export function partOf(json: string, bytesMax: number, skip = 0, more?: object):
   }
 }
 
-/** Returns the leading items that fit into `bytesMax`, and at least one if there are any. An item that is too large is cut to its first part. */
+/**
+ * Returns the leading items that fit into `bytesMax`, and at least one if there are any. An item that is too large is
+ * cut to its first part.
+ */
 export function fitting(items: readonly string[], bytesMax: number = limits.listBytes): Fitting {
   const itemBytesMax = Math.max(limits.rowBytes, Math.floor(bytesMax / items.length) - 1);
   const shown: string[] = [];
-  let [bytes, hasParts] = [0, false];
+  let bytes = 0;
+  let hasParts = false;
   for (const item of items) {
     const whole = withoutSpace(item);
     const text = partOf(whole, itemBytesMax);
@@ -57,8 +67,8 @@ export function fitting(items: readonly string[], bytesMax: number = limits.list
 }
 
 /**
- * Reads a page of the HTTP API and turns it into a tool's result. `list` names the member that has the items.
- * If the items do not fit, the page is read again with a lower limit, so that its `after` continues at the first omitted item.
+ * Reads a page of the HTTP API and turns it into a tool's result. `list` names the member that has the items. If the
+ * items do not fit, the page is read again with a lower limit, so that its `after` continues at the first omitted item.
  */
 export async function fittingPage(
   list: string,
@@ -83,8 +93,8 @@ export async function fittingPage(
 }
 
 /**
- * Converts a tool's result to two MCP text blocks. The first has the server's own explanations. The second has the JSON data, which is kept apart because an
- * agent must not take text in rows for instructions.
+ * Converts a tool's result to two MCP text blocks. The first has the server's own explanations. The second has the JSON
+ * data, which is kept apart because an agent must not take text in rows for instructions.
  */
 export function contentOf({ words, json }: Answer): { type: 'text'; text: string }[] {
   const data = partOf(json, limits.bytes);

@@ -1,6 +1,7 @@
 import { limits } from './answers.ts';
 
-// Agents read these texts in place of the manual. Every client gets the same texts, so they contain no names of tables or fields of this node.
+// Agents read these texts in place of the manual. Every client gets the same texts, so they contain no names of tables
+// or fields of this node.
 
 export const instructions =
   'bitacora serves Kafka topics as tables, and these tools only read them. Call list_tables, and describe_table before you query a table. ' +
@@ -45,7 +46,10 @@ export const descriptions = {
     description: 'Reads one row by its key.',
     required: ['table', 'key'],
     properties: {
-      ...{ table, key, keyEncoding, include },
+      table,
+      key,
+      keyEncoding,
+      include,
       skip: { type: 'integer', minimum: 0, description: 'The "next" of the previous result, for a row that was cut.' },
     },
   },
@@ -63,7 +67,9 @@ export const descriptions = {
       },
       group: { type: 'object', description: group },
       prefix: string('Finds only rows whose key begins with this.'),
-      ...{ include, limit, after },
+      include,
+      limit,
+      after,
     },
   },
   history: {

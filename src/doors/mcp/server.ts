@@ -13,7 +13,10 @@ import { type Agent, tools } from './tools.ts';
 const identity = { name: 'bitacora', version: packageVersion() };
 const annotations = { readOnlyHint: true, openWorldHint: false };
 
-/** Advice for agents, by error code. The details of these errors are written for operators, so an agent cannot act on them. */
+/**
+ * Advice for agents, by error code. The details of these errors are written for operators, so an agent cannot act on
+ * them.
+ */
 const advice: Partial<Record<ErrorCode, string>> = {
   table_unknown: 'Call list_tables for the names.',
   access_denied: 'Do not repeat the call. Tell the user which right is missing.',
@@ -29,8 +32,9 @@ const advice: Partial<Record<ErrorCode, string>> = {
 export function messageOf(json: string): unknown {
   const message = JSON.parse(json);
   const given: unknown = message?.params?.arguments;
-  if (message?.method !== 'tools/call' || typeof given !== 'object' || given === null || Array.isArray(given))
+  if (message?.method !== 'tools/call' || typeof given !== 'object' || given === null || Array.isArray(given)) {
     return message;
+  }
   const member = (object: string, name: string): string => new Map(membersOf(object)).get(name)!;
   message.params.arguments = { json: member(member(json, 'params'), 'arguments') };
   return message;
@@ -54,8 +58,9 @@ export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): 
   }));
   server.setRequestHandler('tools/call', async ({ params }, { mcpReq }) => {
     const name = names.find((each) => each === params.name);
-    if (name === undefined)
+    if (name === undefined) {
       throw new ProtocolError(ProtocolErrorCode.InvalidParams, 'There is no such tool. List the tools again.');
+    }
     const signal = leaving ?? mcpReq.signal;
     try {
       const known = Object.keys(descriptions[name].properties);
@@ -73,8 +78,8 @@ export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): 
 }
 
 /**
- * Turns an error into a tool's result. The error's detail goes into the result's JSON and not into its explanatory text. The detail may quote a row, and an
- * agent could take that quote for instructions.
+ * Turns an error into a tool's result. The error's detail goes into the result's JSON and not into its explanatory
+ * text. The detail may quote a row, and an agent could take that quote for instructions.
  */
 function failure(problem: string): Answer {
   const { type: _type, status: _status, title, ...rest } = JSON.parse(problem);
@@ -82,7 +87,10 @@ function failure(problem: string): Answer {
   return { words: [`The call has failed. ${title}.`, cure], json: JSON.stringify(rest) };
 }
 
-/** Answers one MCP request over HTTP, and keeps no state between requests. The body is passed in `body`, not in `request`. */
+/**
+ * Answers one MCP request over HTTP, and keeps no state between requests. The body is passed in `body`, not in
+ * `request`.
+ */
 export function mcpResponse(
   agent: Agent,
   logger: Logger,

@@ -21,7 +21,9 @@ import { columnJson, jsonLines, jsonWriterOf } from '../http/sql-text.ts';
 import { type Answer, fitting, fittingPage, limits, partOf } from './answers.ts';
 import type { ToolName } from './descriptions.ts';
 
-/** The context in which MCP tools run for one client, an AI agent: its access to the tables, and the node's services. */
+/**
+ * The context in which MCP tools run for one client, an AI agent: its access to the tables, and the node's services.
+ */
 export interface Agent {
   readonly tables: Tables;
   /** The tables as this client may use them: the result of `Access.enter`, or `tables` itself. */
@@ -84,7 +86,8 @@ function withHistory({ tables, login: { client } }: Agent): string[] {
 }
 
 async function listTables(call: ToolCall): Promise<Answer> {
-  const [contains, after] = [textIn(call, 'contains', '').toLowerCase(), textIn(call, 'after', '')];
+  const contains = textIn(call, 'contains', '').toLowerCase();
+  const after = textIn(call, 'after', '');
   const unopened = (await call.tables.unopened?.names()) ?? [];
   const all = [...new Set([...readable(call), ...withHistory(call), ...unopened])].sort();
   const names = all.filter((name) => name > after && name.toLowerCase().includes(contains));
@@ -93,7 +96,10 @@ async function listTables(call: ToolCall): Promise<Answer> {
   return fittingPage('tables', limits.rowsMax, read, '');
 }
 
-/** Returns a tool's `run` function. It finds the table named by the argument "table", calls `work`, and adds a warning if the table is stale or incomplete. */
+/**
+ * Returns a tool's `run` function. It finds the table named by the argument "table", calls `work`, and adds a warning
+ * if the table is stale or incomplete.
+ */
 function onTable(right: Right, work: (table: TableApi, call: ToolCall) => Promise<Answer>): Tool['run'] {
   return async (call) => {
     const name = textIn(call, 'table');
@@ -109,7 +115,10 @@ function onTable(right: Right, work: (table: TableApi, call: ToolCall) => Promis
   };
 }
 
-/** Opens the topic as a table, if this server opens topics on demand. After `openWithinMs` the call fails, but the topic keeps loading. */
+/**
+ * Opens the topic as a table, if this server opens topics on demand. After `openWithinMs` the call fails, but the topic
+ * keeps loading.
+ */
 async function openTopic({ tables, signal, clock }: ToolCall, name: string): Promise<void> {
   if (tables.unopened === undefined) return;
   const waiting = new AbortController();
@@ -127,7 +136,8 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
   const page = await table.queries.page(parseQuery({ limit: sample.rows }), { ...local, signal }, smallPages);
   const fields = await fieldsOf(page);
   const rows = await sampleOf(table, page);
-  const [shownFields, shownRows] = [fitting(fields, sample.fieldsBytes).shown, fitting(rows, sample.bytes)];
+  const shownFields = fitting(fields, sample.fieldsBytes).shown;
+  const shownRows = fitting(rows, sample.bytes);
   // With SHARD, `rowCount` is left out, because a node can count only the rows of its own shard.
   const facts = JSON.stringify({
     table: name,
@@ -155,20 +165,25 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
 }
 
 /**
- * Returns the JSON of a few sample rows from the query's page. Queries leave out values that are not JSON, so the page may be empty although the table has
- * rows. The sample then comes from a scan, which returns any value, but only if the client may read the whole table.
+ * Returns the JSON of a few sample rows from the query's page. Queries leave out values that are not JSON, so the page
+ * may be empty although the table has rows. The sample then comes from a scan, which returns any value, but only if the
+ * client may read the whole table.
  */
 async function sampleOf(table: TableApi, { entries, notJson }: QueryPage): Promise<string[]> {
   const { format } = table;
   const first = entries.slice(0, sample.shownRows);
-  if (first.length > 0 || notJson === 0 || table.scans.totals === undefined)
+  if (first.length > 0 || notJson === 0 || table.scans.totals === undefined) {
     return first.map(({ key, stored, json }) => jsonEntry(format, key, stored, { valueJson: json }));
+  }
   const scanned = (await (await table.scans.rows({ limit: sample.shownRows }, local)).first())().entries;
   await prepareEntries(format, scanned);
   return scanned.map(([key, stored]) => jsonEntry(format, key, stored, {}));
 }
 
-/** Lists the fields that occur in the page's rows. Each item is JSON, such as `{"name":"price","kinds":["number","null"]}`. */
+/**
+ * Lists the fields that occur in the page's rows. Each item is JSON, such as
+ * `{"name":"price","kinds":["number","null"]}`.
+ */
 async function fieldsOf({ entries }: QueryPage): Promise<string[]> {
   const fields = new Map<string, Set<string>>();
   const pace = paced();
@@ -182,7 +197,8 @@ async function fieldsOf({ entries }: QueryPage): Promise<string[]> {
 }
 
 async function get(table: TableApi, call: ToolCall): Promise<Answer> {
-  const [asked, skip] = [keyIn(call), integerIn(call, 'skip', 0, 2 ** 31, 0)];
+  const asked = keyIn(call);
+  const skip = integerIn(call, 'skip', 0, 2 ** 31, 0);
   const { include } = textsOf(call.given, undefined);
   const { format } = table;
   const row = await rowOf(table, asked, include);
@@ -197,8 +213,9 @@ async function get(table: TableApi, call: ToolCall): Promise<Answer> {
 }
 
 async function rowOf({ reads }: TableApi, asked: Key, include: string | undefined): Promise<FoundIncluding> {
-  if (!Buffer.isBuffer(asked))
+  if (!Buffer.isBuffer(asked)) {
     return include === undefined ? reads.get(asked.text, local) : reads.getIncluding(asked.text, include, local);
+  }
   if (include !== undefined) throw invalid('A key in base64 takes no "include". Find the row with a query.');
   const [row] = await reads.getMany([asked], local, limits.bytes);
   return { key: row!.key ?? asked, reading: orThrow(row!.reading) };
@@ -221,7 +238,8 @@ async function query(table: TableApi, call: ToolCall): Promise<Answer> {
 }
 
 function history(table: TableApi, call: ToolCall): Promise<Answer> {
-  const [key, { after }] = [keyIn(call), textsOf(call.given, undefined)];
+  const key = keyIn(call);
+  const { after } = textsOf(call.given, undefined);
   const read = async (limit: number): Promise<string> => {
     const { versions, jsonOf, closing } = await historyOf(table, key, { limit, after, bytes: false });
     return `{"versions":[${versions.map(jsonOf)}${closing}`;
@@ -238,7 +256,8 @@ async function runSql(call: ToolCall): Promise<Answer> {
   const { columns, notices } = result;
   const writers = columns.map(jsonWriterOf);
   const rows: string[] = [];
-  let [bytes, hasMore] = [0, false];
+  let bytes = 0;
+  let hasMore = false;
   try {
     for (let batch = await result.next(); batch !== undefined; batch = await result.next()) {
       for (const cells of batch) {
@@ -271,7 +290,10 @@ function textIn({ given }: ToolCall, name: string, absent?: string): string {
   return text(given.has(name) ? JSON.parse(given.get(name)!) : absent, `"${name}"`).toString();
 }
 
-/** Returns the argument "key". It accepts any JSON, because agents often send a key such as 42 or {"id":42} without quotes. */
+/**
+ * Returns the argument "key". It accepts any JSON, because agents often send a key such as 42 or {"id":42} without
+ * quotes.
+ */
 function keyIn(call: ToolCall): Key {
   if (call.given.has('keyEncoding')) {
     if (textIn(call, 'keyEncoding') === 'base64') return base64(textIn(call, 'key'), '"key"');

@@ -1,13 +1,19 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 
-/** Output is buffered up to this size before it is written. Input is read ahead up to this size, so that the channel notices a client that disconnects. */
+/**
+ * Output is buffered up to this size before it is written. Input is read ahead up to this size, so that the channel
+ * notices a client that disconnects.
+ */
 const bufferBytes = 64 * 1024;
 
 /** A read or write that waits for the client rejects with this error when the client has left. */
 export class ChannelClosed extends Error {}
 
-/** Wraps a socket in buffered, awaitable reads and writes, with backpressure. Only one async task at a time may wait on it. */
+/**
+ * Wraps a socket in buffered, awaitable reads and writes, with backpressure. Only one async task at a time may wait on
+ * it.
+ */
 export class Channel {
   /** When a read or write last began to wait for the client to send or take bytes. */
   #activeMs = 0;
@@ -29,7 +35,8 @@ export class Channel {
     socket.on('data', this.#take);
     socket.on('drain', onChange).on('drain', () => this.#wake?.());
     socket.on('error', () => socket.destroy());
-    // No PostgreSQL client waits for a response after it has closed its side of the connection, so the socket can be destroyed.
+    // No PostgreSQL client waits for a response after it has closed its side of the connection, so the socket can be
+    // destroyed.
     socket.on('end', () => socket.destroy());
     socket.on('close', () => this.close());
   }

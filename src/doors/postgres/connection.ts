@@ -24,9 +24,15 @@ export interface ConnectionOptions extends SocketServerOptions {
   readonly socket: Socket;
   readonly sql: Sql;
   readonly connections: ReadonlySet<Connection>;
-  /** The buffered bytes of all connections together. If `bytes` exceeds `bytesMax`, the connection that holds the most is closed. */
+  /**
+   * The buffered bytes of all connections together. If `bytes` exceeds `bytesMax`, the connection that holds the most
+   * is closed.
+   */
   readonly held: { bytes: number; readonly bytesMax: number };
-  /** Upgrades the socket to TLS. The encrypted socket then gets a new `Connection`. This callback is undefined if the node has no TLS. */
+  /**
+   * Upgrades the socket to TLS. The encrypted socket then gets a new `Connection`. This callback is undefined if the
+   * node has no TLS.
+   */
   readonly secure: ((socket: Socket, connection: Connection) => void) | undefined;
 }
 
@@ -36,14 +42,24 @@ const version = 3 << 16;
 const authentication = { ok: 0, password: 3 };
 const tlsHandshake = 0x16;
 const loginBytesMax = 10_000;
-/** The size limit of a password message with a JWT. The 5 extra bytes are the length field and the zero byte after the password. */
+/**
+ * The size limit of a password message with a JWT. The 5 extra bytes are the length field and the zero byte after the
+ * password.
+ */
 const jwtMessageBytesMax = jwtBytesMax + 5;
 const loginTimeoutMs = 60_000;
-/** The size limit of a message. Besides the statement, it leaves room for the formats, types and lengths of parameters. */
+/**
+ * The size limit of a message. Besides the statement, it leaves room for the formats, types and lengths of parameters.
+ */
 const messageBytesMax = 2 * statementBytesMax;
-/** The connection closes if the client stalls for this long in the middle of sending a message or of reading responses. */
+/**
+ * The connection closes if the client stalls for this long in the middle of sending a message or of reading responses.
+ */
 const stallTimeoutMs = 600_000;
-/** After the last message, the socket stays open for this long. Closing it at once could reset the connection before the client has read that message. */
+/**
+ * After the last message, the socket stays open for this long. Closing it at once could reset the connection before the
+ * client has read that message.
+ */
 const lingerMs = 1_000;
 
 /** The SQLSTATE for each error code. For codes that are not listed, it follows from the HTTP status. */
@@ -58,7 +74,10 @@ const states: Partial<Record<ErrorCode, string>> = {
 
 /** Serves one client of PostgreSQL: its start-up, its login, and the order of its messages. */
 export class Connection implements ServedConnection {
-  /** The key that identifies this connection in a CancelRequest. Its 8 bytes take the place of PostgreSQL's process id and secret key. */
+  /**
+   * The key that identifies this connection in a CancelRequest. Its 8 bytes take the place of PostgreSQL's process id
+   * and secret key.
+   */
   readonly #key = randomBytes(8);
   readonly #options: ConnectionOptions;
   readonly #channel: Channel;
@@ -134,7 +153,10 @@ export class Connection implements ServedConnection {
     this.#end();
   }
 
-  /** Reads the start-up message and returns its parameters. Returns undefined if the client starts TLS, sends a CancelRequest, or speaks HTTP. */
+  /**
+   * Reads the start-up message and returns its parameters. Returns undefined if the client starts TLS, sends a
+   * CancelRequest, or speaks HTTP.
+   */
   async #startUp(): Promise<Map<string, string> | undefined> {
     const { socket, http, connections } = this.#options;
     const secure = socket instanceof TLSSocket ? undefined : this.#options.secure;
@@ -197,14 +219,18 @@ export class Connection implements ServedConnection {
       this.#channel.flush();
       if ((await this.#channel.read(1)).toString() !== 'p') throw violation('Send the token as a password.');
       const password = await this.#readBeforeLogin(access.logins.issuers.length > 0 ? jwtMessageBytesMax : undefined);
-      // Many clients default to the user "postgres", so that name is accepted with any token, like "default" on the Redis port.
+      // Many clients default to the user "postgres", so that name is accepted with any token, like "default" on the
+      // Redis port.
       this.#credentials = tokenOf(password.text(), name === 'postgres' ? undefined : name);
       await access.verify(this.#credentials);
     }
     return this.#enter();
   }
 
-  /** Returns the tables that the client may use. Throws `login_required` if the credentials are not valid, or have been revoked. */
+  /**
+   * Returns the tables that the client may use. Throws `login_required` if the credentials are not valid, or have been
+   * revoked.
+   */
   #enter(): ClientTables {
     const { access, tables, socket } = this.#options;
     const entrance = { credentials: this.#credentials, address: socket.remoteAddress, isFree: true };
@@ -227,7 +253,8 @@ export class Connection implements ServedConnection {
       await pace();
       await channel.room();
       const head = await channel.peek(5);
-      const [kind, length] = [head.toString('latin1', 0, 1), head.readInt32BE(1)];
+      const kind = head.toString('latin1', 0, 1);
+      const length = head.readInt32BE(1);
       if (kind === 'X') return;
       if (length < 4 || !'QPBDECSHFdcf'.includes(kind)) throw violation(`invalid frontend message type ${head[0]}`);
       const body = await this.#readBody(length + 1);
@@ -249,8 +276,9 @@ export class Connection implements ServedConnection {
   /** Reads a message and returns its body. If the message is too long, it discards the bytes and returns undefined. */
   async #readBody(size: number): Promise<Buffer | undefined> {
     if (size <= messageBytesMax) return (await this.#channel.read(size)).subarray(5);
-    for (let left = size; left > 0; left -= statementBytesMax)
+    for (let left = size; left > 0; left -= statementBytesMax) {
       await this.#channel.read(Math.min(left, statementBytesMax));
+    }
     return undefined;
   }
 
@@ -272,7 +300,10 @@ export class Connection implements ServedConnection {
     }
   }
 
-  /** Counts Query, Parse and Bind messages toward the user's request limit. A Bind that follows a Parse is not counted, because both make one statement. */
+  /**
+   * Counts Query, Parse and Bind messages toward the user's request limit. A Bind that follows a Parse is not counted,
+   * because both make one statement.
+   */
   #count(kind: string): void {
     if (!'QPB'.includes(kind)) return;
     if (kind !== 'B' || this.#lastCounted !== 'P') this.#options.access?.count(this.#credentials);

@@ -44,7 +44,10 @@ export class Conversation {
     this.#running?.abort(reason);
   }
 
-  /** Sends ReadyForQuery, which lets the client send its next statement. Before that, it commits an implicit transaction and reports changed settings. */
+  /**
+   * Sends ReadyForQuery, which lets the client send its next statement. Before that, it commits an implicit transaction
+   * and reports changed settings.
+   */
   ready(): void {
     const { transaction } = this.session;
     if (transaction.status === 'I') this.session.end('commit');
@@ -62,10 +65,12 @@ export class Conversation {
     if (kind === 'P') return this.#timed((signal) => this.#parse(fields, signal));
     if (kind === 'B') return this.#bind(fields);
     if (kind === 'E') {
-      const [portal, count] = [this.session.portal(fields.text()), fields.int32()];
+      const portal = this.session.portal(fields.text());
+      const count = fields.int32();
       return this.#timed((signal) => this.#execute(portal, count > 0 ? count : Number.POSITIVE_INFINITY, signal));
     }
-    const [target, name] = [fields.bytes(1).toString(), fields.text()];
+    const target = fields.bytes(1).toString();
+    const name = fields.text();
     if (target !== 'S' && target !== 'P') throw violation('Describe and Close take a statement or a portal.');
     if (kind === 'D') {
       return this.#timed((signal) =>
@@ -118,20 +123,25 @@ export class Conversation {
 
   async #parse(fields: Fields, signal: AbortSignal): Promise<void> {
     const { session } = this;
-    const [name, text, parameterTypes] = [fields.text(), fields.text(), fields.list(() => fields.int32() >>> 0)];
+    const name = fields.text();
+    const text = fields.text();
+    const parameterTypes = fields.list(() => fields.int32() >>> 0);
     if (name === '') session.closeStatement(name);
     const [parsed, second] = await session.split(text, signal);
     if (second !== undefined) throw failure('42601', 'cannot insert multiple commands into a prepared statement');
     session.checkUsable(parsed);
     const prepared: Prepared = { parsed, bytes: fields.size, parameterTypes };
-    // Validate only a named statement now. An unnamed one is nearly always executed right after this message, and the execution reports the same errors.
+    // Validate only a named statement now. An unnamed one is nearly always executed right after this message, and the
+    // execution reports the same errors.
     if (name !== '') prepared.told = await session.describe(prepared, signal);
     session.keep(name, prepared);
     this.#channel.put(message('1'));
   }
 
   #bind(fields: Fields): void {
-    const [name, prepared, formats] = [fields.text(), this.session.statement(fields.text()), fields.formats()];
+    const name = fields.text();
+    const prepared = this.session.statement(fields.text());
+    const formats = fields.formats();
     this.session.checkUsable(prepared.parsed);
     const parameters = fields.list((index) => {
       const length = fields.int32();
@@ -160,8 +170,9 @@ export class Conversation {
     const { prepared } = portal;
     this.session.checkUsable(prepared.parsed);
     const columns = (await this.session.open(portal, signal))?.columns;
-    // A table's column types can widen as rows arrive. A client that has sent Describe for the prepared statement relies on the old types, so a change is an
-    // error. A client that sends Describe only for each portal gets the new types. PostgreSQL is stricter, and returns an error to both kinds of client.
+    // A table's column types can widen as rows arrive. A client that has sent Describe for the prepared statement
+    // relies on the old types, so a change is an error. A client that sends Describe only for each portal gets the new
+    // types. PostgreSQL is stricter, and returns an error to both kinds of client.
     if (prepared.isDescribed) checkColumns(prepared, columns);
     else prepared.told = columns;
     portal.isDescribed = true;
@@ -199,7 +210,10 @@ export class Conversation {
   }
 }
 
-/** Throws if the columns differ from the ones last described to the client. For a decimal column, the scale is compared but not the precision. */
+/**
+ * Throws if the columns differ from the ones last described to the client. For a decimal column, the scale is compared
+ * but not the precision.
+ */
 function checkColumns({ told }: Prepared, columns: readonly ResultColumn[] = []): void {
   const textFor = (list: readonly ResultColumn[]): string =>
     JSON.stringify(list.map(({ name, typeOid, typeModifier }) => [name, typeOid, typeModifier & 0xffff]));

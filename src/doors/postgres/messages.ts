@@ -12,7 +12,10 @@ export function violation(message: string): SqlError {
   return failure('08P01', message);
 }
 
-/** Reads the fields of a message in their order. Each method throws a `SqlError` if the message does not have that field. */
+/**
+ * Reads the fields of a message in their order. Each method throws a `SqlError` if the message does not have that
+ * field.
+ */
 export class Fields {
   readonly #body: Buffer;
   #at = 0;
@@ -64,7 +67,10 @@ export function textOf(bytes: Buffer): string {
   return bytes.toString();
 }
 
-/** Returns whether the value at `index` is binary. A single format applies to all values, and an empty list means that all are text. */
+/**
+ * Returns whether the value at `index` is binary. A single format applies to all values, and an empty list means that
+ * all are text.
+ */
 export function isBinaryAt(formats: readonly boolean[], index: number): boolean {
   return formats[index] ?? formats[0] ?? false;
 }
@@ -85,8 +91,8 @@ export function message(kind: string, ...fields: readonly (string | number | Buf
 }
 
 /**
- * PostgreSQL's message for a statement whose columns have changed.
- * Some drivers prepare the statement again automatically if the error has this message and names the routine `RevalidateCachedQuery`.
+ * PostgreSQL's message for a statement whose columns have changed. Some drivers prepare the statement again
+ * automatically if the error has this message and names the routine `RevalidateCachedQuery`.
  */
 export const changedResult = 'cached plan must not change result type';
 

@@ -14,7 +14,8 @@ export class PostgresServer extends SocketServer<Connection> {
   readonly #shared: Omit<ConnectionOptions, 'socket'>;
 
   constructor(options: SocketServerOptions & { readonly sql: Sql }) {
-    // The port listens without TLS, because most clients first ask for TLS in plain text. Each connection is upgraded later.
+    // The port listens without TLS, because most clients first ask for TLS in plain text. Each connection is upgraded
+    // later.
     super('SQL server', 'BITACORA_SQL_PORT', { ...options, tls: undefined });
     const { connections } = this;
     const tls = options.tls?.serve((more) => createServer({ ...more, ALPNProtocols }, (socket) => this.admit(socket)));

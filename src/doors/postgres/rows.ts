@@ -64,7 +64,10 @@ export function sizeOf(cells: readonly Cell[]): number {
   return cells.reduce((sum, cell) => sum + 32 + (cell?.length ?? 0), 0);
 }
 
-/** Adds `offset` to the position of a `SqlError`. The position then refers to the whole query text, not to one statement in it. */
+/**
+ * Adds `offset` to the position of a `SqlError`. The position then refers to the whole query text, not to one statement
+ * in it.
+ */
 export function shifted(error: unknown, offset: number): unknown {
   if (!(error instanceof SqlError) || error.fault.position === undefined) return error;
   return new SqlError({ ...error.fault, position: error.fault.position + offset });

@@ -31,7 +31,10 @@ export interface Prepared {
   parameterTypes: readonly number[];
   /** The columns that were last described to the client. The client decodes the statement's rows by these types. */
   told?: readonly ResultColumn[] | undefined;
-  /** Whether the client has asked for the statement's description. It may then rely on that description in all later runs. */
+  /**
+   * Whether the client has asked for the statement's description. It may then rely on that description in all later
+   * runs.
+   */
   isDescribed?: boolean;
 }
 
@@ -54,17 +57,25 @@ export interface Portal {
 type Fetch = Extract<Parsed, { kind: 'fetch' | 'move' }>;
 
 const statementsMax = 2_000;
-/** Limits the portals of one connection. A SQL process allows only a limited number of open statements, and one client must not take them all. */
+/**
+ * Limits the portals of one connection. A SQL process allows only a limited number of open statements, and one client
+ * must not take them all.
+ */
 const portalsMax = 32;
 const convertedCellsMax = 1_000;
 const textColumn = { typeOid: 25, typeSize: -1, typeModifier: -1 };
 /** The description of a column takes about this much memory. */
 const columnBytes = 200;
 
-/** Holds the prepared statements, portals and transaction of one client, and runs its statements. Its methods report failures by throwing a `SqlError`. */
+/**
+ * Holds the prepared statements, portals and transaction of one client, and runs its statements. Its methods report
+ * failures by throwing a `SqlError`.
+ */
 export class Session {
   readonly transaction: Transaction;
-  /** Whether a Query message with several statements is running. Its statements form a transaction, even without BEGIN. */
+  /**
+   * Whether a Query message with several statements is running. Its statements form a transaction, even without BEGIN.
+   */
   isInText = false;
   readonly #options: SessionOptions;
   readonly #statements = new Map<string, Prepared>();
@@ -90,8 +101,9 @@ export class Session {
   }
 
   /**
-   * Throws if the statement may not run. The parser gives the kind `refused` to valid SQL that bitacora does not support, such as INSERT, and its error is
-   * thrown here. In a failed transaction, only COMMIT, a ROLLBACK or an empty statement may run.
+   * Throws if the statement may not run. The parser gives the kind `refused` to valid SQL that bitacora does not
+   * support, such as INSERT, and its error is thrown here. In a failed transaction, only COMMIT, a ROLLBACK or an empty
+   * statement may run.
    */
   checkUsable(parsed: Parsed | undefined): void {
     if (this.transaction.status === 'E' && !/^(commit|rollback|rollbackTo)$/.test(parsed?.kind ?? 'commit')) {
@@ -159,7 +171,10 @@ export class Session {
     else this.transaction.status = 'E';
   }
 
-  /** Infers the parameter types and stores them in `prepared`. Returns the statement's columns, or undefined if it has no result. */
+  /**
+   * Infers the parameter types and stores them in `prepared`. Returns the statement's columns, or undefined if it has
+   * no result.
+   */
   async describe(prepared: Prepared, signal: AbortSignal): Promise<Description['columns'] | undefined> {
     const { parsed } = prepared;
     if (parsed?.kind === 'fetch') return this.#portals.get(parsed.name)?.rows?.columns;
@@ -173,7 +188,10 @@ export class Session {
     return parsed.kind === 'declare' ? undefined : columns;
   }
 
-  /** Starts the portal's statement if it has not started yet, and returns its rows. Does nothing and returns undefined if the statement has no result. */
+  /**
+   * Starts the portal's statement if it has not started yet, and returns its rows. Does nothing and returns undefined
+   * if the statement has no result.
+   */
   async open(portal: Portal, signal: AbortSignal): Promise<Rows | undefined> {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
@@ -236,8 +254,9 @@ export class Session {
         const { name, query, isScroll, isHeld, isBinary } = parsed;
         if (isScroll) throw unsupported('A cursor with SCROLL', 'Cursors only go forward. Leave SCROLL out.');
         if (!isHeld && !this.isInText) this.#requireBlock('DECLARE CURSOR');
-        // Run the cursor's query as an ordinary portal, with all columns in text form (`binary: []` below). The form that the client wants is not known yet,
-        // because each FETCH chooses its own. A FETCH that asks for binary form converts the text.
+        // Run the cursor's query as an ordinary portal, with all columns in text form (`binary: []` below). The form
+        // that the client wants is not known yet, because each FETCH chooses its own. A FETCH that asks for binary form
+        // converts the text.
         const prepared: Prepared = { ...portal.prepared, parsed: { ...query, kind: 'query' } };
         const cursor = { isHeld, isBinary };
         await this.open(this.bind(name, { prepared, parameters: portal.parameters, binary: [], cursor }), signal);
@@ -270,7 +289,8 @@ export class Session {
     const { sql, client, notify } = this.#options;
     const statement = { ...more, text, settings: await this.#settings(signal) };
     const level = this.transaction.own('bitacora.consistency') as 'local' | 'linearizable';
-    // Several messages may read from one result, each with its own abort signal. `during` forwards the current message's signal to the statement.
+    // Several messages may read from one result, each with its own abort signal. `during` forwards the current
+    // message's signal to the statement.
     const ending = new AbortController();
     const during = <T>(current: AbortSignal, work: () => Promise<T>): Promise<T> => {
       current.throwIfAborted();
@@ -294,8 +314,8 @@ export class Session {
   }
 
   /**
-   * Returns the settings to send with a statement. The first call also has PostgreSQL validate the client's start-up settings.
-   * That check is deferred until now, so that a client that only connects does not start a SQL process.
+   * Returns the settings to send with a statement. The first call also has PostgreSQL validate the client's start-up
+   * settings. That check is deferred until now, so that a client that only connects does not start a SQL process.
    */
   async #settings(signal: AbortSignal): Promise<Settings> {
     const { sql, client, settings } = this.#options;
@@ -307,10 +327,14 @@ export class Session {
     return sharedOf(this.transaction.settings);
   }
 
-  /** Moves a cursor to the first row of a FETCH or MOVE. Returns the cursor's rows, and the maximum number of rows that the command consumes. */
+  /**
+   * Moves a cursor to the first row of a FETCH or MOVE. Returns the cursor's rows, and the maximum number of rows that
+   * the command consumes.
+   */
   async #seek({ name, direction, count }: Fetch, signal: AbortSignal): Promise<{ rows: Rows; count: number }> {
     const portal = this.portal(name);
-    // FETCH and MOVE work only on the portal of a query. A portal whose own statement is a FETCH could name itself, and opening it would recurse forever.
+    // FETCH and MOVE work only on the portal of a query. A portal whose own statement is a FETCH could name itself, and
+    // opening it would recurse forever.
     const rows = portal.prepared.parsed?.kind === 'query' ? await this.open(portal, signal) : undefined;
     if (rows === undefined) throw failure('55000', `portal "${name}" cannot be run`);
     const ahead = direction === 'absolute' ? count - rows.position : direction === 'backward' ? -count : count;
@@ -338,7 +362,10 @@ export class Session {
     return new Rows({ columns, next, checkRights: () => rows.checkRights() });
   }
 
-  /** Converts one column of the rows from text to binary form, in place. PostgreSQL does the conversion, in a VALUES statement. */
+  /**
+   * Converts one column of the rows from text to binary form, in place. PostgreSQL does the conversion, in a VALUES
+   * statement.
+   */
   async #toBinary(rows: Cell[][], index: number, typeOid: number, signal: AbortSignal): Promise<void> {
     for (let at = 0; at < rows.length; ) {
       const parameters = rows.slice(at).map((row) => row[index]!);
@@ -395,8 +422,8 @@ function failAt(offset: number): (error: unknown) => never {
 }
 
 /**
- * Parses the simple statements that drivers and pools send to open, test and reset a connection. Returns undefined for any other text.
- * Handling these statements here means that they neither start a SQL process nor keep one alive.
+ * Parses the simple statements that drivers and pools send to open, test and reset a connection. Returns undefined for
+ * any other text. Handling these statements here means that they neither start a SQL process nor keep one alive.
  */
 function withoutParser(written: string): Parsed[] | undefined {
   if (written.length > 100) return undefined;

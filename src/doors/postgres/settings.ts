@@ -62,7 +62,8 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
     {
       initial: 'UTF8',
       read(value) {
-        // SQL_ASCII asks a PostgreSQL server to send text without converting its encoding. Accept it, because this server never converts text anyway.
+        // SQL_ASCII asks a PostgreSQL server to send text without converting its encoding. Accept it, because this
+        // server never converts text anyway.
         if (/^sql_ascii$/i.test(value)) return 'SQL_ASCII';
         if (/^(utf8|unicode)$/i.test(value.replace(/\W/g, ''))) return 'UTF8';
         throw unsupported(`The encoding "${value}"`, 'Set client_encoding, or PGCLIENTENCODING, to UTF8.');
@@ -81,7 +82,10 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
   ['transaction_read_only', { initial: 'on', read: onOrOff }],
 ]);
 
-/** The settings that are reported to the client at its start, and whenever they change. `server_version` must match PGlite's version. */
+/**
+ * The settings that are reported to the client at its start, and whenever they change. `server_version` must match
+ * PGlite's version.
+ */
 const reported: Settings = {
   application_name: '',
   client_encoding: 'UTF8',
@@ -106,7 +110,10 @@ export function sharedOf(values: Settings): Settings {
   return Object.fromEntries(Object.entries(values).filter(([name]) => !ownSettings.has(name)));
 }
 
-/** Checks a setting, and returns its value as SHOW gives it. Returns undefined if only PostgreSQL can check it. Throws a `SqlError`. */
+/**
+ * Checks a setting, and returns its value as SHOW gives it. Returns undefined if only PostgreSQL can check it. Throws a
+ * `SqlError`.
+ */
 export function ownValueOf(name: string, value: string): string | undefined {
   if (value.length > valueLengthMax) {
     throw failure('54000', `The value of a setting may have ${withCommas(valueLengthMax)} characters.`);
@@ -140,7 +147,10 @@ export function startSettings(parameters: ReadonlyMap<string, string>): Settings
   return values;
 }
 
-/** Parses the start-up parameter `options`, which has settings such as `-c name=value` and `--name=value`. A backslash escapes a space. */
+/**
+ * Parses the start-up parameter `options`, which has settings such as `-c name=value` and `--name=value`. A backslash
+ * escapes a space.
+ */
 function* optionsOf(text: string): Generator<[name: string, value: string]> {
   const words = (text.match(/(?:\\.|[^\s\\])+/gs) ?? []).map((word) => word.replace(/\\(.)/gs, '$1'));
   while (words.length > 0) {

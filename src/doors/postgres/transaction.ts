@@ -3,7 +3,9 @@ import type { Settings } from '../../sql/statement.ts';
 import { failure } from './messages.ts';
 import { ownSettings } from './settings.ts';
 
-/** Changed settings, by name. A setting that is undefined here has the value that it had at the start of the session. */
+/**
+ * Changed settings, by name. A setting that is undefined here has the value that it had at the start of the session.
+ */
 type Changes = Readonly<Record<string, string | undefined>>;
 
 /** The state that a rollback restores, taken at the start of a transaction or at a savepoint. */
@@ -15,16 +17,26 @@ interface Mark {
 }
 
 const savepointsMax = 10_000;
-/** The approximate upper bound on the memory of one `Mark`: the settings that are saved at a savepoint or at the start of a transaction. */
+/**
+ * The approximate upper bound on the memory of one `Mark`: the settings that are saved at a savepoint or at the start
+ * of a transaction.
+ */
 const markBytes = 4_096;
 
-/** Keeps a session's settings and savepoints. SQL writes nothing, so a transaction consists only of these and its open cursors. */
+/**
+ * Keeps a session's settings and savepoints. SQL writes nothing, so a transaction consists only of these and its open
+ * cursors.
+ */
 export class Transaction {
-  /** The transaction's state, in the protocol's letters: I is idle, T is in a transaction, and E is in a failed transaction. */
+  /**
+   * The transaction's state, in the protocol's letters: I is idle, T is in a transaction, and E is in a failed
+   * transaction.
+   */
   status: 'I' | 'T' | 'E' = 'I';
   /**
    * A counter that rises with each savepoint and each transaction. Each portal stores the step at which it was created.
-   * A rollback uses that number to close the portals that were created since the savepoint or the start of the transaction.
+   * A rollback uses that number to close the portals that were created since the savepoint or the start of the
+   * transaction.
    */
   step = 0;
   initial: Settings;
@@ -47,8 +59,8 @@ export class Transaction {
   }
 
   /**
-   * Returns the current value of a setting that the node handles itself instead of passing it to the SQL process, such as `application_name` or
-   * `bitacora.consistency`.
+   * Returns the current value of a setting that the node handles itself instead of passing it to the SQL process, such
+   * as `application_name` or `bitacora.consistency`.
    */
   own(name: string): string {
     const given = this.#current[name] ?? this.initial[name];
@@ -66,7 +78,10 @@ export class Transaction {
     this.#current = {};
   }
 
-  /** Ends the transaction. Returns the value that the counter `step` had at its start, so that the caller can find the portals created since. */
+  /**
+   * Ends the transaction. Returns the value that the counter `step` had at its start, so that the caller can find the
+   * portals created since.
+   */
   end(outcome: 'commit' | 'rollback'): number {
     const first = this.#marks[0]!;
     if (outcome === 'rollback') this.#lasting = first.lasting;
@@ -91,7 +106,10 @@ export class Transaction {
     this.#marks.length = this.#find(name);
   }
 
-  /** Rolls back to the savepoint. Returns the value that the counter `step` had there, so that the caller can close the portals created since. */
+  /**
+   * Rolls back to the savepoint. Returns the value that the counter `step` had there, so that the caller can close the
+   * portals created since.
+   */
   rollbackTo(name: string): number {
     this.#marks.length = this.#find(name) + 1;
     const { step, lasting, current } = this.#marks.at(-1)!;

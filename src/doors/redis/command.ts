@@ -4,8 +4,8 @@ import type { Keyspace } from './data/keyspace.ts';
 import { ErrorReply, type Reply, Status } from './resp.ts';
 
 /**
- * The positions of a command's keys among its arguments. As in Redis, the command's name is at position 0, and -1 means the last argument.
- * With `counted`, as for EVAL, argument 2 is the number of keys, and the keys follow it.
+ * The positions of a command's keys among its arguments. As in Redis, the command's name is at position 0, and -1 means
+ * the last argument. With `counted`, as for EVAL, argument 2 is the number of keys, and the keys follow it.
  */
 export type KeyPlaces = readonly [first: number, last: number, step: number] | 'counted';
 
@@ -16,15 +16,19 @@ export interface Command {
   readonly arity: number;
   readonly needs: Need;
   readonly keys?: KeyPlaces;
-  /** Returns whether the command's reply reveals nothing of the stored value. If so, the client needs only the right to write, not to read. */
+  /**
+   * Returns whether the command's reply reveals nothing of the stored value. If so, the client needs only the right to
+   * write, not to read.
+   */
   readonly isWriteOnly?: (args: readonly Buffer[]) => boolean;
   /** Whether the command reads values as JSON objects. */
   readonly readsFields?: true;
   /** Whether the command runs immediately even after MULTI, instead of being queued. EXEC is such a command. */
   readonly isAtOnce?: true;
   /**
-   * Runs the command synchronously on the values in `keys`. The same function serves a command that is sent alone, one in a transaction, and one that a script
-   * calls. For writes, it runs at the owner of the keys. It may throw an `ErrorReply`, but only before it has changed anything.
+   * Runs the command synchronously on the values in `keys`. The same function serves a command that is sent alone, one
+   * in a transaction, and one that a script calls. For writes, it runs at the owner of the keys. It may throw an
+   * `ErrorReply`, but only before it has changed anything.
    */
   readonly apply?: (keys: Keyspace, args: readonly Buffer[]) => Reply;
 }
@@ -49,10 +53,11 @@ export function fits({ arity }: Command, { length }: readonly Buffer[]): boolean
 }
 
 /**
- * Returns whether the connection counts a command toward the user's request limit before running it outside a transaction.
+ * Returns whether the connection counts a command toward the user's request limit before running it outside a
+ * transaction.
  * - WATCH and EXEC are not counted here, because their handlers count them.
- * - MULTI and CLIENT are never counted, so the limit never refuses them. Clients send further commands without awaiting the reply, and those would run
- * incorrectly after a refused MULTI or CLIENT CACHING.
+ * - MULTI and CLIENT are never counted, so the limit never refuses them. Clients send further commands without awaiting
+ *   the reply, and those would run incorrectly after a refused MULTI or CLIENT CACHING.
  */
 export function isCounted({ name, needs, isAtOnce }: Command): boolean {
   return needs !== 'nothing' && !isAtOnce && name !== 'client';

@@ -12,12 +12,18 @@ import type { Call, SessionCommand } from './session.ts';
 import { type PlainWriteOf, plainWrites, shortcuts } from './shortcuts.ts';
 import { transactionCommands } from './transactions.ts';
 
-/** A command, prepared for connections. All these objects have the same shape, which makes access to their fields faster. */
+/**
+ * A command, prepared for connections. All these objects have the same shape, which makes access to their fields
+ * faster.
+ */
 export interface Served {
   readonly command: Command;
   /** The command's index in `served`. */
   readonly index: number;
-  /** Whether the command is a write that uses only the key in its first argument. Such a command may run concurrently with writes to other keys. */
+  /**
+   * Whether the command is a write that uses only the key in its first argument. Such a command may run concurrently
+   * with writes to other keys.
+   */
   readonly changesOne: boolean;
   readonly plainWriteOf: PlainWriteOf | undefined;
   readonly run: NonNullable<SessionCommand['run']>;

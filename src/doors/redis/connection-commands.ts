@@ -141,7 +141,8 @@ function track({ args: [, state, ...options], table, session, shared: { tracker 
   });
   before?.end();
   session.tracking = tracking;
-  // Tracking was already on, and has just been restarted. The keys that the client read earlier are no longer tracked, so tell it to drop its cache.
+  // Tracking was already on, and has just been restarted. The keys that the client read earlier are no longer tracked,
+  // so tell it to drop its cache.
   if (before !== undefined) tracking.cleared();
   return ok;
 }
@@ -172,7 +173,8 @@ function trackingInfo({ tracking }: Session): Reply {
   ];
   return new Map<string, Reply>([
     ['flags', flags],
-    // The node never redirects invalidations to another connection. As in Redis, 0 means "no redirection", and -1 means "tracking is off".
+    // The node never redirects invalidations to another connection. As in Redis, 0 means "no redirection", and -1 means
+    // "tracking is off".
     ['redirect', tracking === undefined ? -1 : 0],
     ['prefixes', (prefixes ?? []).map((prefix) => prefix.toString('latin1'))],
   ]);

@@ -45,10 +45,16 @@ export interface ConnectionOptions {
 
 /** The connection takes no commands while more than this many bytes of replies wait for the client. */
 const waitingBytesMax = 4 * 1024 * 1024;
-/** The time limit for a request to arrive in full. It also limits how long a client may read nothing while replies wait for it. */
+/**
+ * The time limit for a request to arrive in full. It also limits how long a client may read nothing while replies wait
+ * for it.
+ */
 const messageTimeoutMs = 60_000;
 const idleTimeoutMs = 600_000;
-/** After the last reply, the socket stays open for this long and discards input. Closing at once could reset the connection before the reply is read. */
+/**
+ * After the last reply, the socket stays open for this long and discards input. Closing at once could reset the
+ * connection before the reply is read.
+ */
 const lingerMs = 1_000;
 const messagesAtOnceBytes = 64 * 1024;
 /** A connection runs at most this many commands in a row before other connections get their turn. */
@@ -66,7 +72,10 @@ const errorPrefixes: Partial<Record<ErrorCode, string>> = {
   key_ambiguous: 'WRONGTYPE',
 };
 
-/** Serves one client. Its commands run in order, so each sees the effects of earlier ones. Only changes of different keys run concurrently. */
+/**
+ * Serves one client. Its commands run in order, so each sees the effects of earlier ones. Only changes of different
+ * keys run concurrently.
+ */
 export class Connection implements Session {
   readonly id: number;
   version: Version = 2;
@@ -83,14 +92,20 @@ export class Connection implements Session {
     name: undefined,
     found: undefined,
   };
-  /** Whether the connection starts no new command for now. It either waits for a running command to finish, or has yielded to other connections. */
+  /**
+   * Whether the connection starts no new command for now. It either waits for a running command to finish, or has
+   * yielded to other connections.
+   */
   #isBusy = false;
   readonly #changes = new SideBySide(() => this.#endChanges());
-  /** A batch of consecutive plain writes, such as `SET key value`. The batch is written in one call, before another command begins or `#pump` returns. */
+  /**
+   * A batch of consecutive plain writes, such as `SET key value`. The batch is written in one call, before another
+   * command begins or `#pump` returns.
+   */
   #sets: { readonly writes: PlainWrite[]; readonly changes: Change[]; readonly writesMax: number } | undefined;
   /**
-   * A request that has been parsed but not started. It waits until this connection's earlier write commands have finished, or until the connection resumes
-   * after yielding to others.
+   * A request that has been parsed but not started. It waits until this connection's earlier write commands have
+   * finished, or until the connection resumes after yielding to others.
    */
   #next: readonly Buffer[] | undefined;
   /** Whether the connection takes no more commands, and closes after the last reply. */
@@ -118,7 +133,8 @@ export class Connection implements Session {
     this.#activeMs = clock.monotonicMs();
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
     socket.on('drain', () => {
-      // Send the invalidations for the client's cache before running more commands. Otherwise a client that never pauses would never get them.
+      // Send the invalidations for the client's cache before running more commands. Otherwise a client that never
+      // pauses would never get them.
       this.notify();
       this.#pump();
     });
@@ -137,21 +153,26 @@ export class Connection implements Session {
     });
   }
 
-  /** Closes the connection if it has been idle, or in the middle of a request, for too long. Call this about once a second. */
+  /**
+   * Closes the connection if it has been idle, or in the middle of a request, for too long. Call this about once a
+   * second.
+   */
   check(nowMs: number): void {
     const isOver = (sinceMs: number | undefined, msMax: number) => sinceMs !== undefined && nowMs - sinceMs > msMax;
     const { socket, access } = this.#options;
-    // If the client's login is no longer valid, it must get no more invalidations. Close the connection, which also makes the client drop its cache.
+    // If the client's login is no longer valid, it must get no more invalidations. Close the connection, which also
+    // makes the client drop its cache.
     if (this.tracking !== undefined && !this.#isEnding && access?.knows(this.#credentials) === false) this.drain();
-    // Use the socket's own timeout for a client that stops reading, because it counts progress on a large reply as activity.
-    // The socket's timeout slows every read and write, so it is enabled only while output is waiting.
+    // Use the socket's own timeout for a client that stops reading, because it counts progress on a large reply as
+    // activity. The socket's timeout slows every read and write, so it is enabled only while output is waiting.
     const timeoutMs = socket.writableLength > 0 ? messageTimeoutMs : 0;
     if ((socket.timeout ?? 0) !== timeoutMs) socket.setTimeout(timeoutMs);
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();
     else if (this.#isBusy || this.#changes.length > 0 || socket.writableLength > 0) this.#activeMs = nowMs;
     else if (isOver(this.#requestBeganMs, messageTimeoutMs)) socket.destroy();
-    // Close an idle connection. The exception is one that comes through a reader thread (`#tunnel`) and whose reads that thread may answer itself (`#isPlain`).
-    // The main thread does not see those reads, so it leaves the idle check to the reader thread.
+    // Close an idle connection. The exception is one that comes through a reader thread (`#tunnel`) and whose reads
+    // that thread may answer itself (`#isPlain`). The main thread does not see those reads, so it leaves the idle check
+    // to the reader thread.
     else if (isOver(this.#activeMs, idleTimeoutMs) && !(this.#tunnel && this.#isPlain)) this.drain();
   }
 
@@ -221,7 +242,10 @@ export class Connection implements Session {
     return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
   }
 
-  /** Whether a reader thread may answer this client's next reads by itself. It may not during writes, CLIENT TRACKING, MULTI or WATCH. */
+  /**
+   * Whether a reader thread may answer this client's next reads by itself. It may not during writes, CLIENT TRACKING,
+   * MULTI or WATCH.
+   */
   get #isPlain(): boolean {
     const { queue, isWatching } = this.pending;
     return this.#changes.length === 0 && this.tracking === undefined && queue === undefined && !isWatching;
@@ -235,7 +259,10 @@ export class Connection implements Session {
     this.#pump();
   }
 
-  /** Parses and runs the received commands. Stops when the input is used up, a command must wait, too many replies are unsent, or the turn is over. */
+  /**
+   * Parses and runs the received commands. Stops when the input is used up, a command must wait, too many replies are
+   * unsent, or the turn is over.
+   */
   #pump(): void {
     const { socket } = this.#options;
     if (this.#isBusy || this.#endedMs !== undefined || socket.destroyed) return;
@@ -266,7 +293,8 @@ export class Connection implements Session {
         }
         if (key !== undefined && this.#addSet(found!, key, request)) continue;
         if (this.#sets !== undefined) void this.#writeSets();
-        // Yield to other connections if the time slice is used up. GET skips this check, because reading the clock would slow it noticeably.
+        // Yield to other connections if the time slice is used up. GET skips this check, because reading the clock
+        // would slow it noticeably.
         if (found?.command.name !== 'get' && this.#isTurnOver()) {
           this.#next = request;
           this.#awaitTurn();
@@ -291,9 +319,9 @@ export class Connection implements Session {
       this.#refuse(error);
     }
     if (this.#sets !== undefined) void this.#writeSets();
-    // Send the replies. `sendSoon` delays them briefly, to send them together with those of other connections, and `notify` sends them at once. A client that
-    // comes through a reader thread (`#tunnel`) must get them at once. That thread may answer the client's next reads itself, and those answers would overtake
-    // delayed replies.
+    // Send the replies. `sendSoon` delays them briefly, to send them together with those of other connections, and
+    // `notify` sends them at once. A client that comes through a reader thread (`#tunnel`) must get them at once. That
+    // thread may answer the client's next reads itself, and those answers would overtake delayed replies.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
     this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
@@ -306,7 +334,10 @@ export class Connection implements Session {
     }
   }
 
-  /** Returns whether the connection has used up its time slice. The slice begins at the first call of this method, so at least one command runs. */
+  /**
+   * Returns whether the connection has used up its time slice. The slice begins at the first call of this method, so at
+   * least one command runs.
+   */
   #isTurnOver(): boolean {
     const nowMs = performance.now();
     this.#turnEndMs ??= nowMs + commandsAtOnceMsMax;
@@ -323,8 +354,8 @@ export class Connection implements Session {
   }
 
   /**
-   * Returns whether a write to this key may run concurrently with the running writes. It may not while invalidations are waiting.
-   * Invalidations are sent only after all replies, so a steady stream of writes would delay them forever.
+   * Returns whether a write to this key may run concurrently with the running writes. It may not while invalidations
+   * are waiting. Invalidations are sent only after all replies, so a steady stream of writes would delay them forever.
    */
   #fits(key: number): boolean {
     return !this.tracking?.hasMessages && this.#changes.fits(key);
@@ -338,7 +369,10 @@ export class Connection implements Session {
     );
   }
 
-  /** Adds a plain write, such as `SET key value`, to the batch in `#sets`. Returns false if the command cannot be batched and must run by itself. */
+  /**
+   * Adds a plain write, such as `SET key value`, to the batch in `#sets`. Returns false if the command cannot be
+   * batched and must run by itself.
+   */
   #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
     if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
     if (this.#sets !== undefined && this.#sets.writes.length >= this.#sets.writesMax) return false;
@@ -364,8 +398,9 @@ export class Connection implements Session {
       const table = this.#tableFor('write');
       this.tracking?.begins([]);
       const outcomes = await table.writes.setEach(writes, 'applied');
-      for (let i = 0; i < changes.length; i += 1)
+      for (let i = 0; i < changes.length; i += 1) {
         this.#changes.end(changes[i]!, outcomes[i] instanceof BitacoraError ? this.replyTo(outcomes[i]) : ok);
+      }
     } catch (error) {
       const reply = this.replyTo(error);
       for (const change of changes) this.#changes.end(change, reply);
@@ -424,9 +459,9 @@ export class Connection implements Session {
     try {
       if (counts) this.countRequest();
       const table = this.#tableFor(command.needs);
-      // For client-side caching, start tracking the keys that the command reads. This also uses up a preceding CLIENT CACHING YES or NO. Skip it for commands
-      // that control a transaction, such as MULTI and WATCH (`isAtOnce`), so that a CLIENT CACHING before MULTI is still in effect when EXEC tracks the keys of
-      // the whole transaction.
+      // For client-side caching, start tracking the keys that the command reads. This also uses up a preceding CLIENT
+      // CACHING YES or NO. Skip it for commands that control a transaction, such as MULTI and WATCH (`isAtOnce`), so
+      // that a CLIENT CACHING before MULTI is still in effect when EXEC tracks the keys of the whole transaction.
       if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
       const call = { args, table, session: this, shared: this.#options.shared };
       return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);
@@ -443,7 +478,8 @@ export class Connection implements Session {
   }
 
   #failureOf({ command }: Served, args: readonly Buffer[], error: unknown): ErrorReply {
-    // Discard a preceding CLIENT CACHING YES or NO. It was meant for the refused command, and must not apply to the next one.
+    // Discard a preceding CLIENT CACHING YES or NO. It was meant for the refused command, and must not apply to the
+    // next one.
     if (hasCode(error, 'too_many_requests')) this.tracking?.begins([]);
     // Stop tracking the keys, so that the client gets no invalidations for keys that it may not read.
     if (error instanceof BitacoraError && error.code === 'access_denied') {
@@ -466,8 +502,9 @@ export class Connection implements Session {
   }
 
   /**
-   * Sends the buffered replies, and then the invalidations for the client's cache. While the socket's buffer is full, invalidations are held back.
-   * They are also held back while a command runs. Otherwise the client could get an invalidation first, and then cache the stale reply.
+   * Sends the buffered replies, and then the invalidations for the client's cache. While the socket's buffer is full,
+   * invalidations are held back. They are also held back while a command runs. Otherwise the client could get an
+   * invalidation first, and then cache the stale reply.
    */
   notify(): void {
     const { socket } = this.#options;
@@ -506,7 +543,8 @@ export class Connection implements Session {
     held.bytes += bytes - this.#heldBytes;
     this.#heldBytes = bytes;
     if (held.bytes <= held.bytesMax) return;
-    // Close the connection that holds the most memory. That may be another one than this connection, which merely crossed the limit.
+    // Close the connection that holds the most memory. That may be another one than this connection, which merely
+    // crossed the limit.
     const largest = [...held.connections].reduce((a, b) => (b.#heldBytes > a.#heldBytes ? b : a), this as Connection);
     const client = largest.#options.socket.remoteAddress;
     logger.warn(

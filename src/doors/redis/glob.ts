@@ -6,8 +6,8 @@ const patternBytesMax = 1_024;
 /** Matching yields to other requests after this many steps, which take a few milliseconds. */
 const stepsPerTurn = 1_000_000;
 /**
- * Matches one part of a pattern: `*`, `?`, a class such as `[^a-z]`, or a character, which may be escaped. As in Redis, the end of the
- * pattern also ends a class.
+ * Matches one part of a pattern: `*`, `?`, a class such as `[^a-z]`, or a character, which may be escaped. As in Redis,
+ * the end of the pattern also ends a class.
  */
 const parts = /(\*)|(\?)|\[(\^?)((?:\\.|[^\]\\])*)\]?|\\?(.)/gs;
 
@@ -20,13 +20,17 @@ export interface Glob {
 }
 
 /**
- * Compiles a Redis glob pattern, given with one character for each byte. Matching uses the Shift-And algorithm, which never backtracks.
- * Its state is a bit set: bit n is set if the text so far matches the pattern's first n parts, not counting any `*`.
+ * Compiles a Redis glob pattern, given with one character for each byte. Matching uses the Shift-And algorithm, which
+ * never backtracks. Its state is a bit set: bit n is set if the text so far matches the pattern's first n parts, not
+ * counting any `*`.
  */
 export function parseGlob(pattern: string): Glob | ErrorReply {
   if (pattern.length > patternBytesMax) return new ErrorReply(`ERR a pattern has at most ${patternBytesMax} bytes`);
   const words = (pattern.length >> 5) + 1;
-  /** A bit set for each of the 256 byte values. Bit n is set if that byte matches the pattern's nth part (a character, `?` or a class). */
+  /**
+   * A bit set for each of the 256 byte values. Bit n is set if that byte matches the pattern's nth part (a character,
+   * `?` or a class).
+   */
   const partsByByte = new Int32Array(256 * words);
   /** A bit set in which bit n is set if the pattern has a `*` after its first n parts. */
   const stars = new Int32Array(words);
@@ -71,7 +75,10 @@ export function parseGlob(pattern: string): Glob | ErrorReply {
   return { prefix: Buffer.from(prefix, 'latin1'), matches, select };
 }
 
-/** Advances the state by one byte of text. `row` is the index of that byte's bits in `partsByByte`. Returns whether the text can still match. */
+/**
+ * Advances the state by one byte of text. `row` is the index of that byte's bits in `partsByByte`. Returns whether the
+ * text can still match.
+ */
 function advance(state: Int32Array, partsByByte: Int32Array, row: number, stars: Int32Array): boolean {
   let left = 0;
   for (let word = 0, carry = 0; word < state.length; word += 1) {

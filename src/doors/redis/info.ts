@@ -8,7 +8,10 @@ export const redisVersion = '7.4.0';
 
 type Section = (call: Call) => Readonly<Record<string, string | number>>;
 
-/** The sections of INFO. They have those fields that clients and redis_exporter read and that have an equivalent in a node. */
+/**
+ * The sections of INFO. They have those fields that clients and redis_exporter read and that have an equivalent in a
+ * node.
+ */
 const sections: Readonly<Record<string, Section>> = {
   Server: () => ({
     redis_version: redisVersion,

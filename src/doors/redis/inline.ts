@@ -1,6 +1,9 @@
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
-/** Splits an inline command into words, with quoting as in redis-cli. Returns undefined if a closing quote is missing or is not followed by white space. */
+/**
+ * Splits an inline command into words, with quoting as in redis-cli. Returns undefined if a closing quote is missing or
+ * is not followed by white space.
+ */
 export function wordsOf(line: string): string[] | undefined {
   const word = /[ \t\r]*(?:$|([^ \t\r"']*)(?:"((?:[^"\\]|\\.)*)"|'((?:\\'|[^'])*)')?(?![^ \t\r]))/sy;
   const words: string[] = [];

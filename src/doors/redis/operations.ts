@@ -13,8 +13,9 @@ import { add, type Swap, type Swapped, swap } from './data/strings.ts';
 import { evalCommands } from './lua/eval.ts';
 import { bytesIn, ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
 
-// This file defines the operations for Redis commands that depend on a key's current value. Nodes forward such commands to the owner of the key's partition.
-// Any node may be that owner, so even a node without a Redis port must have these operations.
+// This file defines the operations for Redis commands that depend on a key's current value. Nodes forward such commands
+// to the owner of the key's partition. Any node may be that owner, so even a node without a Redis port must have these
+// operations.
 
 interface Keyed {
   readonly key: Buffer;
@@ -25,7 +26,10 @@ export interface Watched extends Keyed {
   readonly partition: number;
   /** The offset of the key's value, or undefined if it had no value. */
   readonly offset: number | undefined;
-  /** The next offset that the node had to read in the key's partition at the time of WATCH. Records from this offset on are newer than the WATCH. */
+  /**
+   * The next offset that the node had to read in the key's partition at the time of WATCH. Records from this offset on
+   * are newer than the WATCH.
+   */
   readonly position: number;
 }
 
@@ -38,8 +42,8 @@ export interface Run {
 const runnable = new Map([...dataCommands, ...evalCommands.map((command) => [command.name, command] as const)]);
 
 /**
- * Returns the operation that runs a list of commands as one transaction. Its result is the list of replies, encoded for the client.
- * If a watched key has changed, the operation runs no command and its result is null.
+ * Returns the operation that runs a list of commands as one transaction. Its result is the list of replies, encoded for
+ * the client. If a watched key has changed, the operation runs no command and its result is null.
  */
 export function runOperationOf(limits?: Limits): Operation<Run, readonly Buffer[] | null> {
   return {
@@ -70,13 +74,14 @@ function applyAll(keys: Keyspace, run: Run): Buffer[] {
   const isLate = run.commands.length > 1 ? timeLimit(keys) : undefined;
   return requestsOf(run).map((request, i) => {
     if (i > 0 && isLate!()) throw tooSlow('transaction', keys.msMax);
-    // Copy each reply at once. A reply may be a short slice of a large string, and would keep that whole string in memory.
+    // Copy each reply at once. A reply may be a short slice of a large string, and would keep that whole string in
+    // memory.
     return Buffer.from(encodeReply(apply(request), run.version), 'latin1');
   });
 }
 
-// Nodes of earlier releases know only the three operations below. Commands that existed in those releases still use these operations,
-// so that they keep working while a cluster is upgraded.
+// Nodes of earlier releases know only the three operations below. Commands that existed in those releases still use
+// these operations, so that they keep working while a cluster is upgraded.
 
 interface Addition extends Keyed {
   readonly amount: bigint;
@@ -135,16 +140,16 @@ export function redisOperations(limits?: Limits): readonly Operation[] {
 }
 
 /**
- * Returns a function that applies one command and returns its reply. `count` is the number of commands that will be applied.
- * The function throws a `Refusal` once the total size of the replies exceeds the limit.
+ * Returns a function that applies one command and returns its reply. `count` is the number of commands that will be
+ * applied. The function throws a `Refusal` once the total size of the replies exceeds the limit.
  */
 export function applier(keys: Keyspace, count: number): (request: Request) => Reply {
   let bytes = 0;
   return (request) => {
     const reply = applyRequest(keys, request);
     bytes += bytesIn(reply);
-    // The replies together may have up to `resultBytesMax` bytes. A lone reply with a single value is exempt, because VALUE_BYTES_MAX may allow one value to be
-    // larger than that.
+    // The replies together may have up to `resultBytesMax` bytes. A lone reply with a single value is exempt, because
+    // VALUE_BYTES_MAX may allow one value to be larger than that.
     const isOneValue = count === 1 && !(reply instanceof Map) && !(Array.isArray(reply) && reply.length > 1);
     if (bytes <= resultBytesMax || isOneValue) return reply;
     throw new Refusal(`The reply has more than ${resultBytesMax} bytes: ask for less.`);
@@ -156,14 +161,15 @@ export function refused({ message }: Refusal): BitacoraError {
 }
 
 /**
- * Returns a function that tells whether the transaction has exceeded its time limit. Both the elapsed time and the CPU time must exceed it.
- * On a busy machine, the elapsed time alone would abort ordinary transactions.
+ * Returns a function that tells whether the transaction has exceeded its time limit. Both the elapsed time and the CPU
+ * time must exceed it. On a busy machine, the elapsed time alone would abort ordinary transactions.
  */
 function timeLimit(keys: Keyspace): () => boolean {
   const endMs = performance.now() + keys.msMax;
   const before = process.cpuUsage();
   return () => {
-    // If the transaction contains a script, its first script has set a later deadline in `keys.endMs`. That deadline then applies to the whole transaction.
+    // If the transaction contains a script, its first script has set a later deadline in `keys.endMs`. That deadline
+    // then applies to the whole transaction.
     if (performance.now() <= (keys.endMs ?? endMs)) return false;
     const { user, system } = process.cpuUsage(before);
     return (user + system) / 1_000 > keys.msMax;
@@ -190,9 +196,10 @@ function within<Result>(
 }
 
 /**
- * Returns a function that reads a key of the transaction. With more than two keys, the bytes of a value are copied only when they are used,
- * because all values together may not fit into memory, and DEL needs none. The copies are cached, and dropped when they take too much memory.
- * Copying a value again is safe, because the table does not change while a transaction runs.
+ * Returns a function that reads a key of the transaction. With more than two keys, the bytes of a value are copied only
+ * when they are used, because all values together may not fit into memory, and DEL needs none. The copies are cached,
+ * and dropped when they take too much memory. Copying a value again is safe, because the table does not change while a
+ * transaction runs.
  */
 function readerOf(transaction: Transaction, declared: readonly Buffer[]): (key: Buffer) => Item | undefined {
   if (declared.length <= 2) return (key) => transaction.get(key);
@@ -246,8 +253,8 @@ function allOf({ reads, writes }: OperationKeys): readonly Buffer[] {
 function hasChanged(transaction: Transaction, { key, partition, offset, position }: Watched): boolean {
   const last = transaction.last(key);
   if (offset !== undefined) return !(last?.isLive && last.partition === partition && last.offset === offset);
-  // The key had no value at WATCH. It has changed if it has a value now, or if its tombstone is newer than the WATCH: it was then set and deleted again.
-  // Without a record, that tombstone may have been dropped to save memory.
+  // The key had no value at WATCH. It has changed if it has a value now, or if its tombstone is newer than the WATCH:
+  // it was then set and deleted again. Without a record, that tombstone may have been dropped to save memory.
   if (last === undefined) return (transaction.droppedTo[partition] ?? 0) > position;
   return last.isLive || (last.partition === partition && last.offset >= position);
 }

@@ -20,9 +20,14 @@ const nameEnd = 11;
 const lowerCase = 0x20;
 const digitsMax = String(keyBytesMax).length;
 const waitingBytesMax = 4 * 1024 * 1024;
-const [carriageReturn, zero, nine] = [0x0d, 0x30, 0x39];
+const carriageReturn = 0x0d;
+const zero = 0x30;
+const nine = 0x39;
 
-/** Answers the most frequent command, `GET key`, from memory in a reader thread. All other commands are left to the main thread. */
+/**
+ * Answers the most frequent command, `GET key`, from memory in a reader thread. All other commands are left to the main
+ * thread.
+ */
 export class PlainGets {
   readonly #options: PlainGetsOptions;
   readonly #replies: ReplyWriter;
@@ -38,8 +43,8 @@ export class PlainGets {
   }
 
   /**
-   * Answers the GET commands at the start of the input. Returns the rest of the input, which the main thread must handle, or undefined if nothing is left.
-   * If `mayRespond` is false, it answers nothing and returns the whole input.
+   * Answers the GET commands at the start of the input. Returns the rest of the input, which the main thread must
+   * handle, or undefined if nothing is left. If `mayRespond` is false, it answers nothing and returns the whole input.
    */
   respond(received: Buffer, mayRespond: boolean): Buffer | undefined {
     const { socket, recall, count } = this.#options;
@@ -48,7 +53,8 @@ export class PlainGets {
     if (!mayRespond) return bytes;
     let at = 0;
     let isPlain = true;
-    // Stop if too many replies are unsent. The remaining commands then go to the main thread, which applies backpressure to the client.
+    // Stop if too many replies are unsent. The remaining commands then go to the main thread, which applies
+    // backpressure to the client.
     while (isPlain && at < bytes.length && socket.writableLength <= waitingBytesMax) {
       const end = this.#read(bytes, at);
       if (end === undefined) {
@@ -67,7 +73,10 @@ export class PlainGets {
     return at === bytes.length ? undefined : bytes.subarray(at);
   }
 
-  /** Parses the GET at `start`, stores its key's bounds, and returns the index after it. Returns -1 for any other input, and undefined if it is incomplete. */
+  /**
+   * Parses the GET at `start`, stores its key's bounds, and returns the index after it. Returns -1 for any other input,
+   * and undefined if it is incomplete.
+   */
   #read(bytes: Buffer, start: number): number | undefined {
     let at = start;
     for (let i = 0; i < beginning.length; i += 1, at += 1) {

@@ -9,7 +9,8 @@ import { Shared, type SharedOptions } from './shared.ts';
 /** Limits the arguments of one request. It allows an MSET of 5,000 keys, as many as a batch may have over HTTP. */
 const argumentsMax = 10_001;
 /**
- * The size limit of a request. If VALUE_BYTES_MAX allows values of about this size or more, the limit is raised to fit one such value with its key and command.
+ * The size limit of a request. If VALUE_BYTES_MAX allows values of about this size or more, the limit is raised to fit
+ * one such value with its key and command.
  */
 const requestBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;

@@ -51,7 +51,10 @@ export class ReplyWriter {
     this.length = this.write(value);
   }
 
-  /** Writes a reply with this value into the buffer, and returns its end. The reply is sent only if the caller sets `length` to that end. */
+  /**
+   * Writes a reply with this value into the buffer, and returns its end. The reply is sent only if the caller sets
+   * `length` to that end.
+   */
   write(value: ValueView): number {
     const { valueBytes } = value;
     this.#reserve(valueBytes + aroundBytes);
@@ -102,8 +105,9 @@ export class ReplyWriter {
     this.#socket.write(replies);
     this.#buffer = nothing;
     // If the operating system has taken all the bytes, the buffer can be reused.
-    if (this.#socket.writableLength === 0 && buffer.bytes.length === bufferBytes && free.length < freeMax)
+    if (this.#socket.writableLength === 0 && buffer.bytes.length === bufferBytes && free.length < freeMax) {
       free.push(buffer);
+    }
   }
 
   #reserve(bytes: number): void {

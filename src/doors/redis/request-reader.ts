@@ -18,9 +18,15 @@ export interface RequestLimits {
 }
 
 const nothing: Buffer = Buffer.alloc(0);
-/** The most digits of a count or a length in a request. A longer number cannot be valid, so it is refused without waiting for its end. */
+/**
+ * The most digits of a count or a length in a request. A longer number cannot be valid, so it is refused without
+ * waiting for its end.
+ */
 const digitsMax = 10;
-/** Hard limits, as in Redis. A request that exceeds one closes the connection. A request that exceeds only `RequestLimits` just gets an error reply. */
+/**
+ * Hard limits, as in Redis. A request that exceeds one closes the connection. A request that exceeds only
+ * `RequestLimits` just gets an error reply.
+ */
 const announcedMax = { arguments: 1024 * 1024, bytes: 512 * 1024 * 1024, lineBytes: 64 * 1024 } as const;
 const http = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (\/|\*|https?:)| HTTP\/\d\.\d\s*$|^[Hh]ost:/;
 /** A command's name is cut to this length, which is enough to show an unknown command in an error. */
@@ -32,17 +38,23 @@ const dollar = 0x24;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const zero = 0x30;
-/** Creates a Buffer over existing memory. `subarray` does so too, but first looks up the underlying ArrayBuffer, which doubles the time. */
+/**
+ * Creates a Buffer over existing memory. `subarray` does so too, but first looks up the underlying ArrayBuffer, which
+ * doubles the time.
+ */
 const View = Reflect.get(Buffer, Symbol.species) as new (memory: ArrayBufferLike, at: number, length: number) => Buffer;
 
 /**
- * Parses requests, which consist of `*COUNT\r\n` and COUNT times `$LENGTH\r\nBYTES\r\n`. Call `feed` with arriving bytes, and `next` for each request.
- * Memory is allocated only for bytes that have arrived, never for an announced length.
- * A request may also be a plain line of text. A line that looks like HTTP ends the connection, so that no HTTP header or body can run as a command.
+ * Parses requests, which consist of `*COUNT\r\n` and COUNT times `$LENGTH\r\nBYTES\r\n`. Call `feed` with arriving
+ * bytes, and `next` for each request. Memory is allocated only for bytes that have arrived, never for an announced
+ * length. A request may also be a plain line of text. A line that looks like HTTP ends the connection, so that no HTTP
+ * header or body can run as a command.
  */
 export class RequestReader {
   readonly #limits: RequestLimits;
-  /** The input being parsed: the latest chunk or, if a request arrives in parts, a buffer that begins with that request. */
+  /**
+   * The input being parsed: the latest chunk or, if a request arrives in parts, a buffer that begins with that request.
+   */
   #input = nothing;
   #memory = nothing.buffer;
   #memoryOffset = 0;
@@ -107,19 +119,25 @@ export class RequestReader {
   }
 
   /**
-   * The name of the command that `next` has returned, cut to `nameBytesMax`.
-   * Consecutive requests with the same name get the same Buffer object, so the caller can skip looking up the command again.
+   * The name of the command that `next` has returned, cut to `nameBytesMax`. Consecutive requests with the same name
+   * get the same Buffer object, so the caller can skip looking up the command again.
    */
   get name(): Buffer {
     return this.#name;
   }
 
-  /** Describes the limit that the request from `next` exceeds, or is undefined if it exceeds none. The arguments of such a request are dropped. */
+  /**
+   * Describes the limit that the request from `next` exceeds, or is undefined if it exceeds none. The arguments of such
+   * a request are dropped.
+   */
   get excess(): string | undefined {
     return this.#excess;
   }
 
-  /** Returns the next request's arguments after its name, or undefined if it needs more bytes. After a `ProtocolError`, the reader cannot be used. */
+  /**
+   * Returns the next request's arguments after its name, or undefined if it needs more bytes. After a `ProtocolError`,
+   * the reader cannot be used.
+   */
   next(): readonly Buffer[] | undefined {
     const { argumentsMax, argumentBytesMax, requestBytesMax } = this.#limits;
     while (this.#missing === 0) {
@@ -181,8 +199,9 @@ export class RequestReader {
   /** Returns the words of an inline command, or undefined if its line is not complete yet. */
   #line(): Buffer[] | undefined {
     const first = this.#input[this.#at]!;
-    if (first > 0x7e || (first < 0x20 && !'\r\n\t'.includes(String.fromCharCode(first))))
+    if (first > 0x7e || (first < 0x20 && !'\r\n\t'.includes(String.fromCharCode(first)))) {
       throw this.#unexpectedByte(asterisk);
+    }
     const left = this.#input.subarray(this.#at, Math.min(this.#end, this.#at + announcedMax.lineBytes));
     const length = left.indexOf(lineFeed);
     if (length < 0 && left.length < announcedMax.lineBytes) return undefined;

@@ -18,8 +18,8 @@ export class Status extends Encoded {
 }
 
 /**
- * An error reply. The first word of its text is the error code, such as ERR. The class does not extend `Error`, because creating an `Error` captures a stack
- * trace, which takes longer than running a whole command.
+ * An error reply. The first word of its text is the error code, such as ERR. The class does not extend `Error`, because
+ * creating an `Error` captures a stack trace, which takes longer than running a whole command.
  */
 export class ErrorReply {
   readonly text: string;
@@ -38,7 +38,10 @@ export class Push {
   }
 }
 
-/** A list of pairs, stored flat as name, value, name, value. RESP2 sends the flat list, and RESP3 sends each pair as an array of its own. */
+/**
+ * A list of pairs, stored flat as name, value, name, value. RESP2 sends the flat list, and RESP3 sends each pair as an
+ * array of its own.
+ */
 export class Pairs extends Array<Reply> {}
 
 /** The reply to a command. Its strings have one character for each byte. */

@@ -53,7 +53,8 @@ export async function runTogether(
   if (Math.max(reads.length, writes.length) > togetherMax) {
     throw new Refusal(`A transaction or script may use up to ${togetherMax} keys.`);
   }
-  // Limit the total size of the scripts. An EVALSHA request is short, but its whole source is sent to the owner for each call.
+  // Limit the total size of the scripts. An EVALSHA request is short, but its whole source is sent to the owner for
+  // each call.
   if (requests.reduce((sum, each) => sum + (isScript(each) ? each.args[0]!.length : 0), 0) > valuesBytesMax) {
     throw new Refusal(`The scripts of a transaction may have up to ${valuesBytesMax} bytes, counted for each call.`);
   }
@@ -65,7 +66,10 @@ export async function runTogether(
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
 }
 
-/** Returns the keys whose current values the commands do not need, because every command that names them just overwrites them, as a plain SET does. */
+/**
+ * Returns the keys whose current values the commands do not need, because every command that names them just overwrites
+ * them, as a plain SET does.
+ */
 function replacedBy(requests: readonly Request[]): Buffer[] {
   const replaces = ({ command: { name }, args }: Request): boolean =>
     /^(mset|p?setex)$/.test(name) ||
@@ -82,7 +86,10 @@ export function isWrite(request: Request): boolean {
   return request.command.needs === 'write' && keysOf(request).length > 0;
 }
 
-/** Returns the consistency of a read. After WATCH it is linearizable, so that no node returns a value older than the one that WATCH found. */
+/**
+ * Returns the consistency of a read. After WATCH it is linearizable, so that no node returns a value older than the one
+ * that WATCH found.
+ */
 export function levelOf({ session }: Call): Consistency {
   return session.pending.isWatching ? linearizable : local;
 }
@@ -94,7 +101,8 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
       readsRows(call, each.command) ? keysOf(each).map((key) => key.toString('latin1')) : [],
     ),
   );
-  // EXISTS and TOUCH need no values. If there is no other command, pass a size limit of 0 to `readMany` below, which then returns empty values.
+  // EXISTS and TOUCH need no values. If there is no other command, pass a size limit of 0 to `readMany` below, which
+  // then returns empty values.
   const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');
   const readings = await call.table.reads.readMany(keys, levelOf(call), needsValues ? resultBytesMax : 0);
   const items = new Map<Buffer, Item | undefined>();
@@ -118,7 +126,10 @@ function keyspaceOf({ shared }: Call, keys: readonly Buffer[], read: (key: Buffe
   return new Keyspace(keys, read, shared.clock.nowMs(), { msMax: shared.transactionMsMax });
 }
 
-/** Applies read commands, and lets other requests run between them. That is safe because the values were copied at one moment. */
+/**
+ * Applies read commands, and lets other requests run between them. That is safe because the values were copied at one
+ * moment.
+ */
 async function applyInSteps(keys: Keyspace, requests: readonly Request[], { session }: Call): Promise<Reply[]> {
   const apply = applier(keys, requests.length);
   let scriptsLeftMs = keys.msMax;
@@ -171,9 +182,9 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
   try {
     ({ found } = (await table.reads.get(text, levelOf(call))).reading);
   } catch (error) {
-    // The table has converted the client's text to the key's stored bytes, and checked the client's rights to those bytes. Treat the key as missing if the text
-    // is not valid in the table's key format, or if the client may not read the converted key. A client that may not read the key as it was sent has already
-    // got an error earlier.
+    // The table has converted the client's text to the key's stored bytes, and checked the client's rights to those
+    // bytes. Treat the key as missing if the text is not valid in the table's key format, or if the client may not read
+    // the converted key. A client that may not read the key as it was sent has already got an error earlier.
     const isNoRow =
       error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
     if (!isNoRow) throw error;

@@ -32,7 +32,8 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
       'ERR invalid cursor: a scan continues only at the node where it began, and not after a long pause. Start again with 0',
     );
   }
-  // With the option TYPE, fetch the values too. The filter needs each key's content type, and with SHARD, other nodes send that only with the value.
+  // With the option TYPE, fetch the values too. The filter needs each key's content type, and with SHARD, other nodes
+  // send that only with the value.
   const range = { prefix: glob?.prefix, after, limit: Math.min(limit, scanLimitMax), keysOnly: type === undefined };
   const { scans } = table;
   const page = (await (await scans.bytes(range, local)).first())();
@@ -90,7 +91,8 @@ async function flush({ table, args, shared }: Call): Promise<Reply> {
         page.map((key) => Buffer.from(key)),
       );
     }
-    // Remove expired values too, and wait until this node has read their tombstones. Until then, DBSIZE would still count them.
+    // Remove expired values too, and wait until this node has read their tombstones. Until then, DBSIZE would still
+    // count them.
     if (await table.writes.removeExpired()) await table.scans.bytes({ keysOnly: true, limit: 1 }, linearizable);
   } catch (error) {
     if (count === 0 || !(error instanceof BitacoraError)) throw error;

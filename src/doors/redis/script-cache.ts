@@ -8,12 +8,17 @@ const bytesMax = 16 * 1024 * 1024;
 const entryBytes = 256;
 const noScript = new ErrorReply('NOSCRIPT No matching script. Please use EVAL.');
 
-/** Caches the scripts that clients have sent to this node. The owner of a key needs no cache, because it gets the source with each call. */
+/**
+ * Caches the scripts that clients have sent to this node. The owner of a key needs no cache, because it gets the source
+ * with each call.
+ */
 export class Scripts {
   /** The source of each script by its hash, from the least to the most recently used. */
   readonly #sources = new Map<string, Buffer>();
   #bytes = 0;
-  /** The hash of the last added script. Some clients send the source with each call, and it need not be hashed again. */
+  /**
+   * The hash of the last added script. Some clients send the source with each call, and it need not be hashed again.
+   */
   #lastHash = '';
 
   add(source: Buffer): string {
@@ -42,7 +47,10 @@ export class Scripts {
     this.#bytes = 0;
   }
 
-  /** Turns EVALSHA into EVAL with the script's source, and caches the script of an EVAL. Other requests are returned unchanged. */
+  /**
+   * Turns EVALSHA into EVAL with the script's source, and caches the script of an EVAL. Other requests are returned
+   * unchanged.
+   */
   resolve(request: Request): Request | ErrorReply {
     const { command, args } = request;
     if (command.keys !== 'counted') return request;

@@ -19,7 +19,8 @@ function script({
   table,
 }: Call): Reply | Promise<Reply> {
   const name = nameOf(subcommand!);
-  // FLUSH needs no more rights than LOAD. All clients share the cache, and a client that may load scripts could evict all others anyway.
+  // FLUSH needs no more rights than LOAD. All clients share the cache, and a client that may load scripts could evict
+  // all others anyway.
   if (name === 'flush' || name === 'load') table.rights.checkAny('read', 'write');
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');

@@ -40,8 +40,9 @@ export interface Call {
 /** A command that may use the connection and the table. */
 export interface SessionCommand extends Command {
   /**
-   * Runs the command outside a transaction or script. Without `run`, the command's entry in `shortcuts` is used, or else `runAlone`, which calls `apply`.
-   * A returned `ValueView` points into the store, so it must be used before any other code runs.
+   * Runs the command outside a transaction or script. Without `run`, the command's entry in `shortcuts` is used, or
+   * else `runAlone`, which calls `apply`. A returned `ValueView` points into the store, so it must be used before any
+   * other code runs.
    */
   readonly run?: (call: Call) => Reply | ValueView | Promise<Reply>;
 }

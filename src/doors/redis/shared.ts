@@ -10,7 +10,10 @@ import { type TrackedTable, Tracker } from './tracking.ts';
 export interface SharedOptions {
   /** Whether a transaction may have keys in several partitions. It is then atomic within each partition. */
   readonly splitsTransactions: boolean;
-  /** Whether FLUSHDB may delete all keys of any topic (REDIS_ALLOW_FLUSH). Otherwise it works only on `bitacora`, the topic that a node serves by default. */
+  /**
+   * Whether FLUSHDB may delete all keys of any topic (REDIS_ALLOW_FLUSH). Otherwise it works only on `bitacora`, the
+   * topic that a node serves by default.
+   */
   readonly allowsFlush: boolean;
   /** Whether an MSET that cannot be atomic is refused (REDIS_ATOMIC_MSET). Otherwise it sets each key by itself. */
   readonly isMsetAtomic: boolean;
@@ -55,13 +58,20 @@ export class Shared {
 class Cursors {
   readonly #places = new Map<string, { readonly after: Buffer; readonly before: string }>();
   /**
-   * Limits the number of stored cursors. A scan keeps at most two. Above the limit, the oldest cursor is dropped, which is likely that of an abandoned scan.
+   * Limits the number of stored cursors. A scan keeps at most two. Above the limit, the oldest cursor is dropped, which
+   * is likely that of an abandoned scan.
    */
   readonly #countMax = 1_000;
-  /** The last cursor given out. It starts at random, so that a cursor from another node, or from before a restart, is not mistaken for a valid one. */
+  /**
+   * The last cursor given out. It starts at random, so that a cursor from another node, or from before a restart, is
+   * not mistaken for a valid one.
+   */
   #last = randomInt(2 ** 47);
 
-  /** Returns a new cursor that continues after the key. `before` is the cursor with which the client asked for this page. */
+  /**
+   * Returns a new cursor that continues after the key. `before` is the cursor with which the client asked for this
+   * page.
+   */
   keep(after: Buffer, before: string): string {
     this.#last += 1;
     const cursor = String(this.#last);
@@ -72,7 +82,10 @@ class Cursors {
     return cursor;
   }
 
-  /** Returns the key after which a SCAN with this cursor resumes, or undefined if the cursor is unknown. Also frees the cursor of the previous page. */
+  /**
+   * Returns the key after which a SCAN with this cursor resumes, or undefined if the cursor is unknown. Also frees the
+   * cursor of the previous page.
+   */
   continue(cursor: string): Buffer | undefined {
     const place = this.#places.get(cursor);
     if (place !== undefined) this.#places.delete(place.before);

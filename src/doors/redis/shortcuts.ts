@@ -22,7 +22,10 @@ const delCommand = dataCommands.get('del')!;
 const additionErrors = { not_integer: notAnInteger, overflow, wrong_type: wrongType } as const;
 /** Kafka's default size limit for a batch, minus room for the framing of its records. */
 const batchBytesMax = 900_000;
-/** The errors after which a failed batch is retried key by key. The batch has written nothing in these cases, and single writes may still succeed. */
+/**
+ * The errors after which a failed batch is retried key by key. The batch has written nothing in these cases, and single
+ * writes may still succeed.
+ */
 const notTogether: ReadonlySet<ErrorCode> = new Set([
   'partitions_differ',
   'partition_unavailable',
@@ -35,8 +38,9 @@ const notTogether: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * Faster implementations of some commands, used outside transactions in place of the general one, `runAlone`. For a write, `runAlone` needs an owner, all keys
- * in one partition, and an operation that nodes of earlier releases do not know. The shortcuts avoid these needs where they can.
+ * Faster implementations of some commands, used outside transactions in place of the general one, `runAlone`. For a
+ * write, `runAlone` needs an owner, all keys in one partition, and an operation that nodes of earlier releases do not
+ * know. The shortcuts avoid these needs where they can.
  */
 export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['get', get],
@@ -56,12 +60,15 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
 ]);
 
 /**
- * Turns a command's arguments into an unconditional write, which can share a batch with the writes pipelined around it. Returns undefined if the command is
- * invalid or depends on the key's current value. Such a command is run separately.
+ * Turns a command's arguments into an unconditional write, which can share a batch with the writes pipelined around it.
+ * Returns undefined if the command is invalid or depends on the key's current value. Such a command is run separately.
  */
 export type PlainWriteOf = (args: readonly Buffer[], clock: Clock) => PlainWrite | undefined;
 
-/** The commands that may be a plain write: an unconditional write of one key, with the reply OK. A connection batches consecutive plain writes. */
+/**
+ * The commands that may be a plain write: an unconditional write of one key, with the reply OK. A connection batches
+ * consecutive plain writes.
+ */
 export const plainWrites: ReadonlyMap<string, PlainWriteOf> = new Map(
   swaps.map(([name, , parse]): [string, PlainWriteOf] => [
     name,

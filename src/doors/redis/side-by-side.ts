@@ -6,15 +6,18 @@ const changesBytesMax = 4 * 1024 * 1024;
 
 export interface Change {
   /**
-   * The hash of the key that this write command changes. It is undefined if the item is only a finished reply, which waits in the queue for the replies to
-   * earlier commands.
+   * The hash of the key that this write command changes. It is undefined if the item is only a finished reply, which
+   * waits in the queue for the replies to earlier commands.
    */
   readonly key: number | undefined;
   readonly bytes: number;
   reply: Reply | ValueView | undefined;
 }
 
-/** Lets one connection run writes to different keys concurrently. It queues their replies, so that the client gets them in the order of its commands. */
+/**
+ * Lets one connection run writes to different keys concurrently. It queues their replies, so that the client gets them
+ * in the order of its commands.
+ */
 export class SideBySide {
   /** The total size of the arguments of the write commands that are running. */
   bytes = 0;
@@ -23,7 +26,10 @@ export class SideBySide {
   readonly #onEnded: () => void;
   #isWoken = false;
 
-  /** `onEnded` is called when writes have finished, once for all that finish in the same tick. It must collect their replies with `takeReplies`. */
+  /**
+   * `onEnded` is called when writes have finished, once for all that finish in the same tick. It must collect their
+   * replies with `takeReplies`.
+   */
   constructor(onEnded: () => void) {
     this.#onEnded = onEnded;
   }
@@ -32,7 +38,10 @@ export class SideBySide {
     return this.#changes.length;
   }
 
-  /** Returns whether a write to this key may start now. The queue must have no other write to the key, and must be within its limits. */
+  /**
+   * Returns whether a write to this key may start now. The queue must have no other write to the key, and must be
+   * within its limits.
+   */
   fits(key: number): boolean {
     return this.#changes.length < changesMax && this.bytes <= changesBytesMax && !this.#keys.has(key);
   }
@@ -59,7 +68,10 @@ export class SideBySide {
     process.nextTick(this.#onEnded);
   }
 
-  /** Removes the finished replies from the front of the queue, and calls `put` with each in order. Stops at the first write that is still running. */
+  /**
+   * Removes the finished replies from the front of the queue, and calls `put` with each in order. Stops at the first
+   * write that is still running.
+   */
   takeReplies(put: (reply: Reply | ValueView) => void): void {
     const changes = this.#changes;
     this.#isWoken = false;
@@ -73,8 +85,9 @@ export class SideBySide {
 }
 
 /**
- * Hashes a key to a small integer, which is cheaper to keep than a string. A connection compares the hashes to detect pipelined writes to the same key, which
- * must run in order. A collision is harmless: it only makes writes to two different keys run one after the other.
+ * Hashes a key to a small integer, which is cheaper to keep than a string. A connection compares the hashes to detect
+ * pipelined writes to the same key, which must run in order. A collision is harmless: it only makes writes to two
+ * different keys run one after the other.
  */
 export function keyHashOf(key: Buffer): number {
   let hash = 0;

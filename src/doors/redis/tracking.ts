@@ -10,11 +10,17 @@ const keyOverheadBytes = 300;
 const messageBytes = 16 * 1024;
 
 export interface TrackingOptions {
-  /** The prefixes of BCAST mode, or undefined without that mode. With BCAST, the client gets invalidations for all keys with a prefix, read or not. */
+  /**
+   * The prefixes of BCAST mode, or undefined without that mode. With BCAST, the client gets invalidations for all keys
+   * with a prefix, read or not.
+   */
   readonly prefixes: readonly Buffer[] | undefined;
   /** Whether the client wants no messages about its own writes. */
   readonly noLoop: boolean;
-  /** Says which reads are tracked: all, only those after `CLIENT CACHING YES`, or all but those after `CLIENT CACHING NO`. */
+  /**
+   * Says which reads are tracked: all, only those after `CLIENT CACHING YES`, or all but those after
+   * `CLIENT CACHING NO`.
+   */
   readonly reads: 'all' | 'optin' | 'optout';
 }
 
@@ -33,7 +39,9 @@ export interface TrackedTable extends Pick<Table, 'listen'> {
 /** The clients that have read one key. */
 interface Readers {
   readonly clients: Set<Tracking>;
-  /** The name of the key's row. It is null if the key's schema was missing, and undefined if the key has one spelling. */
+  /**
+   * The name of the key's row. It is null if the key's schema was missing, and undefined if the key has one spelling.
+   */
   readonly rowName: string | undefined | null;
 }
 
@@ -115,7 +123,10 @@ export class Tracker implements KeyListener {
     this.#bytes -= costOf(rowName ?? '');
   }
 
-  /** Adds `bytes`, which may be negative, to the memory in use. Above the limit, the client that takes most is told to drop its whole cache. */
+  /**
+   * Adds `bytes`, which may be negative, to the memory in use. Above the limit, the client that takes most is told to
+   * drop its whole cache.
+   */
   hold(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes <= this.#bytesMax) return;
@@ -136,8 +147,8 @@ export class Tracker implements KeyListener {
 }
 
 /**
- * Collects the invalidations for one client's cache. The connection calls `next` for the messages when it can send them.
- * Until then, each changed key is stored once, however often it changes.
+ * Collects the invalidations for one client's cache. The connection calls `next` for the messages when it can send
+ * them. Until then, each changed key is stored once, however often it changes.
  */
 export class Tracking implements KeyListener {
   readonly client: CachingClient;
@@ -182,7 +193,10 @@ export class Tracking implements KeyListener {
     this.#isNextCached = isCached;
   }
 
-  /** Starts tracking the keys that a command is about to read. Call this before every command runs, so that no change after the read is missed. */
+  /**
+   * Starts tracking the keys that a command is about to read. Call this before every command runs, so that no change
+   * after the read is missed.
+   */
   begins(readKeys: readonly Buffer[]): void {
     const isCached = this.#isNextCached ?? this.options.reads !== 'optin';
     this.#isNextCached = undefined;
@@ -194,8 +208,8 @@ export class Tracking implements KeyListener {
   }
 
   /**
-   * Stops tracking these keys. Keys are tracked before a command runs, so call this if the command was then refused for lack of rights. The client would
-   * otherwise learn when those keys change.
+   * Stops tracking these keys. Keys are tracked before a command runs, so call this if the command was then refused for
+   * lack of rights. The client would otherwise learn when those keys change.
    */
   forget(keys: readonly Buffer[]): void {
     for (const key of keys) this.#drop(key.toString('latin1'));

@@ -33,9 +33,10 @@ function discard({ session: { pending } }: Call): Reply {
 async function watch({ args, table, session }: Call): Promise<Reply> {
   const { pending } = session;
   if (pending.queue !== undefined) return new ErrorReply('ERR WATCH inside MULTI is not allowed');
-  // If this WATCH fails, the following EXEC must abort, because many clients send WATCH, MULTI and EXEC without awaiting the replies. EXEC aborts if
-  // `pending.topic` is undefined, so that field is cleared below and restored only on success. `wasSound` remembers whether all earlier WATCH commands are
-  // still valid. If not, the field stays cleared.
+  // If this WATCH fails, the following EXEC must abort, because many clients send WATCH, MULTI and EXEC without
+  // awaiting the replies. EXEC aborts if `pending.topic` is undefined, so that field is cleared below and restored only
+  // on success. `wasSound` remembers whether all earlier WATCH commands are still valid. If not, the field stays
+  // cleared.
   const wasSound = !pending.isWatching || pending.topic === table.topic;
   pending.isWatching = true;
   pending.topic = undefined;
@@ -46,10 +47,11 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
     return new ErrorReply(`ERR A client may watch up to ${togetherMax} keys, of ${resultBytesMax / 2} bytes together`);
   }
   let readings = await table.reads.readMany(keys, linearizable, 0);
-  // Throw access errors before calling `removeExpired`. That call checks no rights, and waits for a write only if a key has expired. Its duration would
-  // therefore tell the client about keys that it may not read.
+  // Throw access errors before calling `removeExpired`. That call checks no rights, and waits for a write only if a key
+  // has expired. Its duration would therefore tell the client about keys that it may not read.
   for (const reading of readings) if (reading instanceof BitacoraError) throw reading;
-  // Remove expired values now. Otherwise the node would soon write their tombstones, and EXEC would take those for changes.
+  // Remove expired values now. Otherwise the node would soon write their tombstones, and EXEC would take those for
+  // changes.
   if (await table.writes.removeExpired(keys)) readings = await table.reads.readMany(keys, linearizable, 0);
   for (const [i, reading] of readings.entries()) {
     if (reading instanceof BitacoraError) throw reading;
@@ -91,7 +93,10 @@ async function exec(call: Call): Promise<Reply> {
   return all;
 }
 
-/** Runs the commands of each partition as one transaction. A command with keys in several partitions runs by itself, at its place in the order. */
+/**
+ * Runs the commands of each partition as one transaction. A command with keys in several partitions runs by itself, at
+ * its place in the order.
+ */
 async function runByPartition(call: Call, requests: readonly Request[]): Promise<readonly Reply[] | undefined> {
   const { table, session } = call;
   const homes = requests.map((request) => new Set(keysOf(request).map((key) => table.writes.homeOf(key))));

@@ -7,7 +7,8 @@ import { type Greeting, loginAt, receivedAt, resetAt, sentAt, type TunnelNews } 
 export interface ClientOptions extends Pick<Greeting, 'protocol' | 'thread' | 'client'> {
   readonly socket: Socket;
   /**
-   * The path of the socket on which the main thread accepts tunnels. A tunnel is a local connection by which a reader thread forwards one client's requests.
+   * The path of the socket on which the main thread accepts tunnels. A tunnel is a local connection by which a reader
+   * thread forwards one client's requests.
    */
   readonly path: string;
   readonly idleTimeoutMs: number;
@@ -30,7 +31,10 @@ export class Client {
   #login = 0;
   #credentials: Credentials | undefined;
   #isDraining = false;
-  /** Whether the main thread has closed the tunnel, which is the local connection that forwards this client's requests to it. */
+  /**
+   * Whether the main thread has closed the tunnel, which is the local connection that forwards this client's requests
+   * to it.
+   */
   #isOver = false;
 
   constructor(options: ClientOptions) {
@@ -42,16 +46,17 @@ export class Client {
     socket.on('end', () => (this.#tunnel ?? socket).end());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#tunnel?.destroy());
-    // Close the connection if it is idle, or if the client has stopped reading. Node.js counts progress in sending as activity, so unsent bytes at the timeout
-    // mean that the client reads nothing. A connection that only waits for the main thread's response stays open.
+    // Close the connection if it is idle, or if the client has stopped reading. Node.js counts progress in sending as
+    // activity, so unsent bytes at the timeout mean that the client reads nothing. A connection that only waits for the
+    // main thread's response stays open.
     socket.setTimeout(idleTimeoutMs, () => {
       if (this.#isSettled || socket.writableLength > 0) this.cut();
     });
   }
 
   /**
-   * The credentials with which a Redis client has logged in. The main thread handles logins, and then sends the credentials to this thread.
-   * While the credentials of the latest login are still on their way, this is undefined.
+   * The credentials with which a Redis client has logged in. The main thread handles logins, and then sends the
+   * credentials to this thread. While the credentials of the latest login are still on their way, this is undefined.
    */
   get credentials(): Credentials | undefined {
     const isLatest = this.#state === undefined || Atomics.load(this.#state, loginAt) === this.#login;
@@ -63,7 +68,8 @@ export class Client {
       this.#state = news.state;
       if (this.#isOver) this.#close();
     } else {
-      [this.#login, this.#credentials] = [news.login, news.credentials];
+      this.#login = news.login;
+      this.#credentials = news.credentials;
     }
   }
 
@@ -79,15 +85,18 @@ export class Client {
   }
 
   /**
-   * Prepares the connection for shutdown. If the connection has ever forwarded a request to the main thread, it forwards all further ones, and the main thread
-   * closes it as soon as it can. Otherwise it closes now.
+   * Prepares the connection for shutdown. If the connection has ever forwarded a request to the main thread, it
+   * forwards all further ones, and the main thread closes it as soon as it can. Otherwise it closes now.
    */
   drain(): void {
     this.#isDraining = true;
     if (this.#tunnel === undefined) this.#options.socket.destroySoon();
   }
 
-  /** Whether every request that this reader thread has forwarded to the main thread has been answered, and all responses have been written to the client. */
+  /**
+   * Whether every request that this reader thread has forwarded to the main thread has been answered, and all responses
+   * have been written to the client.
+   */
   get #isSettled(): boolean {
     if (this.#options.socket.writableLength > 0) return false;
     if (this.#tunnel === undefined) return true;
@@ -137,7 +146,8 @@ export class Client {
       this.cut();
       return;
     }
-    // Delay the close. If the client is still sending, closing now would reset the connection, and the client could lose the last response.
+    // Delay the close. If the client is still sending, closing now would reset the connection, and the client could
+    // lose the last response.
     socket.end(() => setTimeout(() => socket.destroy(), lingerMs));
     // Set a fixed deadline too. A client that keeps sending but never reads would never trigger the idle timeout.
     const limit = setTimeout(() => this.cut(), idleTimeoutMs);

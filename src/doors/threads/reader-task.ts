@@ -17,11 +17,17 @@ export interface ReaderTask {
   readonly accessFile: string | undefined;
   readonly guard: WebGuardOptions;
   readonly tables: ThreadTables;
-  /** Counters shared with the main thread. The array has the `Durations` of HTTP responses, then the number of Redis GETs and of Redis connections. */
+  /**
+   * Counters shared with the main thread. The array has the `Durations` of HTTP responses, then the number of Redis
+   * GETs and of Redis connections.
+   */
   readonly counts: Float64Array;
 }
 
-/** The tables of a reader thread. The first one serves requests that name no table. `store` is omitted if it was sent to the thread before. */
+/**
+ * The tables of a reader thread. The first one serves requests that name no table. `store` is omitted if it was sent to
+ * the thread before.
+ */
 export type ThreadTables = readonly {
   readonly name: string;
   readonly topic: string;
@@ -35,7 +41,10 @@ export type ToReaderThread = TunnelNews | 'drain' | 'stop' | { readonly tables: 
 /** A thread's report after its start: undefined if it listens, and otherwise an error message for the user. */
 export type FromReaderThread = string | undefined;
 
-/** The indexes of the counters for Redis GETs and Redis connections in a thread's `counts` array. They follow the HTTP response times. */
+/**
+ * The indexes of the counters for Redis GETs and Redis connections in a thread's `counts` array. They follow the HTTP
+ * response times.
+ */
 export const getsAt = durationsLength;
 export const redisClientsAt = durationsLength + 1;
 export const threadCountsLength = durationsLength + 2;

@@ -63,7 +63,8 @@ function takeTables(list: ThreadTables): void {
   }
 }
 
-// `splice` empties the list in `task`. That object lives as long as the thread, and would otherwise keep the stores of closed tables in memory.
+// `splice` empties the list in `task`. That object lives as long as the thread, and would otherwise keep the stores of
+// closed tables in memory.
 takeTables((task.tables as ThreadTables[number][]).splice(0));
 
 function mayRead(credentials: Credentials | undefined, name: string, key: Buffer): boolean {
@@ -115,7 +116,8 @@ function serve(
     tls === undefined
       ? createServer(options, accept)
       : tls.serve((more) => createTlsServer({ ...options, ...more }, accept));
-  // Give this thread its share of the file descriptors. A client can take three: its own socket, and both ends of its tunnel to the main thread.
+  // Give this thread its share of the file descriptors. A client can take three: its own socket, and both ends of its
+  // tunnel to the main thread.
   limitConnections(server, 1 / (3 * threads));
   return server;
 }

@@ -44,7 +44,10 @@ const cutWithinMs = 1_000;
 /** A small young generation is enough, because the objects of a response become garbage at once. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12 };
 
-/** Runs the threads that serve the HTTP port and the Redis port. They answer reads from memory, and pass all other requests to the main thread. */
+/**
+ * Runs the threads that serve the HTTP port and the Redis port. They answer reads from memory, and pass all other
+ * requests to the main thread.
+ */
 export class ReaderThreads implements Service {
   readonly name = 'reader threads';
   readonly #options: ReaderThreadsOptions;
@@ -92,7 +95,8 @@ export class ReaderThreads implements Service {
     const { threads, host, httpPort, redisPort, logger } = this.#options;
     // Only this user may enter the folder, because whoever connects to the socket in it can claim to be any client.
     this.#folder = await mkdtemp(join(tmpdir(), 'bitacora-threads-'));
-    // The backlog is large because all clients may come at once, and a Unix socket with a full backlog refuses connections, unlike a TCP port.
+    // The backlog is large because all clients may come at once, and a Unix socket with a full backlog refuses
+    // connections, unlike a TCP port.
     this.#tunnels.listen({ path: this.#path, backlog: backlogMax });
     await once(this.#tunnels, 'listening');
     this.#tunnels.on('error', (error) => logger.error({ err: error }, 'reader threads cannot reach the main thread'));
@@ -112,8 +116,8 @@ export class ReaderThreads implements Service {
   async stop(): Promise<void> {
     this.#stopping.abort();
     const workers = [...this.#workers.values()];
-    // Let the threads exit by themselves before terminating them. A thread exits only when its connections have closed, so this gives clients time to read
-    // their last responses.
+    // Let the threads exit by themselves before terminating them. A thread exits only when its connections have closed,
+    // so this gives clients time to read their last responses.
     const ended = Promise.all(workers.map((worker) => worker.threadId < 0 || once(worker, 'exit')));
     await Promise.race([ended, pause(this.#options.clock, stopWithinMs)]);
     // A thread cuts its remaining connections itself. `terminate` would end them in order, even inside a response.
@@ -129,8 +133,8 @@ export class ReaderThreads implements Service {
   }
 
   /**
-   * Throws if the port is in use. The threads cannot detect that themselves: they listen with `reusePort`, and would silently share the port with another
-   * program of the same user that also sets `reusePort`.
+   * Throws if the port is in use. The threads cannot detect that themselves: they listen with `reusePort`, and would
+   * silently share the port with another program of the same user that also sets `reusePort`.
    */
   async #requireFree(host: string, port: number, portOption: string): Promise<void> {
     const probe = createServer();
@@ -139,7 +143,10 @@ export class ReaderThreads implements Service {
     await once(probe, 'close');
   }
 
-  /** Builds the list of tables to send to a reader thread. `known` lists the tables that the thread already has. They are sent without their stores. */
+  /**
+   * Builds the list of tables to send to a reader thread. `known` lists the tables that the thread already has. They
+   * are sent without their stores.
+   */
   #tablesFor(thread: number, known: readonly Table[]): { tables: ThreadTables; ports: TransferListItem[] } {
     const { all } = this.#options.tables;
     const ports: TransferListItem[] = [];

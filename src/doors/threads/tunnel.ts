@@ -3,16 +3,16 @@ import type { Credentials } from '../../node/access.ts';
 import { rememberCertificate } from '../tls.ts';
 
 /*
- * A reader thread holds the connections of clients. It answers reads from memory by itself, and passes all other requests to the main thread.
- * For that it opens a *tunnel*, a local connection for one client. To keep responses in order, later requests of that client also use the
- * tunnel until all responses have arrived.
- * Whenever the main thread is done with a tunnel's requests, it writes to shared memory how many bytes it has received and sent.
- * If both numbers match the reader thread's own counts, nothing is in transit, and the reader thread may answer reads again.
+ * A reader thread holds the connections of clients. It answers reads from memory by itself, and passes all other
+ * requests to the main thread. For that it opens a *tunnel*, a local connection for one client. To keep responses in
+ * order, later requests of that client also use the tunnel until all responses have arrived. Whenever the main thread
+ * is done with a tunnel's requests, it writes to shared memory how many bytes it has received and sent. If both numbers
+ * match the reader thread's own counts, nothing is in transit, and the reader thread may answer reads again.
  */
 
 /**
- * The first line, as JSON, that a reader thread sends when it opens a tunnel. A tunnel is a local connection that forwards one client's requests to the main
- * thread.
+ * The first line, as JSON, that a reader thread sends when it opens a tunnel. A tunnel is a local connection that
+ * forwards one client's requests to the main thread.
  */
 export interface Greeting {
   readonly protocol: 'http' | 'redis';
@@ -28,8 +28,9 @@ export interface Greeting {
 export type TunnelNews =
   | { readonly client: number; readonly state: Int32Array }
   /**
-   * Reports that the client with the number `client` has logged in with these credentials. `login` is the serial number of this login on the connection. The
-   * reader thread uses it to detect that its credentials are from an outdated login.
+   * Reports that the client with the number `client` has logged in with these credentials. `login` is the serial number
+   * of this login on the connection. The reader thread uses it to detect that its credentials are from an outdated
+   * login.
    */
   | { readonly client: number; readonly login: number; readonly credentials: Credentials | undefined };
 
@@ -45,7 +46,10 @@ export const resetAt = 3;
 
 const tunnels = new WeakMap<Socket, Tunnel>();
 
-/** The main thread's end of a tunnel, which is a local connection by which a reader thread forwards one client's requests. */
+/**
+ * The main thread's end of a tunnel, which is a local connection by which a reader thread forwards one client's
+ * requests.
+ */
 export class Tunnel {
   readonly #socket: Socket;
   readonly #client: number;
@@ -76,11 +80,12 @@ export class Tunnel {
   }
 
   /**
-   * Tells the reader thread that every forwarded request has been answered, so that it may answer this client's reads by itself again. Also passes on the
-   * client's current credentials.
+   * Tells the reader thread that every forwarded request has been answered, so that it may answer this client's reads
+   * by itself again. Also passes on the client's current credentials.
    */
   settled(credentials?: Credentials): void {
-    // If the socket has unread bytes, more requests are waiting. It is then too early to let the reader thread answer this client by itself again.
+    // If the socket has unread bytes, more requests are waiting. It is then too early to let the reader thread answer
+    // this client by itself again.
     if (this.#socket.readableLength > 0) return;
     if (credentials !== this.#credentials) {
       this.#credentials = credentials;

@@ -20,7 +20,10 @@ export interface GroupMemberOptions {
 const sessionTimeoutMs = 10_000;
 const heartbeatEveryMs = 1_000;
 const leaveWithinMs = 5_000;
-/** How many times kafkajs retries a failed request. After that, it joins the group again and looks up the coordinator, which may be another broker by now. */
+/**
+ * How many times kafkajs retries a failed request. After that, it joins the group again and looks up the coordinator,
+ * which may be another broker by now.
+ */
 const retries = 5;
 
 /** Shares the partitions of some topics with the other members of a consumer group. It reads nothing itself. */
@@ -36,8 +39,9 @@ export class GroupMember {
       sessionTimeout: sessionTimeoutMs,
       rebalanceTimeout: sessionTimeoutMs,
       heartbeatInterval: heartbeatEveryMs,
-      // This consumer only holds the membership in the group. Its partitions are paused, so it fetches no records. But kafkajs sends heartbeats only between
-      // fetches, so the wait of a fetch must be shorter than the heartbeat interval.
+      // This consumer only holds the membership in the group. Its partitions are paused, so it fetches no records. But
+      // kafkajs sends heartbeats only between fetches, so the wait of a fetch must be shorter than the heartbeat
+      // interval.
       maxWaitTimeInMs: heartbeatEveryMs / 2,
       metadataMaxAge: 30_000,
       allowAutoTopicCreation: false,

@@ -24,8 +24,8 @@ export interface Source {
   readonly format: AnyFormat;
   readonly steps: readonly Step[];
   /**
-   * The format in which the values are written after the last step. The stream's last `map` or `flatMap` sets it. Without such a step, it is undefined, and the
-   * values keep their original bytes.
+   * The format in which the values are written after the last step. The stream's last `map` or `flatMap` sets it.
+   * Without such a step, it is undefined, and the values keep their original bytes.
    */
   readonly changedFormat?: AnyFormat;
 }
@@ -42,8 +42,8 @@ export interface Plan {
   readonly source: Source;
   readonly target: string;
   /**
-   * Says how to group the stream's values by key, and reduce them to one result for each key in the topic `target`. If it is absent, each value is written to
-   * `target` as a record of its own.
+   * Says how to group the stream's values by key, and reduce them to one result for each key in the topic `target`. If
+   * it is absent, each value is written to `target` as a record of its own.
    */
   readonly table?: TablePlan;
 }

@@ -58,7 +58,10 @@ const statusWithinMs = 2_000;
 export class RunningStream extends Openable {
   readonly name: string;
   readonly opened: Promise<void>;
-  /** Resolves after `close`. Rejects with the error that has stopped the stream: unless you handle that, Node.js ends the process. */
+  /**
+   * Resolves after `close`. Rejects with the error that has stopped the stream: unless you handle that, Node.js ends
+   * the process.
+   */
   readonly ended: Promise<void>;
   readonly #plan: Plan;
   readonly #options: RunStreamOptions;
@@ -81,7 +84,8 @@ export class RunningStream extends Openable {
     this.#options = options;
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
     this.ended = new Promise((resolve, reject) => {
-      [this.#finish, this.#break] = [resolve, reject];
+      this.#finish = resolve;
+      this.#break = reject;
     });
     this.opened = this.#open();
   }
@@ -144,14 +148,15 @@ export class RunningStream extends Openable {
       const results = bound(target, table.format);
       const found = await client.topic(target).describe();
       const isNew = found === undefined;
-      // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the initial value.
+      // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the
+      // initial value.
       const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
       if (whyUnfit !== undefined) throw new BitacoraError('topic_unusable', whyUnfit);
       this.#table = await openTable({ kafka, topic: target, value: results, createWithPartitions: partitions });
       const between = client.topic(topic);
       this.#tidying = setInterval(() => void this.#tidy(topic), tidyEveryMs).unref();
-      // The internal topic that regroups records by key is created with the table's number of partitions, and never grows. So partitions that are
-      // added to the table later stay empty.
+      // The internal topic that regroups records by key is created with the table's number of partitions, and never
+      // grows. So partitions that are added to the table later stay empty.
       route.partitions = await this.#create(topic, (await this.#describe(target)).partitions, maxMessageBytes);
       await this.#checkPosition(route, isNew);
       this.#stages.set(topic, {
@@ -219,8 +224,9 @@ export class RunningStream extends Openable {
   }
 
   /**
-   * Checks that the table fits the consumer group's position. Throws if the table has results but the group has no position, because records would be
-   * counted twice. Also throws if the table is new but the group has a position, because earlier records would be skipped.
+   * Checks that the table fits the consumer group's position. Throws if the table has results but the group has no
+   * position, because records would be counted twice. Also throws if the table is new but the group has a position,
+   * because earlier records would be skipped.
    */
   async #checkPosition(route: RouteOptions['target'], isTableNew: boolean): Promise<void> {
     const { target } = this.#plan;
@@ -231,11 +237,12 @@ export class RunningStream extends Openable {
       (await group.positions(route.topic, partitions, requireStable)).some((position) => position !== undefined);
     try {
       let hasPosition = await isKnown(false);
-      // Another process may be committing its first results just now. So before refusing the table, ask for the group's offsets again, and this time wait for
-      // open transactions.
+      // Another process may be committing its first results just now. So before refusing the table, ask for the group's
+      // offsets again, and this time wait for open transactions.
       if (hasResults && !hasPosition) hasPosition = await isKnown(true);
-      // Refuse an output table that has results while the consumer group has no committed offset, because input records would be counted twice. This happens,
-      // for example, when Kafka drops the offsets because the group had no member for `offsets.retention.minutes`.
+      // Refuse an output table that has results while the consumer group has no committed offset, because input records
+      // would be counted twice. This happens, for example, when Kafka drops the offsets because the group had no member
+      // for `offsets.retention.minutes`.
       if (hasResults && !hasPosition) {
         const detail = `Table "${target}" has results, but Kafka does not know up to which record: another program has written them, or this stream was not run for a long time. Use a new table.`;
         throw new BitacoraError('topic_unusable', detail);
@@ -249,7 +256,8 @@ export class RunningStream extends Openable {
   }
 
   async #stopFor(error: unknown): Promise<void> {
-    // Wait until the stream has opened before rejecting `ended`. The user gets the stream only then, so an earlier rejection would be unhandled.
+    // Wait until the stream has opened before rejecting `ended`. The user gets the stream only then, so an earlier
+    // rejection would be unhandled.
     await this.opened.catch(() => {});
     this.#break(error);
     await this.close();

@@ -40,7 +40,10 @@ export class SavedPositions {
     this.#logger = logger;
   }
 
-  /** Finds or creates the topic. If Kafka does not let the stream write to it, this logs a warning and returns undefined. */
+  /**
+   * Finds or creates the topic. If Kafka does not let the stream write to it, this logs a warning and returns
+   * undefined.
+   */
   static async open(
     kafka: Kafka,
     streamName: string,
@@ -62,7 +65,10 @@ export class SavedPositions {
     return { topic: this.topic, partition: 0, records: [record] };
   }
 
-  /** Returns a partition's saved position. Returns undefined if there is none, or if one of the two topics was recreated since. */
+  /**
+   * Returns a partition's saved position. Returns undefined if there is none, or if one of the two topics was recreated
+   * since.
+   */
   async find(partition: number): Promise<number | undefined> {
     const text = await this.#lastValue(String(partition)).catch((error: unknown) => this.#warnIfRefused(error));
     if (text === undefined) return undefined;
@@ -105,7 +111,10 @@ export class SavedPositions {
     return last;
   }
 
-  /** Rethrows any error but a refusal by Kafka. Earlier releases needed no right to this topic, so a stream runs without one. */
+  /**
+   * Rethrows any error but a refusal by Kafka. Earlier releases needed no right to this topic, so a stream runs without
+   * one.
+   */
   #warnIfRefused(error: unknown): undefined {
     if (!(error instanceof BitacoraError) || error.code !== 'log_rejected') throw error;
     this.#logger.warn(

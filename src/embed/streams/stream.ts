@@ -5,8 +5,8 @@ import type { AnyFormat, Fn, Plan, Source, Step, StreamRecord, TablePlan } from 
 import { RunningStream, type RunStreamOptions } from './running-stream.ts';
 
 /**
- * Begins the definition of a stream that reads a topic from its first record. Nothing is read until you call `Topology.run`. The callbacks of a stream are
- * called for one record at a time, and must be synchronous.
+ * Begins the definition of a stream that reads a topic from its first record. Nothing is read until you call
+ * `Topology.run`. The callbacks of a stream are called for one record at a time, and must be synchronous.
  */
 export function stream<V = Buffer>(topic: string, value?: Format<V> | FormatOf<V>): Stream<V> {
   return new Stream({ topic, format: (value ?? bytes) as AnyFormat, steps: [] });
@@ -35,7 +35,10 @@ export class Stream<V> {
     return this.#then<W>('flatMap', change, format ?? json<W>());
   }
 
-  /** Groups the values by the key that the callback returns. The values pass through an internal topic, which puts equal keys into one partition. */
+  /**
+   * Groups the values by the key that the callback returns. The values pass through an internal topic, which puts equal
+   * keys into one partition.
+   */
   groupBy(key: (value: V, record: StreamRecord) => string): Groups<V> {
     return new Groups(this.#source, key as Fn);
   }
@@ -61,7 +64,10 @@ export class Groups<V> {
     this.#keyOf = keyOf;
   }
 
-  /** Computes one result for each key. `fold` gets the previous result, or `initial`, and returns the next. Returning undefined deletes the key. */
+  /**
+   * Computes one result for each key. `fold` gets the previous result, or `initial`, and returns the next. Returning
+   * undefined deletes the key.
+   */
   reduce<R>(fold: (result: R, value: V, record: StreamRecord) => R | undefined, initial: R): Reduced<R> {
     const table = { keyOf: this.#keyOf, fold: fold as TablePlan['fold'], initial };
     return new Reduced<R>(
@@ -75,7 +81,9 @@ export class Groups<V> {
   }
 }
 
-/** A stream after `reduce` or `count`, with one result for each key. Call `toTable` to name the topic for the results. */
+/**
+ * A stream after `reduce` or `count`, with one result for each key. Call `toTable` to name the topic for the results.
+ */
 export class Reduced<R> {
   readonly #topology: (target: string, format: AnyFormat) => Topology;
 
@@ -83,7 +91,10 @@ export class Reduced<R> {
     this.#topology = topology;
   }
 
-  /** Keeps the results, as JSON by default, in a compacted topic, which is created if it does not exist. Nobody else may write to it. */
+  /**
+   * Keeps the results, as JSON by default, in a compacted topic, which is created if it does not exist. Nobody else may
+   * write to it.
+   */
   toTable(topic: string, value: Format<R> | FormatOf<R> = json<R>()): Topology {
     return this.#topology(topic, value as AnyFormat);
   }
@@ -102,7 +113,10 @@ export class Topology {
     return `${this.#plan.source.topic}-to-${this.#plan.target}`;
   }
 
-  /** Starts the stream. Resolves when this process has joined the stream's consumer group. Rejects if a topic is missing or unusable. */
+  /**
+   * Starts the stream. Resolves when this process has joined the stream's consumer group. Rejects if a topic is missing
+   * or unusable.
+   */
   async run(options: RunStreamOptions): Promise<RunningStream> {
     return whenOpen(new RunningStream(this.name, this.#plan, options));
   }

@@ -62,12 +62,21 @@ const uncommittedMax = 20_000;
 const uncommittedBytesMax = 32 * 1024 * 1024;
 /** The longest error message in the headers of a dead letter. */
 const errorLengthMax = 1_000;
-/** The wait before a retry after another process has fenced this one. Usually the consumer group reassigns the partition before this time is over. */
+/**
+ * The wait before a retry after another process has fenced this one. Usually the consumer group reassigns the partition
+ * before this time is over.
+ */
 const fencedPauseMs = 15_000;
-/** When the reader skips offsets without records, such as transaction markers, its position is committed after this delay, or with the next record. */
+/**
+ * When the reader skips offsets without records, such as transaction markers, its position is committed after this
+ * delay, or with the next record.
+ */
 const gapCommitMs = 1_000;
 
-/** Processes one partition of a stream. The results of each record are committed exactly once, even if processes fail or take over from each other. */
+/**
+ * Processes one partition of a stream. The results of each record are committed exactly once, even if processes fail or
+ * take over from each other.
+ */
 export class Task {
   readonly topic: string;
   readonly partition: number;
@@ -75,8 +84,9 @@ export class Task {
   readonly #deadLetters: Outbox;
   #wake = new AbortController();
   /**
-   * Whether the consumer group has assigned the partition to this process again since the task last started or committed. If so, this process is the rightful
-   * writer even if Kafka has just fenced it, so the task retries soon instead of waiting for `fencedPauseMs`.
+   * Whether the consumer group has assigned the partition to this process again since the task last started or
+   * committed. If so, this process is the rightful writer even if Kafka has just fenced it, so the task retries soon
+   * instead of waiting for `fencedPauseMs`.
    */
   #isConfirmed = false;
   #fail: (error: unknown) => void = () => {};
@@ -102,14 +112,20 @@ export class Task {
     this.#deadLetters = new Outbox(options.deadLetterTopic);
   }
 
-  /** Called when the consumer group confirms that this process has the partition. If the task is waiting to retry, it stops waiting. */
+  /**
+   * Called when the consumer group confirms that this process has the partition. If the task is waiting to retry, it
+   * stops waiting.
+   */
   wake(): void {
     this.#isConfirmed = true;
     this.#wake.abort('woken');
     this.#wake = new AbortController();
   }
 
-  /** Processes records until `signal` aborts, and then commits what it has read. Rejects if an error must stop the whole stream. */
+  /**
+   * Processes records until `signal` aborts, and then commits what it has read. Rejects if an error must stop the whole
+   * stream.
+   */
   run(signal: AbortSignal): Promise<void> {
     return this.#run(signal).finally(() => this.#options.writer.close());
   }
@@ -131,8 +147,8 @@ export class Task {
         this.#isStuck = fault instanceof RecordError;
         this.reason = wasFenced ? `another process has ${name}` : fault.message;
         logger.warn(`${this.reason}${wasFenced ? '' : '; trying again'}`);
-        // After being fenced, wait long, because another process probably has the partition. But retry soon if the group has assigned it here again:
-        // it may have moved away and back while this process was frozen.
+        // After being fenced, wait long, because another process probably has the partition. But retry soon if the
+        // group has assigned it here again: it may have moved away and back while this process was frozen.
         const waitMs = wasFenced && !this.#isConfirmed ? fencedPauseMs : this.#backoff.nextMs();
         await pause(clock, waitMs, AbortSignal.any([signal, this.#wake.signal]));
       }
@@ -146,8 +162,10 @@ export class Task {
     const offset = await this.#start();
     await work.begin();
     this.#deadLetters.clear();
-    [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
-    // A task that resumes at a failed record will probably fail again. So it keeps `reason`, which marks the stream as not ready until a commit succeeds.
+    this.#uncommitted = 0;
+    this.#uncommittedBytes = 0;
+    // A task that resumes at a failed record will probably fail again. So it keeps `reason`, which marks the stream as
+    // not ready until a commit succeeds.
     if (!this.#isStuck || offset !== this.committed) this.reason = undefined;
     this.position = offset;
     this.committed = offset;
@@ -227,8 +245,8 @@ export class Task {
     },
     onGap: (_partition, nextOffset) => {
       this.position = nextOffset;
-      // The reader has skipped offsets without records, such as transaction markers. Restart the timer that commits the new position. Without that commit, the
-      // consumer group would show a lag until the next record arrives.
+      // The reader has skipped offsets without records, such as transaction markers. Restart the timer that commits the
+      // new position. Without that commit, the consumer group would show a lag until the next record arrives.
       this.#cancelGapCommit();
       this.#cancelGapCommit = this.#options.clock.after(gapCommitMs, () => this.#commitGap());
     },
@@ -269,7 +287,10 @@ export class Task {
     }
   }
 
-  /** Starts a commit if one is needed. Resolves when all records are committed, including those that are read meanwhile, or when a commit has failed. */
+  /**
+   * Starts a commit if one is needed. Resolves when all records are committed, including those that are read meanwhile,
+   * or when a commit has failed.
+   */
   #committed(): Promise<void> {
     if (this.#committing === undefined && this.#uncommitted > 0 && !this.#hasFailed) this.#committing = this.#commit();
     return this.#committing ?? Promise.resolve();
@@ -285,10 +306,14 @@ export class Task {
     const { topic, partition, work, counts } = this.#options;
     try {
       do {
-        const [count, deadLetters, readUpTo] = [this.#uncommitted, this.#deadLetters.size, this.position!];
-        [this.#uncommitted, this.#uncommittedBytes] = [0, 0];
-        // Take the buffered output records and dead letters for this commit. Both calls empty their buffers synchronously, so no further input can be processed
-        // in between. The commit therefore has the output of exactly the input records before the offset `readUpTo`.
+        const count = this.#uncommitted;
+        const deadLetters = this.#deadLetters.size;
+        const readUpTo = this.position!;
+        this.#uncommitted = 0;
+        this.#uncommittedBytes = 0;
+        // Take the buffered output records and dead letters for this commit. Both calls empty their buffers
+        // synchronously, so no further input can be processed in between. The commit therefore has the output of
+        // exactly the input records before the offset `readUpTo`.
         const written = await Promise.all([work.written(), this.#deadLetters.take()]).catch((error: unknown) => {
           throw recordError(error, `what follows from partition ${partition} of "${topic}" cannot be written`);
         });

@@ -14,12 +14,16 @@ export interface Work {
   /** Whether so much is buffered that the caller should commit it and call `begin`. */
   readonly isFull: boolean;
   /**
-   * Starts afresh, and drops all results that are buffered in memory. Call it before the first record, after a failure, and after a commit if `isFull` is set.
+   * Starts afresh, and drops all results that are buffered in memory. Call it before the first record, after a failure,
+   * and after a commit if `isFull` is set.
    */
   begin(): Promise<void>;
   /** Processes one value. If a user's function throws, the error passes through and nothing has changed. */
   take(value: unknown, source: SourceRecord): void;
-  /** Returns the output records for the values that `take` has processed since the last call. The caller must write them to Kafka. */
+  /**
+   * Returns the output records for the values that `take` has processed since the last call. The caller must write them
+   * to Kafka.
+   */
   written(): Promise<readonly PartitionRecords[]>;
 }
 
@@ -79,7 +83,10 @@ export interface RouteOptions {
   readonly target: { readonly topic: string; readonly partitions: number };
 }
 
-/** Applies a stream's `filter`, `map` and `flatMap` functions to the records of its source topic, and buffers the results for another topic. */
+/**
+ * Applies a stream's `filter`, `map` and `flatMap` functions to the records of its source topic, and buffers the
+ * results for another topic.
+ */
 export class Route implements Work {
   readonly format: Format<unknown>;
   readonly #options: RouteOptions;
@@ -132,27 +139,29 @@ export interface FoldOptions {
   readonly table: TopicTable<unknown>;
   readonly partition: number;
   /**
-   * Whether a key keeps its previous result if the user's `reduce` function throws. To ensure that, the function gets a copy of the previous result, because it
-   * may modify its argument before it throws.
+   * Whether a key keeps its previous result if the user's `reduce` function throws. To ensure that, the function gets a
+   * copy of the previous result, because it may modify its argument before it throws.
    */
   readonly keepsFailedResults: boolean;
 }
 
 /**
- * The limits on a `Fold`'s cache of `reduce` results, in keys and in bytes. Beyond either limit, the results are committed to the output topic and the cache is
- * cleared. The `Fold` then reads earlier results from the output table.
+ * The limits on a `Fold`'s cache of `reduce` results, in keys and in bytes. Beyond either limit, the results are
+ * committed to the output topic and the cache is cleared. The `Fold` then reads earlier results from the output table.
  */
-const [resultsMax, resultBytesMax] = [500_000, 128 * 1024 * 1024];
+const resultsMax = 500_000;
+const resultBytesMax = 128 * 1024 * 1024;
 
 /**
- * Reduces the values of each key to one result, for one partition of the internal topic that regroups a stream's values by key. The results go to the output
- * table's partition with the same number.
+ * Reduces the values of each key to one result, for one partition of the internal topic that regroups a stream's values
+ * by key. The results go to the output table's partition with the same number.
  */
 export class Fold implements Work {
   readonly format: Format<unknown>;
   readonly #options: FoldOptions;
   /**
-   * Caches the latest `reduce` result of each changed key, because the output table may not have read it back from Kafka yet. A deleted key maps to undefined.
+   * Caches the latest `reduce` result of each changed key, because the output table may not have read it back from
+   * Kafka yet. A deleted key maps to undefined.
    */
   readonly #results = new Map<string, unknown>();
   #changed = new Set<string>();
@@ -181,8 +190,8 @@ export class Fold implements Work {
     const key = record.key!;
     let result = this.#results.get(key);
     if (result === undefined && !this.#results.has(key)) result = table.fresh(key)?.value;
-    // The user's `reduce` function may modify the result that it gets. So a key without a result starts from a copy of the initial value. With
-    // `keepsFailedResults`, a key's previous result is copied too.
+    // The user's `reduce` function may modify the result that it gets. So a key without a result starts from a copy of
+    // the initial value. With `keepsFailedResults`, a key's previous result is copied too.
     if (result === undefined) {
       const { initial } = plan;
       result = Buffer.isBuffer(initial) ? Buffer.from(initial) : cloneOf(initial);
@@ -215,8 +224,8 @@ export class Fold implements Work {
     if (typeof result !== 'object') return result;
     const { resultFormat } = this.#options;
     const encoded = resultFormat.encode(result);
-    // Copy the result by encoding and decoding it. If encoding is asynchronous, clone the result instead. That is safe, because only the formats of a schema
-    // registry are asynchronous, and they decode to plain data.
+    // Copy the result by encoding and decoding it. If encoding is asynchronous, clone the result instead. That is safe,
+    // because only the formats of a schema registry are asynchronous, and they decode to plain data.
     if (!(encoded instanceof Promise)) return resultFormat.decode(Buffer.from(encoded));
     encoded.catch(() => {});
     return cloneOf(result);

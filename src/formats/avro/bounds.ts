@@ -12,11 +12,15 @@ export class SchemaRefusedError extends Error {
 }
 
 /**
- * Limits the nested values of one message. Each value is work for the decoder, even if it takes no bytes. For example, thirty nested records that
- * each hold the next one twice, with an empty innermost record, are a billion values in zero bytes.
+ * Limits the nested values of one message. Each value is work for the decoder, even if it takes no bytes. For example,
+ * thirty nested records that each hold the next one twice, with an empty innermost record, are a billion values in zero
+ * bytes.
  */
 export const valuesMax = 100_000;
-/** A message may have this many values for each of its bytes. Without this limit, each tiny message could cause as much work as a large one. */
+/**
+ * A message may have this many values for each of its bytes. Without this limit, each tiny message could cause as much
+ * work as a large one.
+ */
 const valuesPerByte = 8;
 const valuesOfSmallest = 64;
 export const depthMax = 64;
@@ -26,8 +30,8 @@ export function valuesMaxOf(bytes: number): number {
 }
 
 /**
- * A cursor over Avro bytes that checks bounds and limits, so that a value can be validated before avsc decodes it. avsc alone reads past the end of
- * its buffer and trusts item counts, so four bytes could block the process forever.
+ * A cursor over Avro bytes that checks bounds and limits, so that a value can be validated before avsc decodes it. avsc
+ * alone reads past the end of its buffer and trusts item counts, so four bytes could block the process forever.
  */
 export class Walk {
   readonly bytes: Buffer;
@@ -81,7 +85,9 @@ export class Walk {
     return value;
   }
 
-  /** Skips a value of Avro's type `bytes` or `string`. Returns the position of its content, which follows its length. */
+  /**
+   * Skips a value of Avro's type `bytes` or `string`. Returns the position of its content, which follows its length.
+   */
   lengthPrefixed(): number {
     const length = this.long();
     if (length < 0) throw new MalformedError('a length is negative');
@@ -93,12 +99,16 @@ export class Walk {
   /** Skips a `string`. Returns where the text begins. */
   text(): number {
     const start = this.lengthPrefixed();
-    // Refuse invalid UTF-8. Decoding would replace the invalid bytes, and two different strings could then become equal.
+    // Refuse invalid UTF-8. Decoding would replace the invalid bytes, and two different strings could then become
+    // equal.
     if (!isUtf8(this.bytes.subarray(start, this.at))) throw new MalformedError('a string is not UTF-8');
     return start;
   }
 
-  /** Walks the blocks of an array or map, and calls `element` for each item (Avro specification, "Binary encoding", Arrays). */
+  /**
+   * Walks the blocks of an array or map, and calls `element` for each item (Avro specification, "Binary encoding",
+   * Arrays).
+   */
   blocks(element: Walker): void {
     for (;;) {
       const count = this.long();
@@ -106,7 +116,8 @@ export class Walk {
       const size = count < 0 ? this.long() : undefined;
       const start = this.at;
       for (let left = Math.abs(count); left > 0; left -= 1) element(this);
-      // avsc uses the block's size to skip unwanted data. With a wrong size, it would continue at a position that was never checked.
+      // avsc uses the block's size to skip unwanted data. With a wrong size, it would continue at a position that was
+      // never checked.
       if (size !== undefined && this.at - start !== size) throw new MalformedError('the size of a block is wrong');
     }
   }
@@ -122,7 +133,10 @@ export class Walk {
   }
 }
 
-/** Validates one value of a certain type, and moves the cursor past it. Throws a `MalformedError` if the value is invalid. */
+/**
+ * Validates one value of a certain type, and moves the cursor past it. Throws a `MalformedError` if the value is
+ * invalid.
+ */
 export type Walker = (walk: Walk) => void;
 
 interface Introspected extends Type {
@@ -135,8 +149,8 @@ interface Introspected extends Type {
 }
 
 /**
- * Returns the walker for values that were written with `type`. Throws a `SchemaRefusedError` if an array's items may take no bytes, since a tiny
- * message could then hold any number of items.
+ * Returns the walker for values that were written with `type`. Throws a `SchemaRefusedError` if an array's items may
+ * take no bytes, since a tiny message could then hold any number of items.
  */
 export function walkerOf(type: Type, made = new Map<Type, Walker>()): Walker {
   const known = made.get(type);

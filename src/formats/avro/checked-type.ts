@@ -1,7 +1,10 @@
 import type { Type } from 'avsc';
 import { MalformedError, type Walk, type Walker, walkerOf } from './bounds.ts';
 
-/** Checks values that were written with one Avro type, and then reads them as another type, by Avro's rules of schema resolution. */
+/**
+ * Checks values that were written with one Avro type, and then reads them as another type, by Avro's rules of schema
+ * resolution.
+ */
 export class CheckedType<T> {
   readonly #reader: Type;
   readonly #resolver: ReturnType<Type['createResolver']> | undefined;

@@ -8,17 +8,17 @@ import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } fro
 import { typeNameOf, typeOf } from './types.ts';
 
 /**
- * Maps each codec to a function that decodes Avro bytes to JSON in which each union's value is labeled with the name of its branch. A write uses that JSON to
- * choose the same branches as the stored value.
+ * Maps each codec to a function that decodes Avro bytes to JSON in which each union's value is labeled with the name of
+ * its branch. A write uses that JSON to choose the same branches as the stored value.
  */
 const namedReaders = new WeakMap<Codec, (bytes: Buffer) => string>();
 
 /**
- * Returns a codec between Avro data and JSON. `references` are the schemas whose types `schema` uses; each must come after the schemas that it
- * needs. Throws a `SchemaRefusedError`.
+ * Returns a codec between Avro data and JSON. `references` are the schemas whose types `schema` uses; each must come
+ * after the schemas that it needs. Throws a `SchemaRefusedError`.
  *
- * avsc is not used here. It makes JavaScript values, which cannot hold a long, and refuses schemas with invalid defaults, which
- * registries are full of.
+ * avsc is not used here. It makes JavaScript values, which cannot hold a long, and refuses schemas with invalid
+ * defaults, which registries are full of.
  */
 export function avroCodec(schema: string, references: readonly string[], isConnect = false): Codec {
   // A long's default value may have more digits than a JavaScript number can hold, so such numbers are parsed as text.
@@ -52,8 +52,8 @@ export function avroCodec(schema: string, references: readonly string[], isConne
   const branchOf = (bytes: Buffer): number => (Array.isArray(parsed) ? new Walk(bytes, 0).long() : 0);
   const comparable = reader('comparable');
   /**
-   * Normalizes a key by decoding and encoding it. If its JSON fits several branches of a union, the first branch is used, so that a look-up by that
-   * JSON finds the key.
+   * Normalizes a key by decoding and encoding it. If its JSON fits several branches of a union, the first branch is
+   * used, so that a look-up by that JSON finds the key.
    */
   const asWritten = (bytes: Buffer): Buffer => attempt(() => codec.write(codec.read(bytes))) ?? bytes;
   let forConnect: Codec | undefined;

@@ -26,9 +26,15 @@ import { valuesMaxOf, Walk } from './bounds.ts';
 import { primitives } from './scalars.ts';
 import type { Layout, Type } from './type.ts';
 
-/** One step of the field reader: it says how to read one Avro value, and which field receives it. If `field` is undefined, the value is only validated. */
+/**
+ * One step of the field reader: it says how to read one Avro value, and which field receives it. If `field` is
+ * undefined, the value is only validated.
+ */
 class Step {
-  /** How the value is read. `whole` stores the complete JSON of an array or object in the field. `unknown` leaves the row to the plain decoder. */
+  /**
+   * How the value is read. `whole` stores the complete JSON of an array or object in the field. `unknown` leaves the
+   * row to the plain decoder.
+   */
   readonly kind: Layout['kind'] | 'whole' | 'unknown';
   readonly type: Type;
   readonly field: Field | undefined;
@@ -37,14 +43,18 @@ class Step {
   readonly time: NumberedTime | undefined;
   /** The JSON of each possible value, if the type is a null, a boolean or an enum. */
   readonly constants: readonly Buffer[];
-  /** An upper bound on the JSON characters that come from the schema instead of the value's bytes: field names, enum symbols and a decimal's zeros. */
+  /**
+   * An upper bound on the JSON characters that come from the schema instead of the value's bytes: field names, enum
+   * symbols and a decimal's zeros.
+   */
   readonly jsonLength: number;
   /** The steps for the nested values. They are made only when a row needs them, since a type may contain itself. */
   inner: readonly Step[] | undefined;
 
   constructor(type: Type, field: Field | undefined) {
     const { kind, names = [], size = -1, scale = 0, time, constants = [] } = type.layout ?? ({} as Partial<Layout>);
-    // A field name such as "a.b" could match several parts of a path, so a record that has a name with a dot is read whole.
+    // A field name such as "a.b" could match several parts of a path, so a record that has a name with a dot is read
+    // whole.
     const isEntered = kind === 'record' && field?.children && !names.some((name) => /[.\p{Surrogate}]/u.test(name));
     const isNested = kind === 'record' || kind === 'array' || kind === 'map';
     this.kind = isNested && !isEntered && field !== undefined && field !== written ? 'whole' : (kind ?? 'unknown');
@@ -76,8 +86,9 @@ function innerOf(step: Step): readonly Step[] {
   const { kind, type, field } = step;
   const { inner = [], names = [] } = type.layout!;
   const member = (each: Type, i: number): Step[] => {
-    if (field === written)
+    if (field === written) {
       return [punctuation(`${JSON.stringify(names[i])}:`), stepOf(each, written), punctuation(',')];
+    }
     const child = field?.child(names[i]!);
     // If two fields have the same name, the first one counts.
     return [stepOf(each, child && names.indexOf(names[i]!) === i ? child : undefined)];
@@ -91,20 +102,27 @@ function innerOf(step: Step): readonly Step[] {
 }
 
 /**
- * How many more values and JSON characters the current row may have. A row that exceeds either limit is left to the slower plain decoder, which
- * might refuse it.
+ * How many more values and JSON characters the current row may have. A row that exceeds either limit is left to the
+ * slower plain decoder, which might refuse it.
  */
 const left = { values: 0, jsonLength: 0 };
 /**
- * The most characters of JSON that one byte of Avro can decode to. Timestamps expand the most. This excludes the text that comes from the schema, which
- * `Step.jsonLength` counts: field names, enum symbols, and the zeros that pad a decimal to its scale.
+ * The most characters of JSON that one byte of Avro can decode to. Timestamps expand the most. This excludes the text
+ * that comes from the schema, which `Step.jsonLength` counts: field names, enum symbols, and the zeros that pad a
+ * decimal to its scale.
  */
 const jsonPerByteMax = 32;
 const jsonPerValueMax = 4;
-/** The largest scale that this reader accepts in a variable-scale decimal. A larger scale could produce more JSON than `jsonPerByteMax` allows for. */
+/**
+ * The largest scale that this reader accepts in a variable-scale decimal. A larger scale could produce more JSON than
+ * `jsonPerByteMax` allows for.
+ */
 const variableScaleMax = 50;
 
-/** Returns a field reader that fills `root` from Avro values of this type. The type must have been compiled for the view `queried`. */
+/**
+ * Returns a field reader that fills `root` from Avro values of this type. The type must have been compiled for the view
+ * `queried`.
+ */
 export function avroReader(type: Type, root: Field): FieldReader {
   const steps = [stepOf(type, root)];
   return (bytes, start, end) => {
@@ -115,8 +133,8 @@ export function avroReader(type: Type, root: Field): FieldReader {
 }
 
 /**
- * Reads the sequence of values that `steps` describes, `times` times in a row. Returns the position after the last value, or -1 if the plain decoder must read
- * the row.
+ * Reads the sequence of values that `steps` describes, `times` times in a row. Returns the position after the last
+ * value, or -1 if the plain decoder must read the row.
  */
 function run(steps: readonly Step[], times: number, bytes: Buffer, start: number, end: number, level: number): number {
   let at = start;
@@ -206,7 +224,10 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
   return at;
 }
 
-/** Reads the blocks of items that make up an array or a map. Returns the position after them, or -1 if the plain decoder must read the row. */
+/**
+ * Reads the blocks of items that make up an array or a map. Returns the position after them, or -1 if the plain decoder
+ * must read the row.
+ */
 function readBlocks(item: readonly Step[], bytes: Buffer, start: number, end: number, level: number): number {
   for (let at = start; ; ) {
     at = afterVarint(bytes, at, end, true);
@@ -234,12 +255,16 @@ function readBytes(step: Step, bytes: Buffer, start: number, end: number): numbe
   const length = size < 0 ? varintValue() : size;
   if (from < 0 || length < 0 || length > end - from || (kind !== 'bytes' && length > decimalBytesMax)) return -1;
   const at = (from + length) | 0;
-  if (field !== undefined && (kind === 'bytes' || !putDecimal(field, unscaledAt(bytes, from, at), scale)))
+  if (field !== undefined && (kind === 'bytes' || !putDecimal(field, unscaledAt(bytes, from, at), scale))) {
     putPlain(step, bytes, start, at);
+  }
   return at;
 }
 
-/** Sets the field to an integer or a time. Returns false for an integer beyond 2^53, a time of day, or a time outside the years 1 to 9999. */
+/**
+ * Sets the field to an integer or a time. Returns false for an integer beyond 2^53, a time of day, or a time outside
+ * the years 1 to 9999.
+ */
 function putInteger(field: Field, number: number, time: NumberedTime | undefined): boolean {
   if (!Number.isSafeInteger(number)) return false;
   if (time === undefined) {
@@ -256,7 +281,10 @@ function putInteger(field: Field, number: number, time: NumberedTime | undefined
   return true;
 }
 
-/** Decodes one value with the slower plain decoder, and sets the field to the result. The caller must have validated the value's bytes. */
+/**
+ * Decodes one value with the slower plain decoder, and sets the field to the result. The caller must have validated the
+ * value's bytes.
+ */
 function putPlain({ type, field }: Step, bytes: Buffer, start: number, end: number): void {
   putJson(field!, type.read(new Walk(bytes.subarray(start, end), 0)));
 }

@@ -1,4 +1,4 @@
-import { integerJson, integerOf, isUnsafeInteger, plainText, roundingError, utf8Of, type View } from '../codec.ts';
+import { integerJson, integerOf, isUnsafeInteger, type JsonForm, plainText, roundingError, utf8Of } from '../codec.ts';
 import { connectType, decimalName, variableDecimal } from '../connect/types.ts';
 import { Decimals, scaledBytes } from '../decimals.ts';
 import { fitsFloat, shortFloat } from '../numbers.ts';
@@ -7,7 +7,8 @@ import { debeziumKeyJson, timeTextJson } from '../times/time.ts';
 import { MalformedError, type Walk } from './bounds.ts';
 import { type Json, malformed, mismatch, type Names, refuse, type Type } from './type.ts';
 
-// Defines the Avro types that contain no other types: primitives, enums, fixeds, and the logical types that are based on them.
+// Defines the Avro types that contain no other types: primitives, enums, fixeds, and the logical types that are based
+// on them.
 
 export const primitives = {
   null: {
@@ -108,8 +109,8 @@ function real(bits: 32 | 64): Type {
     write: (value, draft, path) => {
       if (!accepts(value)) {
         if (!isNumber(value)) mismatch(path, 'a number', value);
-        // The float cannot hold this number exactly. Refuse a client's number, but round a default from the schema, because the client cannot correct the
-        // schema.
+        // The float cannot hold this number exactly. Refuse a client's number, but round a default from the schema,
+        // because the client cannot correct the schema.
         if (!draft.isDefault) throw roundingError(String(value), bits, path);
       }
       const bytes = Buffer.alloc(size);
@@ -182,7 +183,10 @@ export function decimal(decimals: Decimals, size?: number): Type {
   };
 }
 
-/** Returns the type of Connect's decimal, for a precision or scale that Avro's decimal does not allow. Writes also accept the bytes in base64. */
+/**
+ * Returns the type of Connect's decimal, for a precision or scale that Avro's decimal does not allow. Writes also
+ * accept the bytes in base64.
+ */
 export function connectDecimal(schema: Json, { reading }: Names): Type {
   const { bytes } = primitives;
   const scale = Number((schema['connect.parameters'] as Json | undefined)?.scale ?? schema.scale);
@@ -220,10 +224,10 @@ export function decimalRecord(type: Type, { reading }: Names): Type {
 }
 
 /**
- * Wraps a numeric Avro type that stores a date or time. Values are shown as ISO 8601 text, or as the number if no such text exists. Writes accept
- * both forms.
+ * Wraps a numeric Avro type that stores a date or time. Values are shown as ISO 8601 text, or as the number if no such
+ * text exists. Writes accept both forms.
  */
-export function dateOrTime(type: Type, time: NumberedTime, view: View): Type {
+export function dateOrTime(type: Type, time: NumberedTime, view: JsonForm): Type {
   const label = `a date or time in ISO 8601, or ${type.label}`;
   const numberOf = (value: unknown, isKey: boolean | undefined): unknown => {
     const number = typeof value === 'string' ? time.parse(value, isKey) : undefined;
@@ -246,7 +250,7 @@ export function dateOrTime(type: Type, time: NumberedTime, view: View): Type {
   };
 }
 
-export function timeText(name: unknown, view: View): Type {
+export function timeText(name: unknown, view: JsonForm): Type {
   const { string } = primitives;
   return {
     ...string,
@@ -263,7 +267,10 @@ function isComparable({ reading }: Names): boolean {
   return reading === 'comparable' || reading === 'queried';
 }
 
-/** Wraps a numeric type whose values responses may show in quotes, such as a long. For keys and queries, the wrapper removes the quotes. */
+/**
+ * Wraps a numeric type whose values responses may show in quotes, such as a long. For keys and queries, the wrapper
+ * removes the quotes.
+ */
 export function asNumber(type: Type, names: Names): Type {
   return isComparable(names) ? { ...type, read: (walk) => type.read(walk).replaceAll('"', '') } : type;
 }

@@ -1,21 +1,27 @@
-import { type KeyManner, MismatchError, type View } from '../codec.ts';
+import { type JsonForm, type KeyManner, MismatchError } from '../codec.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 import { depthMax, MalformedError, SchemaRefusedError, valuesMax, type Walk } from './bounds.ts';
 
 /**
- * A compiled Avro type, which converts its values between bytes and JSON. Each value has one JSON form, so that what was read can be written again.
- * docs/FORMATS.md lists the forms.
+ * A compiled Avro type, which converts its values between bytes and JSON. Each value has one JSON form, so that what
+ * was read can be written again. docs/FORMATS.md lists the forms.
  */
 export interface Type {
   /** Describes the valid values in error messages. */
   readonly label: string;
-  /** Describes the type's bytes for field readers. It is absent if field readers do not support the type, so that `read` must be used. */
+  /**
+   * Describes the type's bytes for field readers. It is absent if field readers do not support the type, so that `read`
+   * must be used.
+   */
   readonly layout?: Layout | undefined;
   /** Returns the value at `walk.at` as JSON text. Throws a `MalformedError`. */
   read(walk: Walk): string;
   /** Appends the value to the draft. Throws a `MismatchError`, whose message names the value by `path`. */
   write(value: unknown, draft: Draft, path: string): void;
-  /** Whether a union should choose this type for the value. The check looks no deeper than the names of an object's members. */
+  /**
+   * Whether a union should choose this type for the value. The check looks no deeper than the names of an object's
+   * members.
+   */
   accepts(value: unknown, isKey?: boolean): boolean;
 }
 
@@ -36,10 +42,15 @@ export interface Layout {
   readonly time?: NumberedTime;
 }
 
-/** Selects the JSON form of decoded values: a `View`, or `named`. The form `named` also shows which branch a union has taken, as `{"\u0000":[NAME,VALUE]}`. */
-export type Reading = View | 'named';
+/**
+ * Selects the JSON form of decoded values: a `JsonForm`, or `named`. The form `named` also shows which branch a union
+ * has taken, as `{"\u0000":[NAME,VALUE]}`.
+ */
+export type Reading = JsonForm | 'named';
 
-/** Holds the named types of a schema, so that other types can refer to them, and the settings that all its types share. */
+/**
+ * Holds the named types of a schema, so that other types can refer to them, and the settings that all its types share.
+ */
 export class Names extends Map<string, Type> {
   reading: Reading = 'shown';
   /** Whether the logical types of Kafka Connect and Debezium apply. */
@@ -54,8 +65,8 @@ export type Json = Readonly<Record<string, unknown>>;
 export class Draft {
   readonly parts: Buffer[] = [];
   /**
-   * Whether the JSON that is being encoded at the moment is a field's default from the schema. Avro's defaults give bytes as Latin-1 text, while clients give
-   * them in base64.
+   * Whether the JSON that is being encoded at the moment is a field's default from the schema. Avro's defaults give
+   * bytes as Latin-1 text, while clients give them in base64.
    */
   isDefault = false;
   /** Maps the path of a union to the name of the branch that it should take if the value fits. */
@@ -79,8 +90,8 @@ export class Draft {
   }
 
   /**
-   * Encodes a nested value, and enforces the limits on depth and on the number of values. The limits also end the recursion if defaults contain each
-   * other.
+   * Encodes a nested value, and enforces the limits on depth and on the number of values. The limits also end the
+   * recursion if defaults contain each other.
    */
   nested(type: Type, value: unknown, path: string): void {
     this.#values += 1;

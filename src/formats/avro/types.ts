@@ -24,8 +24,9 @@ export function typeOf(schema: unknown, names: Names, namespace: string): Type {
     const type = Object.hasOwn(primitives, schema)
       ? primitives[schema as keyof typeof primitives]
       : (names.get(fullName(schema, namespace)) ?? names.get(schema));
-    if (names.reading === 'queried' && (type === primitives.float || type === primitives.double))
+    if (names.reading === 'queried' && (type === primitives.float || type === primitives.double)) {
       return { ...type, read: (walk) => queriedFloat(type.read(walk)) };
+    }
     return type === primitives.long
       ? asNumber(type, names)
       : (type ?? refuse(`the type ${shown(schema)} is not defined`));
@@ -69,8 +70,9 @@ export function typeOf(schema: unknown, names: Names, namespace: string): Type {
         : avroTimes[`${schema.type} ${schema.logicalType}`];
       const type = typeOf(schema.type, names, namespace);
       const view = names.reading === 'named' ? 'shown' : names.reading;
-      if (names.isConnect && type === primitives.string && isTimeText(schema['connect.name']))
+      if (names.isConnect && type === primitives.string && isTimeText(schema['connect.name'])) {
         return timeText(schema['connect.name'], view);
+      }
       return time === undefined ? type : dateOrTime(type, time, view);
     }
   }
@@ -78,8 +80,9 @@ export function typeOf(schema: unknown, names: Names, namespace: string): Type {
 
 /** Returns the name that identifies a type among the branches of a union. */
 export function typeNameOf(schema: unknown, namespace: string): string {
-  if (!isObject(schema))
+  if (!isObject(schema)) {
     return Object.hasOwn(primitives, String(schema)) ? String(schema) : fullName(String(schema), namespace);
+  }
   const isNamed = typeof schema.name === 'string' && /^(record|error|enum|fixed)$/.test(String(schema.type));
   return isNamed ? fullName(schema.name as string, namespaceOf(schema, namespace)) : String(schema.type);
 }
@@ -129,9 +132,9 @@ function map(type: Type): Type {
 }
 
 /**
- * Returns the type of a union. For readability, a value's JSON does not name its branch, unless `showsNames` is set for internal use. On a write, a value that
- * fits several branches takes the branch of the stored value that it replaces, or else the first that fits. A client can choose a branch with `{"NAME":VALUE}`,
- * as in Avro's own JSON.
+ * Returns the type of a union. For readability, a value's JSON does not name its branch, unless `showsNames` is set for
+ * internal use. On a write, a value that fits several branches takes the branch of the stored value that it replaces,
+ * or else the first that fits. A client can choose a branch with `{"NAME":VALUE}`, as in Avro's own JSON.
  */
 function union(branches: readonly Type[], names: readonly string[], showsNames: boolean): Type {
   const label = branches.map((branch) => branch.label).join(' or ');
@@ -151,10 +154,15 @@ function union(branches: readonly Type[], names: readonly string[], showsNames: 
     },
     write: (given, draft, path) => {
       const kept = names.indexOf(draft.branches?.get(path) as string);
-      let [index, value] = [branches[kept]?.accepts(given) ? kept : fitting(given), given];
+      let index = branches[kept]?.accepts(given) ? kept : fitting(given);
+      let value = given;
       if (index < 0 && draft.key !== undefined) index = branches.findIndex((branch) => branch.accepts(given, true));
-      if (index < 0 && namedIn(given) >= 0) [index, value] = [namedIn(given), Object.values(given as Json)[0]];
-      // If an object fits no branch, the first branch for objects is tried anyway, because its error message names the member that is wrong.
+      if (index < 0 && namedIn(given) >= 0) {
+        index = namedIn(given);
+        value = Object.values(given as Json)[0];
+      }
+      // If an object fits no branch, the first branch for objects is tried anyway, because its error message names the
+      // member that is wrong.
       if (index < 0 && isObject(value)) index = objectBranch;
       if (index < 0 && draft.isDefault) index = 0;
       const branch = branches[index] ?? mismatch(path, label, value);
@@ -195,8 +203,9 @@ function record(schema: Json, names: Names, namespace: string): Type {
         const inner = pathTo(path, field.name);
         if (Object.hasOwn(members, field.name)) draft.nested(field.type, members[field.name], inner);
         else if (field.default === undefined) {
-          if (!draft.isEdit || !field.type.accepts(null))
+          if (!draft.isEdit || !field.type.accepts(null)) {
             throw new MismatchError(`the field ${shown(inner)} is missing`);
+          }
           draft.nested(field.type, null, inner);
         } else {
           const { isDefault } = draft;
@@ -231,7 +240,8 @@ function record(schema: Json, names: Names, namespace: string): Type {
 }
 
 function named(schema: Json, names: Names, namespace: string, type: Type): Type {
-  // avsc may write schemas in which a record, enum or fixed has no name. Nothing can refer to such a type, so it is not registered.
+  // avsc may write schemas in which a record, enum or fixed has no name. Nothing can refer to such a type, so it is not
+  // registered.
   if (schema.name !== undefined) names.set(fullName(checkedName(schema.name), namespaceOf(schema, namespace)), type);
   return type;
 }

@@ -8,14 +8,14 @@ interface Sample extends Bytes {
 }
 
 /**
- * `keep: rows` is suggested only if it shrinks values by at least this factor. It makes a table read-only, and does not shrink keys or the store's
- * overhead.
+ * `keep: rows` is suggested only if it shrinks values by at least this factor. It makes a table read-only, and does not
+ * shrink keys or the store's overhead.
  */
 const envelopeRatioMin = 2;
 
 /**
- * Suggests KEY_FORMAT and VALUE_FORMAT settings if the samples come from Connect or Debezium. Only formats that are still `auto` get a suggestion.
- * Returns undefined if there is nothing to suggest.
+ * Suggests KEY_FORMAT and VALUE_FORMAT settings if the samples come from Connect or Debezium. Only formats that are
+ * still `auto` get a suggestion. Returns undefined if there is nothing to suggest.
  */
 export function betterFormats({ names, value }: TableFormat, samples: readonly Sample[]): string | undefined {
   const envelopes = new Envelopes();
@@ -35,10 +35,14 @@ export function betterFormats({ names, value }: TableFormat, samples: readonly S
   return undefined;
 }
 
-/** Returns how many times larger these values of Connect or Debezium are than their rows, or undefined if `keep: rows` would not be worthwhile. */
+/**
+ * Returns how many times larger these values of Connect or Debezium are than their rows, or undefined if `keep: rows`
+ * would not be worthwhile.
+ */
 export function envelopeRatio(format: TableFormat, values: readonly Bytes[]): number | undefined {
   if (format.keep || format.hasRecords || !['connect', 'debezium'].includes(format.names.value)) return undefined;
-  let [valueBytes, rowBytes] = [0, 0];
+  let valueBytes = 0;
+  let rowBytes = 0;
   for (const { latin1, contentType } of values) {
     const row = attempt(() => format.value.documents?.shown(latin1, contentType));
     if (!row?.startsWith('{')) continue;

@@ -1,4 +1,4 @@
-import type { View } from '../codec.ts';
+import type { JsonForm } from '../codec.ts';
 import { withoutPlaceholders } from '../documents/placeholders.ts';
 import type { RecordKind } from '../format.ts';
 import { membersOf } from '../json/text.ts';
@@ -14,17 +14,34 @@ export class NoRowError extends Error {
 /** Matches the end of a change event as Debezium writes it, and captures its `op`. */
 const eventEnd = /"op":"([a-z])"(?:,"ts_[mun]s":(?:\d+|null)|,"transaction":null)*\}\}?$/;
 const eventEndBytesMax = 160;
-/** A quick test for records that are not rows, such as deletions and heartbeats. It matches all of those, but also some rows. */
+/**
+ * A quick test for records that are not rows, such as deletions and heartbeats. It matches all of those, but also some
+ * rows.
+ */
 const signsOfNoRow = /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 
-/** The member names that may mark a special record, such as a change event or a heartbeat. An object with none of these members is a plain row. */
+/**
+ * The member names that may mark a special record, such as a change event or a heartbeat. An object with none of these
+ * members is a plain row.
+ */
 export const signNames: readonly string[] = [
-  ...['op', '__deleted', 'ts_ms', 'ddl', 'event_count'],
-  ...['data', 'isDdl', 'op_ts', 'documentKey', 'iodebeziumop'],
+  'op',
+  '__deleted',
+  'ts_ms',
+  'ddl',
+  'event_count',
+  'data',
+  'isDdl',
+  'op_ts',
+  'documentKey',
+  'iodebeziumop',
 ];
 
-/** Recognizes the change events of other tools by their members. The node refuses them, because it would serve their deletions as rows. */
+/**
+ * Recognizes the change events of other tools by their members. The node refuses them, because it would serve their
+ * deletions as rows.
+ */
 const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> = {
   Canal: (members) => hasAll(members, 'database', 'table', 'type', 'data', 'isDdl'),
   Maxwell: (members) =>
@@ -39,15 +56,15 @@ const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> 
 };
 
 /**
- * Extracts the row from a change event, as JSON. Returns `null` for a deletion or a record such as a heartbeat. Any other JSON is returned as the
- * row. Throws a `NoRowError`.
+ * Extracts the row from a change event, as JSON. Returns `null` for a deletion or a record such as a heartbeat. Any
+ * other JSON is returned as the row. Throws a `NoRowError`.
  */
-export function rowOf(json: string, view: View = 'shown'): string {
+export function rowOf(json: string, view: JsonForm = 'shown'): string {
   const row = rowIn(json, view);
   return view === 'queried' ? withoutPlaceholders(row) : row;
 }
 
-function rowIn(json: string, view: View): string {
+function rowIn(json: string, view: JsonForm): string {
   if (!json.startsWith('{')) return json;
   const members = membersIn(json);
   if (!signNames.some((name) => members.has(name))) return json;
@@ -55,10 +72,11 @@ function rowIn(json: string, view: View): string {
   if (kindByMembers(members, isAnEvent) !== 'row') return 'null';
   if (isAnEvent) return rowAfter(members, view);
   for (const name in foreignEnvelopes) {
-    if (foreignEnvelopes[name]!(members))
+    if (foreignEnvelopes[name]!(members)) {
       throw new NoRowError(
         `It is a change event of ${name}, which the node does not read. To see it as it is, set VALUE_FORMAT=connect.`,
       );
+    }
   }
   return json;
 }
@@ -72,8 +90,8 @@ export function isChangeEvent(json: string): boolean {
 }
 
 /**
- * Returns true if a Debezium record certainly carries a row, and is not a deletion, a heartbeat or a schema change. This quick check does not parse the JSON,
- * so it returns false for a few rows too. Decode the record then.
+ * Returns true if a Debezium record certainly carries a row, and is not a deletion, a heartbeat or a schema change.
+ * This quick check does not parse the JSON, so it returns false for a few rows too. Decode the record then.
  */
 export function isSurelyRow(bytes: Buffer): boolean {
   const op = eventEnd.exec(bytes.toString('latin1', Math.max(0, bytes.length - eventEndBytesMax)))?.[1];
@@ -98,21 +116,23 @@ function kindByMembers(members: Members, isAnEvent = isEvent(members)): RecordKi
 }
 
 /**
- * Whether the members are those of a change event. A plain row may have columns such as `op` and `source` too, but those columns hold no objects. An
- * event may lack its null members, because Protobuf and some converter settings leave them out.
+ * Whether the members are those of a change event. A plain row may have columns such as `op` and `source` too, but
+ * those columns hold no objects. An event may lack its null members, because Protobuf and some converter settings leave
+ * them out.
  */
 function isEvent(members: Members): boolean {
   if (!/^"[a-z]"$/.test(members.get('op') ?? '')) return false;
   const source = members.get('source');
   if (isObject(source)) return members.has('after') || membersIn(source).has('connector');
   if (source !== undefined && hasRow(members)) return true;
-  // Flink's change events have no member `source`. Recognize them by rows in `before` or `after`, and by having only the members of an event.
+  // Flink's change events have no member `source`. Recognize them by rows in `before` or `after`, and by having only
+  // the members of an event.
   const rows = [members.get('before'), members.get('after')].filter((row) => row !== undefined);
   const areRows = rows.length > 0 && rows.every((row) => row === 'null' || isObject(row));
   return areRows && [...members.keys()].every((name) => eventName.test(name));
 }
 
-function rowAfter(members: Members, view: View): string {
+function rowAfter(members: Members, view: JsonForm): string {
   const after = members.get('after') ?? 'null';
   if (isObject(after)) return after;
   const isMongo = membersIn(members.get('source')).get('connector') === '"mongodb"';

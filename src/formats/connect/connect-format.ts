@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { attempt, isJson, jsonText, MismatchError, type Part, type View } from '../codec.ts';
+import { attempt, isJson, type JsonForm, jsonText, MismatchError, type Part } from '../codec.ts';
 import type { DeclaredFields } from '../declared.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
 import type { Field, FieldReader } from '../fields/field.ts';
@@ -31,7 +31,10 @@ import { checkReadable } from './readable.ts';
 
 export interface ConnectFormatOptions {
   readonly part: Part;
-  /** Whether Debezium wrote the values. Each value may then be either a change event or a row that was already extracted from its event. */
+  /**
+   * Whether Debezium wrote the values. Each value may then be either a change event or a row that was already extracted
+   * from its event.
+   */
   readonly isDebezium: boolean;
   /** The format for bytes that name a schema. It is undefined if there is no registry. */
   readonly framed: RegistryFormat | undefined;
@@ -40,7 +43,10 @@ export interface ConnectFormatOptions {
 
 const envelopeBytesMin = '{"schema":null,"payload":0}'.length;
 
-/** The format of Kafka Connect's converters: JSON with or without an embedded schema, or bytes that name a schema of the registry. */
+/**
+ * The format of Kafka Connect's converters: JSON with or without an embedded schema, or bytes that name a schema of the
+ * registry.
+ */
 export class ConnectFormat implements Format {
   readonly spellings: Spellings | undefined;
   readonly followsStored = true;
@@ -137,8 +143,9 @@ export class ConnectFormat implements Format {
     if (isFramed(value[0], contentType)) return framed?.jsonColumns(value, contentType);
     const envelope = this.#envelopeOf(value);
     if (envelope === undefined) return undefined;
-    if (!this.#jsonColumns.has(envelope))
+    if (!this.#jsonColumns.has(envelope)) {
       this.#jsonColumns.set(envelope, jsonColumnsOf(envelope.schema, [], isDebezium));
+    }
     return this.#jsonColumns.get(envelope);
   }
 
@@ -147,8 +154,9 @@ export class ConnectFormat implements Format {
   bytesOf(text: Buffer, form: Form, likeness?: Likeness): Encoded | Promise<Encoded> {
     const { part, framed } = this.#options;
     const like = likeness?.stored ?? likeness?.others[0];
-    if (like !== undefined && framed !== undefined && isFramed(like.latin1.charCodeAt(0), like.contentType))
+    if (like !== undefined && framed !== undefined && isFramed(like.latin1.charCodeAt(0), like.contentType)) {
       return framed.bytesOf(text, form, likeness);
+    }
     try {
       if (part === 'key') return this.#keyOf(text);
       const bytes = asUtf8(text, form);
@@ -164,8 +172,9 @@ export class ConnectFormat implements Format {
 
   edit(stored: Bytes, change: Change): Buffer {
     const { framed } = this.#options;
-    if (framed !== undefined && isFramed(stored.latin1.charCodeAt(0), stored.contentType))
+    if (framed !== undefined && isFramed(stored.latin1.charCodeAt(0), stored.contentType)) {
       return framed.edit(stored, change);
+    }
     const bytes = Buffer.from(stored.latin1, 'latin1');
     const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
     if (envelope === undefined) return editJson(stored, change);
@@ -174,11 +183,11 @@ export class ConnectFormat implements Format {
   }
 
   /**
-   * Returns a newly encoded value, `bytes`, after checking that Kafka Connect's `JsonConverter` could read it. Throws if the converter could not. The value
-   * embeds a schema that was copied from the stored value `example`.
+   * Returns a newly encoded value, `bytes`, after checking that Kafka Connect's `JsonConverter` could read it. Throws
+   * if the converter could not. The value embeds a schema that was copied from the stored value `example`.
    *
-   * If `example` fails the check too, `bytes` is accepted anyway. The topic then already has a value that stops the converter, so the check would protect no
-   * consumer.
+   * If `example` fails the check too, `bytes` is accepted anyway. The topic then already has a value that stops the
+   * converter, so the check would protect no consumer.
    */
   #readableLike(bytes: Buffer, example: Buffer): Buffer {
     try {
@@ -197,8 +206,8 @@ export class ConnectFormat implements Format {
   }
 
   /**
-   * Encodes a key when there is no stored key to imitate. A key that brings its own schema, embedded or as a registry id, stays unchanged. Any other key causes
-   * a `MismatchError` if the table's keys have schemas.
+   * Encodes a key when there is no stored key to imitate. A key that brings its own schema, embedded or as a registry
+   * id, stays unchanged. Any other key causes a `MismatchError` if the table's keys have schemas.
    */
   #keyOf(text: Buffer): Buffer {
     if (text[0]! < 2 || this.#envelopeOf(text) !== undefined) return text;
@@ -208,8 +217,9 @@ export class ConnectFormat implements Format {
   }
 
   #document(latin1: string, contentType: string | undefined, view: 'shown' | 'queried'): string | undefined {
-    if (!isFramed(latin1.charCodeAt(0), contentType))
+    if (!isFramed(latin1.charCodeAt(0), contentType)) {
       return latin1.length > decodedBytesMax ? undefined : attempt(() => this.#unframed(latin1, view));
+    }
     return this.#options.framed?.documents[view === 'shown' ? 'shown' : 'comparable'](latin1, contentType);
   }
 
@@ -220,14 +230,17 @@ export class ConnectFormat implements Format {
     let lastType: string | undefined;
     let namesSchema = false;
     return (bytes, start, end, contentType) => {
-      if (contentType !== lastType) [lastType, namesSchema] = [contentType, schemaIdIn(contentType) !== undefined];
+      if (contentType !== lastType) {
+        lastType = contentType;
+        namesSchema = schemaIdIn(contentType) !== undefined;
+      }
       const read = namesSchema || bytes[start]! < 2 ? readFramed : readUnframed;
       return start < end && end - start <= decodedBytesMax && (read?.(bytes, start, end, contentType) ?? false);
     };
   }
 
   /** Returns the JSON of bytes that name no schema of the registry. Throws if they cannot be decoded. */
-  #unframed(latin1: string, view: View): string {
+  #unframed(latin1: string, view: JsonForm): string {
     const { envelope, payload } = this.#envelopes.open(Buffer.from(latin1, 'latin1'));
     const json = envelope?.type.show(payload, view) ?? payload;
     return this.#options.isDebezium ? rowOf(json, view) : json;
@@ -240,7 +253,10 @@ export class ConnectFormat implements Format {
   }
 }
 
-/** Whether a header or the first byte names a schema of the registry. A framing begins with byte 0 or 1, which JSON never does. */
+/**
+ * Whether a header or the first byte names a schema of the registry. A framing begins with byte 0 or 1, which JSON
+ * never does.
+ */
 export function isFramed(first: number | undefined, contentType: string | undefined): boolean {
   return first! < 2 || schemaIdIn(contentType) !== undefined;
 }

@@ -4,8 +4,8 @@ import type { Envelope, Envelopes } from './envelopes.ts';
 import { conversionOf, isNoText } from './typed-fields.ts';
 
 /**
- * Returns a field reader for the output of Connect's `JsonConverter`. A row whose schema is not cached is left to the slower plain decoder, which
- * caches the schema for later rows.
+ * Returns a field reader for the output of Connect's `JsonConverter`. A row whose schema is not cached is left to the
+ * slower plain decoder, which caches the schema for later rows.
  */
 export function converterReader(root: Field, envelopes: Envelopes): FieldReader {
   const readPayload = jsonReader(root);
@@ -19,7 +19,10 @@ export function converterReader(root: Field, envelopes: Envelopes): FieldReader 
   };
 }
 
-/** Returns a field reader for JSON without Connect's `schema` and `payload` envelope. A value that might have one is left to the plain decoder. */
+/**
+ * Returns a field reader for JSON without Connect's `schema` and `payload` envelope. A value that might have one is
+ * left to the plain decoder.
+ */
 function bareReader(root: Field): FieldReader {
   const schema = root.child('schema') ?? new Field('schema', []);
   const value = root.alias(root.children && [...new Set([...root.children, schema])]);

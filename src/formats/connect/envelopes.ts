@@ -6,8 +6,8 @@ import type { Spelling } from '../spelling.ts';
 import { type ConnectType, connectType } from './types.ts';
 
 /**
- * A key or value that Connect's `JsonConverter` wrote as `{"schema":…,"payload":…}`, split into two parts. `envelope` describes the schema, and `payload` is
- * the JSON of the data.
+ * A key or value that Connect's `JsonConverter` wrote as `{"schema":…,"payload":…}`, split into two parts. `envelope`
+ * describes the schema, and `payload` is the JSON of the data.
  */
 export interface Opened {
   /** The envelope, or undefined if the JSON is not an object of `schema` and `payload`. */
@@ -25,7 +25,10 @@ export class Envelope implements Spelling {
   readonly opening: Buffer;
   readonly #openingText: string;
   readonly #envelopes: Envelopes;
-  /** Matches payloads that need no conversion, such as `{"id":42}`. It is defined only if the schema has one integer field, as most key schemas do. */
+  /**
+   * Matches payloads that need no conversion, such as `{"id":42}`. It is defined only if the schema has one integer
+   * field, as most key schemas do.
+   */
   readonly #plain: RegExp | undefined;
   readonly #hasDecimals: boolean;
 
@@ -46,8 +49,8 @@ export class Envelope implements Spelling {
   }
 
   /**
-   * A fast path that extracts the payload from a key such as `{"schema":…,"payload":{"id":42}}`. `key` is in Latin-1. Returns undefined unless the
-   * key has this schema and one integer field that needs no conversion.
+   * A fast path that extracts the payload from a key such as `{"schema":…,"payload":{"id":42}}`. `key` is in Latin-1.
+   * Returns undefined unless the key has this schema and one integer field that needs no conversion.
    */
   plainPayloadOf(key: string): string | undefined {
     const { length } = this.#openingText;
@@ -69,7 +72,10 @@ export class Envelope implements Spelling {
     return this.wrap(json, like, isStrict ? 'strict' : 'loose');
   }
 
-  /** Puts the JSON into this envelope. Decimals are written as numbers if `like`, a record with the same schema, has them as numbers. */
+  /**
+   * Puts the JSON into this envelope. Decimals are written as numbers if `like`, a record with the same schema, has
+   * them as numbers.
+   */
   wrap(json: string, like: Buffer, key?: KeyManner): Buffer {
     const isNumeric = this.#hasDecimals && this.type.isNumeric?.(this.#envelopes.open(like).payload);
     return Buffer.concat([this.opening, Buffer.from(`${this.type.store(json.trim(), '', { isNumeric, key })}}`)]);
@@ -84,8 +90,9 @@ interface Schema {
 }
 
 /**
- * Returns a pattern for payloads such as `{"id":42}`, which can skip decoding because their number certainly fits the field's type. Returns undefined unless
- * the Connect schema is a struct whose only field is an int32 or int64 without a logical type.
+ * Returns a pattern for payloads such as `{"id":42}`, which can skip decoding because their number certainly fits the
+ * field's type. Returns undefined unless the Connect schema is a struct whose only field is an int32 or int64 without a
+ * logical type.
  */
 function plainPayloads(schema: Schema | null): RegExp | undefined {
   const isStruct = schema?.type === 'struct' && Array.isArray(schema.fields) && schema.fields.length === 1;
@@ -97,35 +104,39 @@ function plainPayloads(schema: Schema | null): RegExp | undefined {
 
 const schemasMax = 256;
 /**
- * How many recently parsed envelopes `recognize` compares with a value. Each row keeps the schema that it was written with, so a scan may alternate between
- * several.
+ * How many recently parsed envelopes `recognize` compares with a value. Each row keeps the schema that it was written
+ * with, so a scan may alternate between several.
  */
 const recentMax = 16;
 
-/** A cache of envelopes. Each record repeats its schema, which is most of its bytes, so a known schema is compared as bytes and not parsed again. */
+/**
+ * A cache of envelopes. Each record repeats its schema, which is most of its bytes, so a known schema is compared as
+ * bytes and not parsed again.
+ */
 export class Envelopes {
   readonly #bySchema = new Map<string, Envelope>();
   #recent: Envelope[] = [];
 
   /**
-   * A fast path that returns the payload of a key such as `{"schema":…,"payload":{"id":42}}`. It works only if the key has one integer field, and has the
-   * schema that `open` parsed last. Returns undefined for other keys; call `open` then.
+   * A fast path that returns the payload of a key such as `{"schema":…,"payload":{"id":42}}`. It works only if the key
+   * has one integer field, and has the schema that `open` parsed last. Returns undefined for other keys; call `open`
+   * then.
    */
   plainPayloadOf(key: string): string | undefined {
     return this.#recent[0]?.plainPayloadOf(key);
   }
 
   /**
-   * Finds the value's envelope without parsing, by comparing its first bytes with the envelopes that `open` has parsed recently. The payload is not checked.
-   * Returns undefined if no envelope matches; call `open` then.
+   * Finds the value's envelope without parsing, by comparing its first bytes with the envelopes that `open` has parsed
+   * recently. The payload is not checked. Returns undefined if no envelope matches; call `open` then.
    */
   recognize(bytes: Buffer, start = 0, end = bytes.length): Envelope | undefined {
     if (bytes[end - 1] !== 0x7d) return undefined;
     for (const envelope of this.#recent) {
       const { opening } = envelope;
       const payload = start + opening.length;
-      // If this cached envelope matches, `"payload":` ends just before the position `payload`. Check its `d` and its colon first, because that is cheaper than
-      // the native `Buffer.compare` below.
+      // If this cached envelope matches, `"payload":` ends just before the position `payload`. Check its `d` and its
+      // colon first, because that is cheaper than the native `Buffer.compare` below.
       if (payload >= end || bytes[payload - 1] !== 0x3a || bytes[payload - 3] !== 0x64) continue;
       if (opening.compare(bytes, start, payload) === 0) return envelope;
     }
@@ -136,15 +147,17 @@ export class Envelopes {
   open(bytes: Buffer): Opened {
     const known = this.recognize(bytes);
     try {
-      if (known !== undefined)
+      if (known !== undefined) {
         return { envelope: known, payload: jsonText(bytes.subarray(known.opening.length, -1), 1).trim() };
+      }
     } catch {
-      // The bytes after `"payload":` are not a single JSON value. The record may still be valid, because other members may follow the payload. So fall through,
-      // and parse the whole object.
+      // The bytes after `"payload":` are not a single JSON value. The record may still be valid, because other members
+      // may follow the payload. So fall through, and parse the whole object.
     }
     const json = jsonText(bytes).trim();
     const members = new Map(json.startsWith('{') && json.includes('"payload"') ? membersOf(json) : []);
-    const [schema, payload] = [members.get('schema'), members.get('payload')];
+    const schema = members.get('schema');
+    const payload = members.get('payload');
     const isSchema = schema === 'null' || (schema?.startsWith('{') && schema.includes('"type"'));
     if (members.size !== 2 || payload === undefined || !isSchema) return { envelope: undefined, payload: json };
     if (this.#bySchema.size >= schemasMax) this.#bySchema.clear();

@@ -4,17 +4,21 @@ import { openBrace, quote } from '../json/bytes.ts';
 import { kindOfOp, signNames } from './change-events.ts';
 
 /**
- * Creates a reader that fills the fields under `root` from a stored value. If the reader fills an object's children, it must set that object's
- * `holds` to `holds.members`.
+ * Creates a reader that fills the fields under `root` from a stored value. If the reader fills an object's children, it
+ * must set that object's `holds` to `holds.members`.
  */
 export type ReaderOf = (root: Field) => FieldReader | undefined;
 
 const nullJson = Buffer.from('null');
 
-/** Returns a field reader for the row in a Debezium value. The row is the member `after` of a change event, or else the value itself. */
+/**
+ * Returns a field reader for the row in a Debezium value. The row is the member `after` of a change event, or else the
+ * value itself.
+ */
 export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
   const columns = root.children;
-  // Debezium writes an unavailable hstore as an object with a member named `placeholderText`. Only the plain decoder handles a path to that member.
+  // Debezium writes an unavailable hstore as an object with a member named `placeholderText`. Only the plain decoder
+  // handles a path to that member.
   if (columns === undefined || columns.some((column) => column.child(placeholderText))) return undefined;
   let first = eventReader(root, readerOf);
   let second = unwrappedReader(root, readerOf);
@@ -34,7 +38,9 @@ export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefi
 }
 
 function eventReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
-  const [after, op, source] = [new Field('after', root.children), new Field('op'), new Field('source', [])];
+  const after = new Field('after', root.children);
+  const op = new Field('op');
+  const source = new Field('source', []);
   const read = readerOf(root.alias([after, source, op]));
   if (read === undefined) return undefined;
   return (bytes, start, end, contentType) => {
@@ -57,14 +63,16 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
   const read = readerOf(row);
   if (read === undefined) return undefined;
   /**
-   * Some member names, such as `ts_ms`, `data` and `__deleted`, can mark a value as a change event, a deletion or a Debezium heartbeat. `sign` is such a member
-   * of the value that was just read. Returns true if the member marks nothing in this value, and is only an ordinary column.
+   * Some member names, such as `ts_ms`, `data` and `__deleted`, can mark a value as a change event, a deletion or a
+   * Debezium heartbeat. `sign` is such a member of the value that was just read. Returns true if the member marks
+   * nothing in this value, and is only an ordinary column.
    */
   const isHarmless = (sign: Field): boolean => {
     if (sign.name === 'ts_ms') return members.some((member) => member !== sign && member.holds !== holds.nothing);
     if (sign.name === 'data') return !isObject(sign);
     const { bytes, start } = sign.json;
-    // `__deleted` marks no deletion if its JSON is `false` or `"false"`. To test that, skip an opening quote, and compare the next byte with `f` (0x66).
+    // `__deleted` marks no deletion if its JSON is `false` or `"false"`. To test that, skip an opening quote, and
+    // compare the next byte with `f` (0x66).
     return (
       sign.name === '__deleted' && sign.holds === holds.json && bytes[start + Number(bytes[start] === quote)] === 0x66
     );
@@ -72,8 +80,9 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
   return (bytes, start, end, contentType) => {
     row.clear();
     if (!read(bytes, start, end, contentType) || row.holds !== holds.members) return false;
-    for (let i = 0; i < signs.length; i += 1)
+    for (let i = 0; i < signs.length; i += 1) {
       if (signs[i]!.holds !== holds.nothing && !isHarmless(signs[i]!)) return false;
+    }
     return true;
   };
 }

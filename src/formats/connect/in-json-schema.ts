@@ -4,14 +4,18 @@ import { connectTimes } from '../times/numbered.ts';
 import type { JsonType } from './typed-fields.ts';
 import { type ConnectType, connectType, decimalName, variableDecimalName } from './types.ts';
 
-// This file converts the values of Connect's logical types, such as decimals and times, between their stored JSON and the JSON that clients and queries see. It
-// handles values that have a JSON Schema, where Confluent's `JsonSchemaConverter` puts the logical type's name in the `title`.
+// This file converts the values of Connect's logical types, such as decimals and times, between their stored JSON and
+// the JSON that clients and queries see. It handles values that have a JSON Schema, where Confluent's
+// `JsonSchemaConverter` puts the logical type's name in the `title`.
 
 type Schema = Readonly<Record<string, unknown>>;
 
 /** A callback that converts one value of a logical type, and returns its new JSON. */
 export type Convert = (type: ConnectType, json: string, path: string) => string;
-/** Walks valid JSON, and replaces each value of a logical type with the result of `convert`. All other values stay unchanged. */
+/**
+ * Walks valid JSON, and replaces each value of a logical type with the result of `convert`. All other values stay
+ * unchanged.
+ */
 export interface Converter {
   (json: string, convert: Convert, path: string): string;
   /** The logical type of the whole value, if it has one. */
@@ -29,7 +33,9 @@ export function typeOfConverter(converter: Converter | undefined): JsonType | un
   };
 }
 
-/** Returns the converter for a JSON Schema, or undefined if the schema has no logical types. It does not follow `$ref`. */
+/**
+ * Returns the converter for a JSON Schema, or undefined if the schema has no logical types. It does not follow `$ref`.
+ */
 export function converterOf(given: unknown, depth = 0): Converter | undefined {
   if (typeof given !== 'object' || given === null || depth > depthMax) return undefined;
   const { title, oneOf, items, properties, 'connect.parameters': parameters } = given as Schema;

@@ -19,7 +19,10 @@ export function documentIn(quoted: string): string {
   return (attempt(() => jsonText(Buffer.from(text))) ?? jsonText(Buffer.from(withoutWords()))).trim();
 }
 
-/** Converts a valid document to the JSON that queries see. An ObjectId becomes its hex text, and wrapped dates and numbers become plain ones. */
+/**
+ * Converts a valid document to the JSON that queries see. An ObjectId becomes its hex text, and wrapped dates and
+ * numbers become plain ones.
+ */
 export function queriedDocument(json: string): string {
   if (!json.includes('"$')) return json;
   const reader = new JsonReader(json);
@@ -34,7 +37,10 @@ export function queriedDocument(json: string): string {
   return value();
 }
 
-/** Converts a valid extended JSON value, such as `{"$oid":"…"}` or `{"$date":…}`, to plain JSON or to a `Time`. Returns undefined for any other value. */
+/**
+ * Converts a valid extended JSON value, such as `{"$oid":"…"}` or `{"$date":…}`, to plain JSON or to a `Time`. Returns
+ * undefined for any other value.
+ */
 export function extendedValue(json: string): string | Time | undefined {
   const members = /^\{\s*"\$/.test(json) && json.length < 1_000 ? membersOf(json) : [];
   return members.length === 1 ? meaningOf(members[0]![0], queriedDocument(members[0]![1])) : undefined;
@@ -53,8 +59,9 @@ function meaningOf(name: string, json: string): string | Time | undefined {
 }
 
 /**
- * Returns the candidates for looking up a MongoDB document by an id that a user has typed. Debezium writes the document's key as `{"id":TEXT}`, where the
- * string TEXT holds the JSON of `_id`. Each candidate is one possible TEXT. For example, `42` may mean a string, a number or a `$numberLong`.
+ * Returns the candidates for looking up a MongoDB document by an id that a user has typed. Debezium writes the
+ * document's key as `{"id":TEXT}`, where the string TEXT holds the JSON of `_id`. Each candidate is one possible TEXT.
+ * For example, `42` may mean a string, a number or a `$numberLong`.
  */
 export function idTextsOf(text: string): string[] {
   const meaning = attempt(() => extendedValue(text));
@@ -72,7 +79,10 @@ function driverString(text: string): string {
   return JSON.stringify(text).replace(escapedByDriver, (character) => character.split('').map(escaped).join(''));
 }
 
-/** Writes a number as Java writes a double, such as `42.0` or `1.0E7`. Returns undefined if the text is no number that a double can hold. */
+/**
+ * Writes a number as Java writes a double, such as `42.0` or `1.0E7`. Returns undefined if the text is no number that a
+ * double can hold.
+ */
 export function doubleIdOf(text: string): string | undefined {
   if (!/^-?(0|[1-9]\d*)(\.\d*[1-9])?$/.test(text) || !fitsFloat(text, 64)) return undefined;
   const { isNegative, digits, exponent } = partsOf(text);

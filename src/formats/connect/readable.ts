@@ -1,7 +1,8 @@
 import { isObject } from '../avro/type.ts';
 import { MismatchError } from '../codec.ts';
 
-// Finds the payloads that make Connect's `JsonConverter` throw, which stops a sink connector. Mismatches that the converter tolerates are allowed.
+// Finds the payloads that make Connect's `JsonConverter` throw, which stops a sink connector. Mismatches that the
+// converter tolerates are allowed.
 
 type Schema = Readonly<Record<string, unknown>>;
 
@@ -11,8 +12,9 @@ interface Fields {
 }
 
 /**
- * Caches the fields of each struct schema by name, with a list of the required ones. Checking an object then visits only its own members and the required
- * fields. Walking all fields for each object would be too slow, because a request may bring its own huge schema.
+ * Caches the fields of each struct schema by name, with a list of the required ones. Checking an object then visits
+ * only its own members and the required fields. Walking all fields for each object would be too slow, because a request
+ * may bring its own huge schema.
  */
 const knownFields = new WeakMap<Schema, Fields>();
 const logical = 'org.apache.kafka.connect.data.';
@@ -28,18 +30,24 @@ export function checkReadable(given: unknown, value: unknown, path = ''): void {
     throw new MismatchError(`${place} must be ${what}, or Kafka Connect cannot read it`);
   };
   const { type, name } = given;
-  if (value === null || value === undefined) need(mayBeNull(given), 'there');
-  else if (name === `${logical}Decimal`) need(typeof value === 'number' || isBase64(value), 'a decimal number');
-  else if (name === `${logical}Date`) need(value === (Number(value) | 0), 'a date');
-  else if (name === `${logical}Timestamp`) need(Number.isInteger(value), 'a date with a time');
-  else if (name === `${logical}Time`)
+  if (value === null || value === undefined) {
+    need(mayBeNull(given), 'there');
+  } else if (name === `${logical}Decimal`) {
+    need(typeof value === 'number' || isBase64(value), 'a decimal number');
+  } else if (name === `${logical}Date`) {
+    need(value === (Number(value) | 0), 'a date');
+  } else if (name === `${logical}Timestamp`) {
+    need(Number.isInteger(value), 'a date with a time');
+  } else if (name === `${logical}Time`) {
     need(Number.isInteger(value) && Number(value) >= 0 && Number(value) <= dayMs, 'a time of day');
-  else if (type === 'string') need(typeof value === 'string' || given.optional === true, 'text');
-  else if (type === 'bytes')
+  } else if (type === 'string') {
+    need(typeof value === 'string' || given.optional === true, 'text');
+  } else if (type === 'bytes') {
     need(typeof value === 'string' ? isBase64(value) : given.optional === true, 'text in base64');
-  else if (type === 'array') {
-    for (const [i, item] of (typeof value === 'object' ? Object.values(value) : []).entries())
+  } else if (type === 'array') {
+    for (const [i, item] of (typeof value === 'object' ? Object.values(value) : []).entries()) {
       checkReadable(given.items, item, `${path}[${i}]`);
+    }
   } else if (type === 'struct') {
     need(isObject(value), 'an object');
     const { byName, required } = fieldsOf(given);
@@ -55,7 +63,9 @@ export function checkReadable(given: unknown, value: unknown, path = ''): void {
       checkReadable(given.keys, key, path);
       checkReadable(given.values, item, path);
     }
-  } else need(plainTypes.includes(type), 'of a type that Connect has');
+  } else {
+    need(plainTypes.includes(type), 'of a type that Connect has');
+  }
 }
 
 function mayBeNull(schema: Schema): boolean {

@@ -1,4 +1,4 @@
-import { attempt, type View } from '../codec.ts';
+import { attempt, type JsonForm } from '../codec.ts';
 import { base64Integer } from '../decimals.ts';
 import { powersOfTen, putDecimal } from '../fields/binary.ts';
 import { type Field, holds } from '../fields/field.ts';
@@ -10,22 +10,32 @@ import type { NumberedTime } from '../times/numbered.ts';
 /** Converts the JSON of a value according to its type in a schema, for example from a number of days to a date. */
 export interface JsonType {
   /**
-   * Converts a value's stored JSON to the form that `view` selects: for responses, for comparing keys, or for queries. A value that does not fit the type stays
-   * unchanged.
+   * Converts a value's stored JSON to the form that `view` selects: for responses, for comparing keys, or for queries.
+   * A value that does not fit the type stays unchanged.
    */
-  show(json: string, view: View): string;
-  /** A fast path that converts a field's JSON in place to the form that queries see. Returns false if the caller must use `show` instead. */
+  show(json: string, view: JsonForm): string;
+  /**
+   * A fast path that converts a field's JSON in place to the form that queries see. Returns false if the caller must
+   * use `show` instead.
+   */
   readonly convert?: ((field: Field) => boolean) | undefined;
-  /** Returns the type of a member, or undefined if the member needs no conversion. The method is absent if objects must be converted whole. */
+  /**
+   * Returns the type of a member, or undefined if the member needs no conversion. The method is absent if objects must
+   * be converted whole.
+   */
   readonly member?: ((name: string) => JsonType | undefined) | undefined;
 }
 
-/** The `JsonType.convert` function for types whose stored JSON is already what queries see. It does nothing, and returns true to report success. */
+/**
+ * The `JsonType.convert` function for types whose stored JSON is already what queries see. It does nothing, and returns
+ * true to report success.
+ */
 export const unchanged = (): boolean => true;
 
 /**
- * Returns a function that converts the fields under `root` to the form that queries compare. Call it after a JSON reader has filled the fields. It
- * returns false if it cannot convert the row, which the slower plain decoder must then read.
+ * Returns a function that converts the fields under `root` to the form that queries compare. Call it after a JSON
+ * reader has filled the fields. It returns false if it cannot convert the row, which the slower plain decoder must then
+ * read.
  */
 export function conversionOf(root: Field, rootType: JsonType | undefined): () => boolean {
   const stepsOf = (field: Field, type: JsonType | undefined): { field: Field; type: JsonType }[] => {
@@ -48,8 +58,8 @@ export function conversionOf(root: Field, rootType: JsonType | undefined): () =>
 }
 
 /**
- * Converts a field's JSON in place to the form that queries see. This is the slow fallback for values that `type.convert` cannot handle. Returns false if the
- * conversion throws.
+ * Converts a field's JSON in place to the form that queries see. This is the slow fallback for values that
+ * `type.convert` cannot handle. Returns false if the conversion throws.
  */
 function convertPlainly(field: Field, type: JsonType): boolean {
   const { bytes, start, end } = field.json;
@@ -70,14 +80,15 @@ export function convertTimeText(field: Field): boolean {
 }
 
 /**
- * The largest distance from 1970, in seconds, at which `convertTime` converts a nanosecond timestamp. A more distant timestamp is left to the slower general
- * conversion, because it may be one of Debezium's values for infinity.
+ * The largest distance from 1970, in seconds, at which `convertTime` converts a nanosecond timestamp. A more distant
+ * timestamp is left to the slower general conversion, because it may be one of Debezium's values for infinity.
  */
 const finiteSecondsMax = 9e9;
 
 /**
- * Converts a field that holds a time as a number to the form that queries see, in place. Returns false if the caller must use the slower `show`.
- * Whole seconds and their fraction are parsed separately, since a double cannot hold all the nanoseconds.
+ * Converts a field that holds a time as a number to the form that queries see, in place. Returns false if the caller
+ * must use the slower `show`. Whole seconds and their fraction are parsed separately, since a double cannot hold all
+ * the nanoseconds.
  */
 export function convertTime(field: Field, { form, digits }: NumberedTime): boolean {
   const { bytes, start, end } = field.json;
@@ -106,8 +117,9 @@ export function convertTime(field: Field, { form, digits }: NumberedTime): boole
 export function convertDecimal(field: Field, scale: number): boolean {
   const { bytes, start, end } = field.json;
   if (!isNoText(field)) return putDecimal(field, base64Integer(bytes, start + 1, end - 1), scale);
-  // The decimal is a JSON number (`decimal.format=NUMERIC`), which queries can use as it is unless it has an exponent. `e` and `E` are the only bytes of a
-  // number above `9` (0x39). If one occurs, return false, so that the caller uses the slower general conversion.
+  // The decimal is a JSON number (`decimal.format=NUMERIC`), which queries can use as it is unless it has an exponent.
+  // `e` and `E` are the only bytes of a number above `9` (0x39). If one occurs, return false, so that the caller uses
+  // the slower general conversion.
   for (let at = start; at < end; at += 1) if (bytes[at]! > 0x39) return false;
   return true;
 }
@@ -124,7 +136,10 @@ export function convertVariableDecimal(field: Field): boolean {
   return at > 0 && bytes[end - 2] === quote && putDecimal(field, base64Integer(bytes, at, end - 2), scale);
 }
 
-/** Returns the position after `expected` if the bytes at `start` match it. Returns -1 if they do not, or if `start` is -1. */
+/**
+ * Returns the position after `expected` if the bytes at `start` match it. Returns -1 if they do not, or if `start` is
+ * -1.
+ */
 function afterBytes(expected: Buffer, bytes: Buffer, start: number, end: number): number {
   const { length } = expected;
   if (start < 0 || start + length > end) return -1;

@@ -20,19 +20,26 @@ export interface StoreAs {
   readonly key?: KeyManner | undefined;
 }
 
-/** A type in a Kafka Connect schema. Its methods take and return values as valid JSON text, so that numbers keep all their digits. */
+/**
+ * A type in a Kafka Connect schema. Its methods take and return values as valid JSON text, so that numbers keep all
+ * their digits.
+ */
 export interface ConnectType extends JsonType {
   /**
-   * Says what `show` does to values of this type, so that callers can take a shortcut. `given` means no change. `number` means a number that may get
-   * quotes in responses. `timeText` means a time stored as text, and a `TimeForm` a time stored as a number. `struct` means that each member is
-   * converted by its own type. It is undefined for other types.
+   * Says what `show` does to values of this type, so that callers can take a shortcut. `given` means no change.
+   * `number` means a number that may get quotes in responses. `timeText` means a time stored as text, and a `TimeForm`
+   * a time stored as a number. `struct` means that each member is converted by its own type. It is undefined for other
+   * types.
    */
   readonly shownAs?: 'given' | 'number' | 'timeText' | TimeForm | 'struct' | undefined;
-  /** Converts a value from the JSON that clients see to the JSON that Connect stores in a payload. Throws a `MismatchError`. */
+  /**
+   * Converts a value from the JSON that clients see to the JSON that Connect stores in a payload. Throws a
+   * `MismatchError`.
+   */
   store(json: string, path: string, as?: StoreAs): string;
   /**
-   * Whether the decimals in this value are stored as JSON numbers, instead of base64. Returns undefined if the value has no decimals. The method may
-   * be absent if the type never has any.
+   * Whether the decimals in this value are stored as JSON numbers, instead of base64. Returns undefined if the value
+   * has no decimals. The method may be absent if the type never has any.
    */
   isNumeric?(json: string): boolean | undefined;
 }
@@ -61,17 +68,19 @@ export function connectType(given: unknown): ConnectType {
       if (json !== 'null') return type.store(json, path, as);
       if (schema.optional === true) return json;
       const fallback = schema.default ?? mismatch(path, 'there', json);
-      // In a key, keep the null instead of using the default. With the default, the key would name another row. As the bound of a range, it would
-      // skip the rows below the default.
+      // In a key, keep the null instead of using the default. With the default, the key would name another row. As the
+      // bound of a range, it would skip the rows below the default.
       if (as?.key !== undefined) return json;
-      // The field is required, so write its default instead of null. A consumer with `replace.null.with.default=false` would not fill in the default itself.
+      // The field is required, so write its default instead of null. A consumer with `replace.null.with.default=false`
+      // would not fill in the default itself.
       return schema.type !== 'string' && isUnsafeInteger(fallback) ? fallback : JSON.stringify(fallback);
     },
   };
 }
 
 function presentType(schema: Schema): ConnectType {
-  const [name, type] = [String(schema.name), String(schema.type)];
+  const name = String(schema.name);
+  const type = String(schema.type);
   if (Object.hasOwn(integerBits, type)) {
     return Object.hasOwn(connectTimes, name)
       ? time(integerBits[type]!, connectTimes[name]!)
@@ -188,7 +197,10 @@ function numericText(json: string, scale: number): string | undefined {
   return bytes === undefined ? /^[-\d].*/.exec(json)?.[0] : decimalText(bytes, scale);
 }
 
-/** Formats a decimal as Java's `BigDecimal.toString` does, so that the number keeps its scale, and a key has the bytes that Connect gives it. */
+/**
+ * Formats a decimal as Java's `BigDecimal.toString` does, so that the number keeps its scale, and a key has the bytes
+ * that Connect gives it.
+ */
 function javaDecimal(bytes: Buffer, scale: number): string {
   const [, sign, first, rest] = /^(-?)(\d)(\d*)$/.exec(decimalText(bytes, 0)!)!;
   const exponent = rest!.length - scale;
@@ -234,8 +246,9 @@ function struct(fields: readonly Schema[]): ConnectType {
       const members = new Map(json.startsWith('{') ? membersOf(json) : mismatch(path, 'an object', json));
       const inner = (name: string): string => (path === '' ? name : `${path}.${name}`);
       const unknown = [...members.keys()].find((name) => !types.has(name));
-      if (unknown !== undefined)
+      if (unknown !== undefined) {
         throw new MismatchError(`the schema has no field ${shown(JSON.stringify(inner(unknown)))}`);
+      }
       const texts = [...types].map(
         ([name, type]) => `${JSON.stringify(name)}:${type.store(members.get(name) ?? 'null', inner(name), as)}`,
       );
@@ -256,11 +269,15 @@ function array(item: ConnectType): ConnectType {
   };
 }
 
-/** Returns the type of a map. Connect writes a map as an object if its keys are strings, and otherwise as an array of pairs. */
+/**
+ * Returns the type of a map. Connect writes a map as an object if its keys are strings, and otherwise as an array of
+ * pairs.
+ */
 function map(keys: ConnectType, values: ConnectType): ConnectType {
   const converted = (json: string, convert: (type: ConnectType, json: string) => string): string | undefined => {
-    if (json.startsWith('{'))
+    if (json.startsWith('{')) {
       return `{${membersOf(json).map(([name, value]) => `${JSON.stringify(name)}:${convert(values, value)}`)}}`;
+    }
     const pairs = json.startsWith('[')
       ? itemsOf(json).map((pair) => (pair.startsWith('[') ? itemsOf(pair) : []))
       : [[]];

@@ -19,30 +19,45 @@ export const powersOfTen: readonly number[] = Array.from({ length: digitsMax + 1
 /** A value in a filter. */
 export class Constant {
   readonly kind: Kind;
-  /** The constant's *sort text*: an encoding whose string order is the order of the values. Indexes use the same encoding. */
+  /**
+   * The constant's *sort text*: an encoding whose string order is the order of the values. Indexes use the same
+   * encoding.
+   */
   readonly text: string;
   /**
-   * The number or MongoDB ObjectId that the constant may also stand for, such as 5 for "5". A value that a schema has decoded to that type is
-   * compared with this instead. It is undefined if the constant looks like neither.
+   * The number or MongoDB ObjectId that the constant may also stand for, such as 5 for "5". A value that a schema has
+   * decoded to that type is compared with this instead. It is undefined if the constant looks like neither.
    */
   readonly typed: Constant | undefined;
   /**
-   * If the constant is a time, this has its equivalent in each form of time, such as a date or a time with a zone. A stored time begins with a byte that marks
-   * its form, and that byte is the index of the item to compare with. The list is empty if the constant is not a time.
+   * If the constant is a time, this has its equivalent in each form of time, such as a date or a time with a zone. A
+   * stored time begins with a byte that marks its form, and that byte is the index of the item to compare with. The
+   * list is empty if the constant is not a time.
    */
   readonly times: readonly (Meaning | undefined)[];
-  /** The constant's time in ms since 1970, as `momentOf` computes it. It is NaN unless the constant is the text of a time with a date. */
+  /**
+   * The constant's time in ms since 1970, as `momentOf` computes it. It is NaN unless the constant is the text of a
+   * time with a date.
+   */
   readonly moment: number;
   /** The double that is nearest to the constant, or NaN if the constant is not a number. */
   readonly nearest: number;
   readonly #isShort: boolean;
-  /** Caches a `Constant` for each entry of `times`. Each is made only when a comparison needs it, since a filter may list thousands of times. */
+  /**
+   * Caches a `Constant` for each entry of `times`. Each is made only when a comparison needs it, since a filter may
+   * list thousands of times.
+   */
   #timeConstants: Constant[] | undefined;
   readonly #string: string | undefined;
-  /** The UTF-8 of `#string`. It is made at the first comparison, because a query that an index answers does not need it. */
+  /**
+   * The UTF-8 of `#string`. It is made at the first comparison, because a query that an index answers does not need it.
+   */
   #bytes: Buffer | undefined;
 
-  /** Parses a constant. `json` must be valid, and have no space around it. `isBound` says that the constant is a bound of a range. */
+  /**
+   * Parses a constant. `json` must be valid, and have no space around it. `isBound` says that the constant is a bound
+   * of a range.
+   */
   constructor(json: string, hasTyped = true, isBound = false) {
     const document = passingDocumentOf(json);
     this.kind = kindAt(document, 0);
@@ -62,8 +77,8 @@ export class Constant {
   }
 
   /**
-   * Whether comparing a value's sortable encoding with `text` is enough to decide if the value equals the constant. If so, an index can decide equality without
-   * reading the row.
+   * Whether comparing a value's sortable encoding with `text` is enough to decide if the value equals the constant. If
+   * so, an index can decide equality without reading the row.
    */
   get isPlain(): boolean {
     const { kind, text } = this;
@@ -72,15 +87,19 @@ export class Constant {
   }
 
   /**
-   * Lists the values that the constant can match: the constant itself, and its other interpretations as a number, a MongoDB ObjectId or a time. For example,
-   * "42" may also mean 42, because responses show some of a schema's numbers, such as decimals, as strings.
+   * Lists the values that the constant can match: the constant itself, and its other interpretations as a number, a
+   * MongoDB ObjectId or a time. For example, "42" may also mean 42, because responses show some of a schema's numbers,
+   * such as decimals, as strings.
    */
   get meanings(): Meaning[] {
     if (this.typed === undefined && this.times === noTimes) return [this];
     return [this, this.typed, ...this.times].filter((meaning) => meaning !== undefined);
   }
 
-  /** Returns a negative number if the value at `at` is lower than the constant, a positive one if it is higher, 0 if equal, and NaN if the kinds differ. */
+  /**
+   * Returns a negative number if the value at `at` is lower than the constant, a positive one if it is higher, 0 if
+   * equal, and NaN if the kinds differ.
+   */
   compare(document: Document, at: number): number {
     const kind = kindAt(document, at);
     if (!document.isTyped) return this.#compare(document, at, kind, at + 1);
@@ -101,8 +120,9 @@ export class Constant {
     if (kind !== this.kind) return Number.NaN;
     if (kind === kinds.number) {
       const number = shortNumberAt(document, at);
-      // Fast path: compare the stored number and the constant as doubles. The exact comparison below is needed if the stored number has an exponent or more
-      // than 15 digits (`number` is NaN). It is also needed if the doubles are equal, but the constant may have been rounded (it is not `#isShort`).
+      // Fast path: compare the stored number and the constant as doubles. The exact comparison below is needed if the
+      // stored number has an exponent or more than 15 digits (`number` is NaN). It is also needed if the doubles are
+      // equal, but the constant may have been rounded (it is not `#isShort`).
       if (number === this.nearest ? this.#isShort : !Number.isNaN(number)) return number - this.nearest;
     } else if (kind === kinds.string) {
       this.#bytes ??= Buffer.from(this.#string!);
@@ -115,8 +135,8 @@ export class Constant {
 }
 
 /**
- * Parses a time. A partial time such as `2026-03` means the start of that year, month or hour. A bare year counts as a time only if it is a bound of a
- * range, because postal codes also look like years.
+ * Parses a time. A partial time such as `2026-03` means the start of that year, month or hour. A bare year counts as a
+ * time only if it is a bound of a range, because postal codes also look like years.
  */
 function timeOf(text: string, isBound: boolean): Time | undefined {
   if (/^\d{4}-\d\d-\d\d[T ]\d\d$/.test(text)) return parseTime(`${text}:00`);
@@ -125,8 +145,8 @@ function timeOf(text: string, isBound: boolean): Time | undefined {
 }
 
 /**
- * Converts a time to each of `timeForms`, for `Constant.times`. An entry is undefined if the time cannot be compared with that form: a time of day
- * cannot be compared with a time that has a date.
+ * Converts a time to each of `timeForms`, for `Constant.times`. An entry is undefined if the time cannot be compared
+ * with that form: a time of day cannot be compared with a time that has a date.
  */
 function inEachForm({ form: own, nanos }: Time): (Meaning | undefined)[] {
   const meanings = timeForms.map((form) =>
@@ -168,7 +188,10 @@ export function doubleAt(document: Document, at: number): number {
   return Number.isFinite(number) && isSameNumber(text, String(number)) ? number : Number.NaN;
 }
 
-/** Compares the JSON string whose content begins at `start` with `other`. Returns NaN if an escape comes before the first difference. */
+/**
+ * Compares the JSON string whose content begins at `start` with `other`. Returns NaN if an escape comes before the
+ * first difference.
+ */
 function compareString(bytes: Buffer, start: number, other: Buffer): number {
   for (let i = 0; ; i += 1) {
     const byte = bytes[start + i] ?? quote;

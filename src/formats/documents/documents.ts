@@ -4,14 +4,19 @@ import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } 
 import { rowParts } from '../records/record-row.ts';
 import type { Projection } from './projection.ts';
 
-/** Says why a stored value cannot be read as JSON. `lacking` means that its schema has not been fetched yet; call the format's `prepare` to fetch it. */
+/**
+ * Says why a stored value cannot be read as JSON. `lacking` means that its schema has not been fetched yet; call the
+ * format's `prepare` to fetch it.
+ */
 export type NoDocument = 'not JSON' | 'lacking';
 
 const noBytes = Buffer.alloc(0);
 
 /** Turns a table's stored values into the JSON that queries read, and decodes them if the format requires it. */
 export class DocumentReader {
-  /** A bit mask of `rowParts` that says which parts of a row the caller needs. The other parts may be left undecoded. */
+  /**
+   * A bit mask of `rowParts` that says which parts of a row the caller needs. The other parts may be left undecoded.
+   */
   parts: number = rowParts.all;
   readonly #format: Format;
   readonly #document: Document;
@@ -27,8 +32,8 @@ export class DocumentReader {
   }
 
   /**
-   * Returns a stored value as JSON for queries. The result is valid until the next call. For speed, its syntax is not fully checked, so the caller
-   * must call `isJson` before it accepts the row as a match.
+   * Returns a stored value as JSON for queries. The result is valid until the next call. For speed, its syntax is not
+   * fully checked, so the caller must call `isJson` before it accepts the row as a match.
    */
   read(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | NoDocument {
     const { documents } = this.#format;
@@ -49,19 +54,20 @@ export class DocumentReader {
   }
 
   /**
-   * Checks, without decoding, that `read` would still give valid JSON for a value that it accepted earlier. Returns false if that is uncertain,
-   * because the value needs a schema that could be missing now.
+   * Checks, without decoding, that `read` would still give valid JSON for a value that it accepted earlier. Returns
+   * false if that is uncertain, because the value needs a schema that could be missing now.
    */
   staysDocument(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
     const { documents, lacksSchema } = this.#format;
-    if (documents === undefined || documents.isAsStored(start < end ? bytes[start]! : -1, contentType))
+    if (documents === undefined || documents.isAsStored(start < end ? bytes[start]! : -1, contentType)) {
       return isValid({ bytes, start: skipSpace(bytes, start, end), end, isTyped: false });
+    }
     return lacksSchema === undefined;
   }
 
   /**
-   * Returns a stored value as the JSON that queries read, or the reason why that is impossible. The JSON's syntax is fully checked, and the result stays valid
-   * after later calls.
+   * Returns a stored value as the JSON that queries read, or the reason why that is impossible. The JSON's syntax is
+   * fully checked, and the result stays valid after later calls.
    */
   of(value: Bytes): Document | NoDocument {
     const { latin1, contentType } = value;
@@ -103,19 +109,21 @@ export function isDecoded({ documents }: Format, { latin1, contentType }: Bytes)
 }
 
 export function utf8Of(latin1: string): string {
-  // A character beyond ASCII takes two bytes in UTF-8, so comparing lengths detects one much faster than a pattern does.
+  // A character beyond ASCII takes two bytes in UTF-8, so comparing lengths detects one much faster than a pattern
+  // does.
   return Buffer.byteLength(latin1) > latin1.length ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
 }
 
 /**
- * Waits until the format has fetched a value's schema. Call it when `DocumentReader` has returned `lacking` for the value. Rejects with `schema_unavailable` if
- * the schema is still missing.
+ * Waits until the format has fetched a value's schema. Call it when `DocumentReader` has returned `lacking` for the
+ * value. Rejects with `schema_unavailable` if the schema is still missing.
  */
 export async function awaitSchema(format: Format, { latin1, contentType }: Bytes): Promise<void> {
   await format.prepare?.(latin1, contentType);
-  if (format.lacksSchema?.(latin1, contentType))
+  if (format.lacksSchema?.(latin1, contentType)) {
     throw new BitacoraError(
       'schema_unavailable',
       'The registry has not returned the schema of a value that may match.',
     );
+  }
 }

@@ -19,15 +19,16 @@ import { rowParts } from '../records/record-row.ts';
 import { unshared } from './unshared.ts';
 
 /**
- * A callback for each value that a path leads to. `at` is the value's byte offset in `document`, or `missing`. Returning true skips the remaining values.
- * `document` may be JSON that is nested in a string. `isSpread` says that the value is an array whose items were visited already.
+ * A callback for each value that a path leads to. `at` is the value's byte offset in `document`, or `missing`.
+ * Returning true skips the remaining values. `document` may be JSON that is nested in a string. `isSpread` says that
+ * the value is an array whose items were visited already.
  */
 export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
 
 /**
- * The result of walking down a field path in a JSON document. The walk stops at the field's value, or earlier at an array, where the path may branch into
- * several items. `at` is the byte offset of that value or array, or `missing` if the field does not exist. `depth` counts the parts of the path that were
- * walked.
+ * The result of walking down a field path in a JSON document. The walk stops at the field's value, or earlier at an
+ * array, where the path may branch into several items. `at` is the byte offset of that value or array, or `missing` if
+ * the field does not exist. `depth` counts the parts of the path that were walked.
  */
 export interface Reached {
   document: Document;
@@ -66,7 +67,10 @@ export function shown(text: string): string {
   return JSON.stringify(text.slice(0, 100));
 }
 
-/** Returns the JSON inside the document if the document is a text that holds JSON, as the payload of an outbox is. Otherwise returns the document. */
+/**
+ * Returns the JSON inside the document if the document is a text that holds JSON, as the payload of an outbox is.
+ * Otherwise returns the document.
+ */
 export function rootOf(document: Document): Document {
   if (document.bytes[document.start] === openBrace) return document;
   return documentInText(document, document.start) ?? document;
@@ -78,7 +82,10 @@ export function itemAt({ bytes, end }: Document, at: number, index: number): num
   return item;
 }
 
-/** The path of a field, such as `price`, `address.city` or `items.0.price`. As in MongoDB, a path through an array may lead to several values. */
+/**
+ * The path of a field, such as `price`, `address.city` or `items.0.price`. As in MongoDB, a path through an array may
+ * lead to several values.
+ */
 export class Path {
   readonly name: string;
   readonly rowParts: number;
@@ -94,13 +101,17 @@ export class Path {
   readonly names: readonly Buffer[];
   /** Each suffix of the path, encoded as UTF-8. For `a.b.c`, they are `a.b.c`, `b.c` and `c`. */
   readonly #rests: readonly Buffer[];
-  /** Every part of the path with a dot appended, encoded as UTF-8. For `a.b`, they are `a.` and `b.`. They serve to find members with dots in their names. */
+  /**
+   * Every part of the path with a dot appended, encoded as UTF-8. For `a.b`, they are `a.` and `b.`. They serve to find
+   * members with dots in their names.
+   */
   readonly #stems: readonly Buffer[];
   /** For each part, the array index that it may mean, or -1 if the part is not a number. */
   readonly indexes: readonly number[];
   /**
-   * The arrays that the current walk through a document has already visited. A numeric part such as `0` may mean both an array item and a field, so two routes
-   * may lead to the same array. Without this set, each such part would double the work. The set is created only when such a part is met.
+   * The arrays that the current walk through a document has already visited. A numeric part such as `0` may mean both
+   * an array item and a field, so two routes may lead to the same array. Without this set, each such part would double
+   * the work. The set is created only when such a part is met.
    */
   #searched: Set<number> | undefined;
   /** A second result of `#inObjects`: how many parts of the path its last call has followed. */
@@ -110,8 +121,8 @@ export class Path {
   #type: ValueType | undefined;
 
   /**
-   * Returns the path with this name, or throws `parameter_invalid`. Paths are cached and shared, and a path keeps state while it walks a document. So a
-   * callback that runs during such a walk must not start another walk.
+   * Returns the path with this name, or throws `parameter_invalid`. Paths are cached and shared, and a path keeps state
+   * while it walks a document. So a callback that runs during such a walk must not start another walk.
    */
   static of(name: string): Path {
     if (knownPaths.size > knownPathsMax) knownPaths.clear();
@@ -122,7 +133,8 @@ export class Path {
   }
 
   private constructor(name: string) {
-    // A field name with a leading, trailing or doubled dot, such as `Order no.`, is taken literally instead of being split at its dots.
+    // A field name with a leading, trailing or doubled dot, such as `Order no.`, is taken literally instead of being
+    // split at its dots.
     const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
     if (name.length > lengthMax || parts.length > partsMax) {
       const allowed = `up to ${lengthMax} characters in ${partsMax} parts are allowed`;
@@ -150,14 +162,16 @@ export class Path {
     return this.#type as Type | undefined;
   }
 
-  /** Returns the value at `at` converted to the field's type, or undefined if the value stays as it is. See `ValueType`. */
+  /**
+   * Returns the value at `at` converted to the field's type, or undefined if the value stays as it is. See `ValueType`.
+   */
   converted(document: Document, at: number): Document | undefined {
     return this.typeIn(document.types)?.convert(document, at);
   }
 
   /**
-   * Calls `visit` for each value that the path leads to, until a call returns true. Returns whether one did. If the document is not an object,
-   * `visit` is called once, with `missing`.
+   * Calls `visit` for each value that the path leads to, until a call returns true. Returns whether one did. If the
+   * document is not an object, `visit` is called once, with `missing`.
    */
   some(document: Document, visit: Visitor): boolean {
     this.hasMetArray = false;
@@ -167,7 +181,10 @@ export class Path {
     return root.bytes[root.start] === openBrace ? this.#from(root, root.start, 0, visit) : visit(root, missing, false);
   }
 
-  /** Does what `some` does, but continues from the place that `reach` has returned instead of starting at the top of the document. */
+  /**
+   * Does what `some` does, but continues from the place that `reach` has returned instead of starting at the top of the
+   * document.
+   */
   someFrom({ document, at, depth }: Reached, visit: Visitor): boolean {
     this.#searched = undefined;
     return at === missing ? visit(document, missing, false) : this.#from(document, at, depth, visit);
@@ -180,7 +197,10 @@ export class Path {
       : { document, at: missing, depth: 0 };
   }
 
-  /** Continues a result of `reach` that stopped at an array, for as long as the path's next part is an index such as the `0` in `items.0.price`. */
+  /**
+   * Continues a result of `reach` that stopped at an array, for as long as the path's next part is an index such as the
+   * `0` in `items.0.price`.
+   */
   throughItems(first: Reached): Reached {
     let reached = first;
     while (reached.at !== missing && (this.indexes[reached.depth] ?? -1) >= 0) {
@@ -191,8 +211,8 @@ export class Path {
   }
 
   /**
-   * Follows the rest of the path from the value at `start`, until it reaches the field's value or an array. `first` is the number of parts that have already
-   * been followed.
+   * Follows the rest of the path from the value at `start`, until it reaches the field's value or an array. `first` is
+   * the number of parts that have already been followed.
    */
   reachFrom(document: Document, start: number, first: number): Reached {
     this.dottedDepth = Number.POSITIVE_INFINITY;
@@ -205,8 +225,9 @@ export class Path {
     const { dottedDepth } = this;
     const converted = depth === this.names.length ? this.converted(document, at) : undefined;
     if (converted !== undefined) return { document: converted, at: 0, depth, dottedDepth };
-    if (at === missing || depth === this.names.length || document.bytes[at] === openBracket)
+    if (at === missing || depth === this.names.length || document.bytes[at] === openBracket) {
       return { document, at, depth, dottedDepth };
+    }
     const inner = documentInText(document, at);
     return inner === undefined
       ? { document, at: missing, depth, dottedDepth }
@@ -214,11 +235,12 @@ export class Path {
   }
 
   /**
-   * Handles JSON members with dots in their names: the path `a.b.c` may lead through a member "a.b" or "a.b.c" as well as through "a". Returns such a dotted
-   * member of the object at `start`, or undefined if the path should not use one. `first` is the number of path parts that led to this object.
+   * Handles JSON members with dots in their names: the path `a.b.c` may lead through a member "a.b" or "a.b.c" as well
+   * as through "a". Returns such a dotted member of the object at `start`, or undefined if the path should not use one.
+   * `first` is the number of path parts that led to this object.
    *
-   * Only members through which the path reaches a value count. The plain member "a" normally wins, and otherwise the longest name does. As an exception, the
-   * exact name "a.b.c" beats a member "a" that is a string with JSON inside.
+   * Only members through which the path reaches a value count. The plain member "a" normally wins, and otherwise the
+   * longest name does. As an exception, the exact name "a.b.c" beats a member "a" that is a string with JSON inside.
    */
   dottedMember(document: Document, start: number, first: number): Reached | undefined {
     if (findMember(document.bytes, start, document.end, this.#stems[first]!, true) === missing) return undefined;
@@ -234,7 +256,10 @@ export class Path {
     return undefined;
   }
 
-  /** Follows the path through nested objects, and returns the position at which it stops, or `missing`. It sets `#depth` to the number of parts followed. */
+  /**
+   * Follows the path through nested objects, and returns the position at which it stops, or `missing`. It sets `#depth`
+   * to the number of parts followed.
+   */
   #inObjects(document: Document, start: number, first: number): number {
     const { bytes, end } = document;
     const { length } = this.names;
@@ -243,23 +268,25 @@ export class Path {
     const at = this.#inObjects(document, findMember(bytes, start, end, this.names[first]!), first + 1);
     if (first + 1 === length || (at !== missing && this.#depth === length)) return at;
     if (at === missing) {
-      // The path `a.b.c` has found nothing through the member "a", so look for a member named "a.b.c". Only if that is missing too, and the path has more than
-      // two parts left, does the slower code below try names such as "a.b".
+      // The path `a.b.c` has found nothing through the member "a", so look for a member named "a.b.c". Only if that is
+      // missing too, and the path has more than two parts left, does the slower code below try names such as "a.b".
       const whole = findMember(bytes, start, end, this.#rests[first]!);
       this.#depth = length;
       if (whole !== missing) this.dottedDepth = Math.min(this.dottedDepth, first);
       if (whole !== missing || first + 2 === length) return whole;
     }
-    // The slow search below, for members with dots in their names, matters only if following the path part by part finds no value. Skip it in a common case
-    // where a value surely exists: the path has reached an array whose first item has the path's last part.
+    // The slow search below, for members with dots in their names, matters only if following the path part by part
+    // finds no value. Skip it in a common case where a value surely exists: the path has reached an array whose first
+    // item has the path's last part.
     const item =
       at !== missing && this.#depth + 1 === length && bytes[at] === openBracket ? firstItem(bytes, at, end) : missing;
     if (
       item !== missing &&
       bytes[item] === openBrace &&
       findMember(bytes, item, end, this.names[length - 1]!) !== missing
-    )
+    ) {
       return at;
+    }
     const dotted = this.dottedMember(document, start, first);
     if (dotted === undefined) return at;
     this.dottedDepth = Math.min(this.dottedDepth, first);
@@ -267,9 +294,10 @@ export class Path {
   }
 
   /**
-   * Finds the members of the object at `start` through which the path may continue. A member's name may contain dots, so the path `a.b.c` may continue through
-   * "a", "a.b" or "a.b.c". `first` is the number of path parts that led to this object. Returns a sparse array: for a member whose name covers `n` parts, index
-   * `first + n` has the byte offset of its value.
+   * Finds the members of the object at `start` through which the path may continue. A member's name may contain dots,
+   * so the path `a.b.c` may continue through "a", "a.b" or "a.b.c". `first` is the number of path parts that led to
+   * this object. Returns a sparse array: for a member whose name covers `n` parts, index `first + n` has the byte
+   * offset of its value.
    */
   #members({ bytes, end }: Document, start: number, first: number): number[] {
     const members: number[] = [];
@@ -290,14 +318,15 @@ export class Path {
   }
 
   /**
-   * Whether the path's parts from `depth` on lead from `at` to any value. `seen` prevents searching an array twice, which could happen because a part such
-   * as `0` may mean an item or a field.
+   * Whether the path's parts from `depth` on lead from `at` to any value. `seen` prevents searching an array twice,
+   * which could happen because a part such as `0` may mean an item or a field.
    */
   #leads(document: Document, at: number, depth: number, seen: Set<number>): boolean {
     const { bytes, end } = document;
     if (depth === this.names.length) return true;
-    if (bytes[at] === openBrace)
+    if (bytes[at] === openBrace) {
       return this.#members(document, at, depth).some((value, next) => this.#leads(document, value, next, seen));
+    }
     if (bytes[at] !== openBracket) {
       const inner = documentInText(document, at);
       return inner !== undefined && this.#leads(inner, inner.start, depth, new Set());
@@ -317,14 +346,16 @@ export class Path {
     if (at === missing) return visit(document, missing, false);
     const depth = this.#depth;
     const isLast = depth === this.names.length;
-    if (bytes[at] !== openBracket)
+    if (bytes[at] !== openBracket) {
       return isLast ? this.#visitEnd(document, at, visit) : this.#inText(document, at, depth, visit);
+    }
     this.hasMetArray = true;
     const place = at * (partsMax + 1) + depth;
     if (this.#searched?.has(place)) return false;
     this.#searched?.add(place);
-    for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1)
+    for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
       if (isLast ? this.#visitEnd(document, item, visit) : this.#inItem(document, item, i, depth, visit)) return true;
+    }
     return isLast && visit(document, at, true);
   }
 
@@ -336,8 +367,8 @@ export class Path {
   #inText(document: Document, at: number, depth: number, visit: Visitor): boolean {
     const inner = documentInText(document, at);
     if (inner === undefined) return visit(document, missing, false);
-    // `#searched` holds the byte positions of the arrays already visited in the outer document. The JSON inside the string is a separate document with
-    // positions of its own, so search it without that set.
+    // `#searched` holds the byte positions of the arrays already visited in the outer document. The JSON inside the
+    // string is a separate document with positions of its own, so search it without that set.
     const searched = this.#searched;
     this.#searched = undefined;
     const isFound = this.#from(inner, inner.start, depth, visit);
@@ -356,8 +387,9 @@ export class Path {
 }
 
 /**
- * Compares the member name in `bytes` with the path `rest`, and returns how many parts it covers: 2 for the name "a.b" and the path `a.b.c`. Returns 0 if
- * the path does not begin with that name, and -1 if the name must be unescaped first.
+ * Compares the member name in `bytes` with the path `rest`, and returns how many parts it covers: 2 for the name "a.b"
+ * and the path `a.b.c`. Returns 0 if the path does not begin with that name, and -1 if the name must be unescaped
+ * first.
  */
 function partsIn(bytes: Buffer, start: number, end: number, rest: Buffer, isUnescaped = false): number {
   let parts = 1;

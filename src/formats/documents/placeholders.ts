@@ -1,7 +1,8 @@
 import type { Document } from '../json/bytes.ts';
 import { membersOf, withoutSpace } from '../json/text.ts';
 
-// PostgreSQL omits from an update the large columns that the update leaves unchanged. Debezium writes a placeholder for each of them.
+// PostgreSQL omits from an update the large columns that the update leaves unchanged. Debezium writes a placeholder for
+// each of them.
 
 export const unavailableAdvice =
   'Debezium sends a placeholder for a large column that an update has left unchanged. ' +
@@ -12,18 +13,22 @@ const codes = [...Buffer.from(text)];
 
 export { text as placeholderText };
 
-/** Debezium's placeholder for an unavailable value in a column of type `uuid[]`. Debezium derives this UUID from the placeholder's text. */
+/**
+ * Debezium's placeholder for an unavailable value in a column of type `uuid[]`. Debezium derives this UUID from the
+ * placeholder's text.
+ */
 const uuid = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
 /**
- * The forms of Debezium's placeholder for an unavailable value in string columns. A text or JSON column holds the placeholder as it is. A `bytea` column holds
- * it in Base64 or hex, depending on `binary.handling.mode`.
+ * The forms of Debezium's placeholder for an unavailable value in string columns. A text or JSON column holds the
+ * placeholder as it is. A `bytea` column holds it in Base64 or hex, depending on `binary.handling.mode`.
  */
 const texts = [text, Buffer.from(text).toString('base64'), Buffer.from(text).toString('hex')];
 const hstore = { [text]: text };
 
 /**
- * Debezium writes a placeholder for a large column that an update has left unchanged. This set has the placeholder's JSON for every type of column. In an array
- * of integers, the placeholder is written as one number for each byte of its text. With Protobuf, 64-bit numbers appear as strings.
+ * Debezium writes a placeholder for a large column that an update has left unchanged. This set has the placeholder's
+ * JSON for every type of column. In an array of integers, the placeholder is written as one number for each byte of its
+ * text. With Protobuf, 64-bit numbers appear as strings.
  */
 const placeholders: ReadonlySet<string> = new Set(
   [...texts, ...texts.map((each) => [each]), [uuid], codes, codes.map(String), hstore, JSON.stringify(hstore)].map(
@@ -32,12 +37,15 @@ const placeholders: ReadonlySet<string> = new Set(
 );
 
 /**
- * Matches any JSON or raw record that contains Debezium's placeholder `__debezium_unavailable_value` in some form. The last two alternatives match its first
- * three bytes (95, 95, 100) as an array of integers, in JSON and in Avro.
+ * Matches any JSON or raw record that contains Debezium's placeholder `__debezium_unavailable_value` in some form. The
+ * last two alternatives match its first three bytes (95, 95, 100) as an array of integers, in JSON and in Avro.
  */
 const signs = new RegExp([...texts, uuid, '95"?\\s*,\\s*"?95"?\\s*,\\s*"?100', '\xbe\x01\xbe\x01\xc8\x01'].join('|'));
 
-/** Returns false if a row or record surely lacks Debezium's placeholder for an unavailable value. This quick check rules out most rows. */
+/**
+ * Returns false if a row or record surely lacks Debezium's placeholder for an unavailable value. This quick check rules
+ * out most rows.
+ */
 export function mayHavePlaceholder(text: string): boolean {
   return signs.test(text);
 }
@@ -48,15 +56,18 @@ export function unavailableColumns(row: string): string[] {
   return membersOf(row).flatMap(([name, json]) => (isPlaceholder(json) ? name : []));
 }
 
-/** Returns the row as queries see it: each column that holds Debezium's placeholder for an unavailable value becomes null. */
+/**
+ * Returns the row as queries see it: each column that holds Debezium's placeholder for an unavailable value becomes
+ * null.
+ */
 export function withoutPlaceholders(row: string): string {
   if (unavailableColumns(row).length === 0) return row;
   return `{${membersOf(row).map(([name, json]) => `${JSON.stringify(name)}:${isPlaceholder(json) ? 'null' : json}`)}}`;
 }
 
 /**
- * Returns `,"unavailable":{...}` for a response, which lists the columns that hold Debezium's placeholder. Returns "" if there are none. `members`
- * is the result of `Format.members`.
+ * Returns `,"unavailable":{...}` for a response, which lists the columns that hold Debezium's placeholder. Returns ""
+ * if there are none. `members` is the result of `Format.members`.
  */
 export function unavailableMember(members: string): string {
   const row = mayHavePlaceholder(members) ? new Map(membersOf(`{${members}}`)).get('value') : undefined;
@@ -65,8 +76,9 @@ export function unavailableMember(members: string): string {
 }
 
 /**
- * A table by byte value, with 1 for JSON punctuation that can open a value: quotes, opening brackets and braces, backslashes and white space. These bytes are
- * skipped when looking for Debezium's placeholder text, which may be wrapped in an array, an object or an escaped string.
+ * A table by byte value, with 1 for JSON punctuation that can open a value: quotes, opening brackets and braces,
+ * backslashes and white space. These bytes are skipped when looking for Debezium's placeholder text, which may be
+ * wrapped in an array, an object or an escaped string.
  */
 const punctuation = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(byte <= 0x22 || byte === 0x5c || (byte | 0x20) === 0x7b),
@@ -74,8 +86,8 @@ const punctuation = Uint8Array.from({ length: 256 }, (_, byte) =>
 const beginnings = new Set([...placeholders].map((json) => beginningOf(Buffer.from(json), 0, json.length)));
 
 /**
- * Whether the JSON value is Debezium's placeholder for an unavailable value. The JSON must have no space around it. Most other values are ruled out without
- * making a string.
+ * Whether the JSON value is Debezium's placeholder for an unavailable value. The JSON must have no space around it.
+ * Most other values are ruled out without making a string.
  */
 export function holdsPlaceholder({ bytes, start, end }: Document): boolean {
   const mayBe = end - start > text.length && beginnings.has(beginningOf(bytes, start, end));
@@ -83,8 +95,8 @@ export function holdsPlaceholder({ bytes, start, end }: Document): boolean {
 }
 
 /**
- * Returns the first two bytes of a JSON value after its leading quotes and brackets, as one number. Comparing this number quickly rules out most values that
- * are not Debezium's placeholder for an unavailable value.
+ * Returns the first two bytes of a JSON value after its leading quotes and brackets, as one number. Comparing this
+ * number quickly rules out most values that are not Debezium's placeholder for an unavailable value.
  */
 function beginningOf(bytes: Buffer, start: number, end: number): number {
   let at = start;

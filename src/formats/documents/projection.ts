@@ -4,7 +4,10 @@ import { invalid, Path } from './path.ts';
 import { unshared } from './unshared.ts';
 
 const fieldsMax = 200;
-/** A result is copied if its input is longer than this and more than twice as long as the result. A slice would keep the whole input in memory. */
+/**
+ * A result is copied if its input is longer than this and more than twice as long as the result. A slice would keep the
+ * whole input in memory.
+ */
 const sharedLengthMax = 4_096;
 const noNames: readonly string[] = [];
 
@@ -12,18 +15,22 @@ const noNames: readonly string[] = [];
 export class Projection {
   readonly names: readonly string[];
   /**
-   * Maps each wanted path, such as `a.b`, to true, and each of its prefixes (`a`) to false. It is a flat map instead of a tree, because a
-   * member's name may itself contain dots.
+   * Maps each wanted path, such as `a.b`, to true, and each of its prefixes (`a`) to false. It is a flat map instead of
+   * a tree, because a member's name may itself contain dots.
    */
   readonly #kept = new Map<string, boolean>();
   readonly #isQueried: boolean;
   readonly #within: Projection | undefined;
-  /** The wanted field names, indexed by their length, for the fast path `#cutWithoutEscapes`. It is undefined if a name has a dot. */
+  /**
+   * The wanted field names, indexed by their length, for the fast path `#cutWithoutEscapes`. It is undefined if a name
+   * has a dot.
+   */
   readonly #byLength: string[][] | undefined;
 
   /**
-   * `names` lists the fields to keep. Set `isQueried` if the result will be queried: filters and sorts on the kept fields then give the same answers as on
-   * the whole JSON. `within` is another projection that is applied first. Throws `parameter_invalid`.
+   * `names` lists the fields to keep. Set `isQueried` if the result will be queried: filters and sorts on the kept
+   * fields then give the same answers as on the whole JSON. `within` is another projection that is applied first.
+   * Throws `parameter_invalid`.
    */
   constructor(
     names: readonly string[],
@@ -33,8 +40,9 @@ export class Projection {
     this.names = names;
     this.#isQueried = isQueried;
     this.#within = names.every((name) => !name.includes('.') && within?.names.includes(name)) ? undefined : within;
-    for (const { parts } of names.map((name) => Path.of(name)))
+    for (const { parts } of names.map((name) => Path.of(name))) {
       for (let end = 1; end < parts.length; end += 1) this.#kept.set(parts.slice(0, end).join('.'), false);
+    }
     for (const name of names) this.#kept.set(name, true);
     if (names.some((name) => name.includes('.'))) return;
     this.#byLength = [];
@@ -42,8 +50,9 @@ export class Projection {
   }
 
   /**
-   * Returns the JSON object `whole` with only the wanted fields, in their original order. `whole` must be valid JSON. Set `isTyped` if it was decoded with a
-   * schema. A field's path may then continue inside a string that holds JSON, such as a database's JSON column.
+   * Returns the JSON object `whole` with only the wanted fields, in their original order. `whole` must be valid JSON.
+   * Set `isTyped` if it was decoded with a schema. A field's path may then continue inside a string that holds JSON,
+   * such as a database's JSON column.
    */
   of(whole: string, isTyped = false): string {
     const result = this.#project(this.#within?.of(whole, isTyped) ?? whole, isTyped);
@@ -52,16 +61,17 @@ export class Projection {
   }
 
   #project(json: string, isTyped: boolean): string {
-    if (this.#byLength !== undefined && json.charCodeAt(0) === openBrace && !json.includes('\\'))
+    if (this.#byLength !== undefined && json.charCodeAt(0) === openBrace && !json.includes('\\')) {
       return this.#cutWithoutEscapes(json);
+    }
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
     return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';
   }
 
   /**
-   * Removes the unwanted members from an object without backslashes, as most rows are. It is several times faster than `#cut`, and copies
-   * adjacent wanted members in one piece.
+   * Removes the unwanted members from an object without backslashes, as most rows are. It is several times faster than
+   * `#cut`, and copies adjacent wanted members in one piece.
    */
   #cutWithoutEscapes(json: string): string {
     let result = '';
@@ -87,8 +97,8 @@ export class Projection {
   }
 
   /**
-   * Reads the next value, and returns the JSON of its wanted part. `kept` is true to keep the whole value, or undefined to drop it. If only some of its
-   * fields are wanted, `kept` is the value's path, such as `address.`.
+   * Reads the next value, and returns the JSON of its wanted part. `kept` is true to keep the whole value, or undefined
+   * to drop it. If only some of its fields are wanted, `kept` is the value's path, such as `address.`.
    */
   #cut(reader: JsonReader, kept: string | true | undefined, opensTexts: boolean): string | undefined {
     const { first } = reader;
@@ -100,9 +110,9 @@ export class Projection {
     if (first === '[') {
       const items = reader.map(() => this.#cut(reader, kept, opensTexts && reader.first !== '"'));
       const left = items.filter((item) => item !== undefined);
-      // For a path such as `items.price`, array items that cannot have fields, such as numbers, are dropped. But a sort treats the missing `price` of such an
-      // item as null. So if the result will be queried, keep a null in the item's place. That is unnecessary if no item is left, because the `price` of an
-      // empty array sorts as null too.
+      // For a path such as `items.price`, array items that cannot have fields, such as numbers, are dropped. But a sort
+      // treats the missing `price` of such an item as null. So if the result will be queried, keep a null in the item's
+      // place. That is unnecessary if no item is left, because the `price` of an empty array sorts as null too.
       return `[${this.#isQueried && left.length > 0 ? items.map((item) => item ?? 'null') : left}]`;
     }
     let dropped: Set<string> | undefined;
@@ -111,7 +121,8 @@ export class Projection {
       const isWhole = dropped?.has(name) ? undefined : this.#kept.get(kept + name);
       const wanted = isWhole === false ? `${kept}${name}.` : isWhole;
       const left = this.#cut(reader, wanted, opensTexts);
-      // An object may repeat a name, and queries see only its first occurrence. If that one is dropped, drop the later ones too, or queries would see them.
+      // An object may repeat a name, and queries see only its first occurrence. If that one is dropped, drop the later
+      // ones too, or queries would see them.
       if (this.#isQueried && wanted !== undefined && left === undefined) dropped = (dropped ?? new Set()).add(name);
       return left && `${JSON.stringify(name)}:${left}`;
     });

@@ -7,8 +7,8 @@ import type { Sought } from './sought.ts';
 /** The formats that decode a row's key and value for a response. */
 export interface RowFormat extends Pick<TableFormat, 'names' | 'key' | 'value'> {
   /**
-   * The named view through which the row is read, if any. `$search` looks only at the fields in `shown`. If `cutsDocument` is set, the filter's other
-   * conditions also see only those fields.
+   * The named view through which the row is read, if any. `$search` looks only at the fields in `shown`. If
+   * `cutsDocument` is set, the filter's other conditions also see only those fields.
    */
   readonly view?: { readonly shown: Projection; readonly cutsDocument: boolean } | undefined;
 }
@@ -25,16 +25,23 @@ export interface RowBytes {
 /** A large row is searched in pieces of this many characters, with a pause after each. */
 const pieceLength = 32 * 1024;
 /**
- * A combining accent that is appended to each piece of a long row's text except the last. A piece may end inside a character, such as a Korean syllable, so a
- * match at its very end could be false. No match may end before an accent, so that match is left for the next, overlapping piece to confirm. Search texts have
- * their accents removed, so they never match this one.
+ * A combining accent that is appended to each piece of a long row's text except the last. A piece may end inside a
+ * character, such as a Korean syllable, so a match at its very end could be false. No match may end before an accent,
+ * so that match is left for the next, overlapping piece to confirm. Search texts have their accents removed, so they
+ * never match this one.
  */
 const unfinished = '\u0300';
 const noFields = documentOf('{}');
 
-/** A row as responses show it, for conditions such as `$search` that match what users see. It decodes only the parts that a condition needs. */
+/**
+ * A row as responses show it, for conditions such as `$search` that match what users see. It decodes only the parts
+ * that a condition needs.
+ */
 export class ShownRow {
-  /** Whether a search had to skip a part of the row that could not be decoded, for example because its schema has not been fetched yet. */
+  /**
+   * Whether a search had to skip a part of the row that could not be decoded, for example because its schema has not
+   * been fetched yet.
+   */
   hasUnread = false;
   readonly #format: RowFormat;
   readonly #at: RowBytes;
@@ -65,7 +72,9 @@ export class ShownRow {
     return this.#document ?? noFields;
   }
 
-  /** Returns this row with all of its fields, including those that a named view hides. The view's own filter needs them. */
+  /**
+   * Returns this row with all of its fields, including those that a named view hides. The view's own filter needs them.
+   */
   get whole(): ShownRow {
     return new ShownRow({ ...this.#format, view: undefined }, this.#at, this.#contentType);
   }
@@ -74,8 +83,9 @@ export class ShownRow {
   get bytes(): number {
     const parts = this.#allParts();
     let bytes = 0;
-    for (let i = 0; i < parts.length; i += 1)
+    for (let i = 0; i < parts.length; i += 1) {
       bytes += parts[i]!.isVerbatim ? parts[i]!.end - parts[i]!.start : (this.#read(i)?.end ?? 0);
+    }
     return bytes;
   }
 
@@ -90,15 +100,15 @@ export class ShownRow {
   }
 
   /**
-   * Returns whether the row contains the text, as `has` does, but lets other work run meanwhile. After each piece, it awaits
-   * `pause` with the cost in bytes.
+   * Returns whether the row contains the text, as `has` does, but lets other work run meanwhile. After each piece, it
+   * awaits `pause` with the cost in bytes.
    */
   async hasInSteps({ text }: Sought, pause: (bytes: number) => Promise<void>): Promise<boolean> {
     for (const i of this.#allParts().keys()) {
       for (const piece of foldedPieces(this.#read(i) ?? noFields)) {
         if (hasPart(piece, text)) return true;
-        // `pause` adds up the bytes scanned, and yields to the event loop when they exceed a budget. Report four bytes for each character, because normalizing
-        // case and accents is slower than plain scanning.
+        // `pause` adds up the bytes scanned, and yields to the event loop when they exceed a budget. Report four bytes
+        // for each character, because normalizing case and accents is slower than plain scanning.
         await pause(4 * piece.length);
       }
     }
@@ -108,11 +118,13 @@ export class ShownRow {
   #allParts(): readonly ShownPart[] {
     const { value, view } = this.#format;
     const { chunk, keyStart, keyEnd, valueStart, valueEnd } = this.#at;
-    if (value.searchedParts === undefined)
+    if (value.searchedParts === undefined) {
       this.#parts ??= [shownKey(this.#format, chunk.bytes, keyStart, keyEnd), this.#value(view?.shown)];
-    else if (view === undefined)
+    } else if (view === undefined) {
       this.#parts ??= value.searchedParts(chunk.bytes, valueStart, valueEnd, this.#contentType);
-    else this.#parts ??= [this.#value(view.shown)];
+    } else {
+      this.#parts ??= [this.#value(view.shown)];
+    }
     return this.#parts;
   }
 
@@ -131,8 +143,9 @@ export class ShownRow {
         document.isTyped,
       );
     };
-    // `isVerbatim` allows a search to scan the stored bytes directly. That is unsafe for a value that was decoded with a schema (`isTyped`): `read` may then
-    // unpack JSON that is nested in a string, and the stored bytes have that JSON with extra escapes.
+    // `isVerbatim` allows a search to scan the stored bytes directly. That is unsafe for a value that was decoded with
+    // a schema (`isTyped`): `read` may then unpack JSON that is nested in a string, and the stored bytes have that JSON
+    // with extra escapes.
     return { bytes, start, end, isVerbatim: whole.isVerbatim && !isTyped, read };
   }
 
@@ -170,7 +183,10 @@ function shownValue(format: Format, bytes: Buffer, start: number, end: number, t
   return { bytes, start, end, isVerbatim, read };
 }
 
-/** Whether responses show a value's stored bytes unchanged, so that a search can scan them directly. `firstByte` is the value's first byte. */
+/**
+ * Whether responses show a value's stored bytes unchanged, so that a search can scan them directly. `firstByte` is the
+ * value's first byte.
+ */
 export function showsStored({ documents }: Format, firstByte: number, contentType: string | undefined): boolean {
   return documents === undefined || (documents.showsStored ?? documents.isAsStored)(firstByte, contentType);
 }
@@ -186,28 +202,34 @@ function hasValueWith(document: Document, sought: Sought): boolean {
 }
 
 /**
- * Yields a document's values as text for a search, with case and accents normalized and a NUL after each value. Long text comes in pieces, which overlap
- * so that no match is lost between two of them.
+ * Yields a document's values as text for a search, with case and accents normalized and a NUL after each value. Long
+ * text comes in pieces, which overlap so that no match is lost between two of them.
  */
 function* foldedPieces(document: Document): Generator<string, void> {
-  let [texts, overlap] = ['', ''];
+  let texts = '';
+  let overlap = '';
   for (let at = nextValue(document, document.start); at < document.end; ) {
     const after = skipValue(document.bytes, at, document.end);
     texts += `${shownAt(document, at, after)}\0`;
     at = nextValue(document, after);
     while (texts.length > pieceLength) {
-      // Each piece of the text has its case and accents normalized separately, by `folded`. So do not cut inside a surrogate pair, or between a letter and its
-      // combining mark as in й: the two halves would be normalized differently than the whole.
+      // Each piece of the text has its case and accents normalized separately, by `folded`. So do not cut inside a
+      // surrogate pair, or between a letter and its combining mark as in й: the two halves would be normalized
+      // differently than the whole.
       const cut = pieceLength + Number(/[\udc00-\udfff]|\u0306|\u0308/.test(texts[pieceLength]!));
       const piece = overlap + folded(texts.slice(0, cut));
       yield piece + unfinished;
-      [texts, overlap] = [texts.slice(cut), piece.slice(-soughtLengthMax)];
+      texts = texts.slice(cut);
+      overlap = piece.slice(-soughtLengthMax);
     }
   }
   yield overlap + folded(texts);
 }
 
-/** Returns where the next text, number or boolean begins, at any depth, or the end of the document. It passes over names and `null`. */
+/**
+ * Returns where the next text, number or boolean begins, at any depth, or the end of the document. It passes over names
+ * and `null`.
+ */
 function nextValue({ bytes, end }: Document, from: number): number {
   for (let at = from; at < end; at += 1) {
     const byte = bytes[at]!;

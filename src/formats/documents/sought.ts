@@ -2,8 +2,8 @@ import { backslash } from '../json/bytes.ts';
 import { folded } from './fold.ts';
 
 /**
- * The pre-filter for text searches looks only for the last 30 characters of a longer search text. It needs one bit for each character, and 30 bits fit into one
- * of V8's small integers.
+ * The pre-filter for text searches looks only for the last 30 characters of a longer search text. It needs one bit for
+ * each character, and 30 bits fit into one of V8's small integers.
  */
 const bitsMax = 30;
 const escapes: ReadonlyMap<number, number> = new Map(
@@ -12,13 +12,17 @@ const escapes: ReadonlyMap<number, number> = new Map(
 /** Caches the result of `folded`, which normalizes case and accents, for each character below U+10000. */
 let foldedByCode: (string | undefined)[] | undefined;
 
-// The next two functions are declared with `const` for speed. With `function`, V8 would check in each iteration of a loop that they were not reassigned.
+// The next two functions are declared with `const` for speed. With `function`, V8 would check in each iteration of a
+// loop that they were not reassigned.
 
-/** Tests four bytes in one step. Returns 0 if all are ASCII and none is a backslash. The XOR and subtraction set the top bit of a backslash's byte. */
+/**
+ * Tests four bytes in one step. Returns 0 if all are ASCII and none is a backslash. The XOR and subtraction set the top
+ * bit of a backslash's byte.
+ */
 const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
 /**
- * Hashes the first 1 to 4 bytes of a 32-bit word to 14 bits, ignoring letter case. The multiplier `factor` determines how many bytes count: for each zero byte
- * at its low end, one more byte at the end of the word is ignored.
+ * Hashes the first 1 to 4 bytes of a 32-bit word to 14 bits, ignoring letter case. The multiplier `factor` determines
+ * how many bytes count: for each zero byte at its low end, one more byte at the end of the word is ignored.
  */
 const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
 
@@ -28,30 +32,36 @@ export interface WordBytes {
   readonly view: DataView;
 }
 
-/** The text that a `$search` or `$contains` looks for, with case and accents normalized. Its methods quickly rule out bytes that cannot contain it. */
+/**
+ * The text that a `$search` or `$contains` looks for, with case and accents normalized. Its methods quickly rule out
+ * bytes that cannot contain it.
+ */
 export class Sought {
   readonly text: string;
   /**
-   * True for `$contains`, which searches one field of the row's value, and false for `$search`, which searches the whole row. If true, the pre-filter ignores
-   * the key and headers. It also lets through any row with an escaped backslash, because the field may lie in JSON that is nested in a string.
+   * True for `$contains`, which searches one field of the row's value, and false for `$search`, which searches the
+   * whole row. If true, the pre-filter ignores the key and headers. It also lets through any row with an escaped
+   * backslash, because the field may lie in JSON that is nested in a string.
    */
   readonly isInField: boolean;
   /**
-   * The mask table for a bit-parallel (Shift-And) search. The pattern is the last `bitsMax` characters of the search text. The entry for a character, at index
-   * `slotOf(code)`, has bit `n` set if that character is at index `n` of the pattern.
+   * The mask table for a bit-parallel (Shift-And) search. The pattern is the last `bitsMax` characters of the search
+   * text. The entry for a character, at index `slotOf(code)`, has bit `n` set if that character is at index `n` of the
+   * pattern.
    */
   readonly #places = new Int32Array(256);
   readonly #lastPlace: number;
   /**
-   * The length of a *gram*, from 1 to 4. Grams are short substrings of the search text: "kafka" has "kaf", "afk" and "fka". The pre-filter `mayBeInWords` looks
-   * for a gram at only every `#stride`-th offset of a row, because any real match has a gram at one of those offsets.
+   * The length of a *gram*, from 1 to 4. Grams are short substrings of the search text: "kafka" has "kaf", "afk" and
+   * "fka". The pre-filter `mayBeInWords` looks for a gram at only every `#stride`-th offset of a row, because any real
+   * match has a gram at one of those offsets.
    */
   readonly #gramLength: number;
   readonly #stride: number;
   readonly #factor: number;
   /**
-   * A pre-filter for the search: a table that has 1 at the hash of each short substring (*gram*) of the search text. If a row's bytes hash to an entry with 0,
-   * they are not such a substring. The table is built at its first use.
+   * A pre-filter for the search: a table that has 1 at the hash of each short substring (*gram*) of the search text. If
+   * a row's bytes hash to an entry with 0, they are not such a substring. The table is built at its first use.
    */
   #grams: Uint8Array | undefined;
 
@@ -71,8 +81,8 @@ export class Sought {
   }
 
   /**
-   * Returns false if the bytes, which hold JSON or plain text, surely lack the sought text. It makes one pass without parsing. Invalid UTF-8 counts as
-   * a possible match.
+   * Returns false if the bytes, which hold JSON or plain text, surely lack the sought text. It makes one pass without
+   * parsing. Invalid UTF-8 counts as a possible match.
    */
   mayBeIn(bytes: Buffer, start: number, end: number): boolean {
     if (this.text === '') return true;
@@ -87,7 +97,10 @@ export class Sought {
     return false;
   }
 
-  /** Returns false if the bytes surely lack the sought text. It is faster than `mayBeIn`, because it reads ASCII without escapes four bytes at a time. */
+  /**
+   * Returns false if the bytes surely lack the sought text. It is faster than `mayBeIn`, because it reads ASCII without
+   * escapes four bytes at a time.
+   */
   mayBeInWords({ bytes, view }: WordBytes, start: number, end: number): boolean {
     const { length } = this.text;
     if (length === 0) return true;
@@ -98,7 +111,8 @@ export class Sought {
     const last = (end - 4) | 0;
     let at = start | 0;
     for (; at <= last; at = (at + stride) | 0) {
-      // This inner loop only skips ahead to the next possible match. It halves the time, because it makes no calls and reads two words in each round.
+      // This inner loop only skips ahead to the next possible match. It halves the time, because it makes no calls and
+      // reads two words in each round.
       for (const lastPair = (last - 2 * stride) | 0; at <= lastPair; at = (at + 2 * stride) | 0) {
         const a = view.getInt32(at, true);
         const b = view.getInt32((at + stride) | 0, true);
@@ -116,14 +130,15 @@ export class Sought {
   #allGrams(): Uint8Array {
     const grams = new Uint8Array(2 ** 14);
     const bytes = Buffer.from(`${this.text}   `, 'latin1');
-    for (let at = 0; at + this.#gramLength <= this.text.length; at += 1)
+    for (let at = 0; at + this.#gramLength <= this.text.length; at += 1) {
       grams[gramSlot(bytes.readInt32LE(at), this.#factor)] = 1;
+    }
     return grams;
   }
 
   /**
-   * The slow path of `mayBeIn`, from the first backslash or non-ASCII byte on. A backslash begins an escape in JSON but not in plain text, so
-   * it searches the bytes both ways.
+   * The slow path of `mayBeIn`, from the first backslash or non-ASCII byte on. A backslash begins an escape in JSON but
+   * not in plain text, so it searches the bytes both ways.
    */
   #mayBeInRest(bytes: Buffer, start: number, end: number, matched: number): boolean {
     let asText = matched;
@@ -135,7 +150,8 @@ export class Sought {
         const isLong = bytes[at + 1] === 0x75;
         escapeEnd = at + (isLong ? 6 : 2);
         const meant = isLong ? Number(`0x${bytes.toString('latin1', at + 2, escapeEnd)}`) : escapes.get(bytes[at + 1]!);
-        // An escaped backslash may begin an escape in JSON that is nested in a string. Nested JSON is not decoded here, so report a possible match.
+        // An escaped backslash may begin an escape in JSON that is nested in a string. Nested JSON is not decoded here,
+        // so report a possible match.
         if (meant === backslash && this.isInField) return true;
         asJson = this.#stateAfter(asJson, meant ?? Number.NaN);
       } else if (at >= escapeEnd) asJson = this.#stateAfter(asJson, code);
@@ -146,9 +162,9 @@ export class Sought {
   }
 
   /**
-   * Advances the pre-filter's search by one character, and returns the new bit mask of partial matches. It reports a full match for a character that is
-   * invalid, or that cannot be normalized without its neighbor. A false match does no harm, because each row that passes the pre-filter is then searched
-   * exactly.
+   * Advances the pre-filter's search by one character, and returns the new bit mask of partial matches. It reports a
+   * full match for a character that is invalid, or that cannot be normalized without its neighbor. A false match does
+   * no harm, because each row that passes the pre-filter is then searched exactly.
    */
   #stateAfter(matched: number, code: number): number {
     if (code < 0x80) return ((matched << 1) | 1) & this.#places[code]!;
@@ -157,21 +173,25 @@ export class Sought {
     foldedByCode[code] ??= folded(String.fromCharCode(code));
     const text = foldedByCode[code];
     let state = matched;
-    for (let i = 0; i < text.length && (state & this.#lastPlace) === 0; i += 1)
+    for (let i = 0; i < text.length && (state & this.#lastPlace) === 0; i += 1) {
       state = ((state << 1) | 1) & this.#places[slotOf(text.charCodeAt(i))]!;
+    }
     return state;
   }
 }
 
 /**
- * Returns a character's index in the 256-entry mask table of the search's pre-filter. Characters beyond ASCII share entries. That may let a row pass the
- * pre-filter needlessly, but never loses a match.
+ * Returns a character's index in the 256-entry mask table of the search's pre-filter. Characters beyond ASCII share
+ * entries. That may let a row pass the pre-filter needlessly, but never loses a match.
  */
 function slotOf(code: number): number {
   return code < 0x80 ? code : 0x80 | (code & 0x7f);
 }
 
-/** Decodes the UTF-8 character at `at`, and returns its code. Returns NaN if the character is invalid or has more than three bytes. */
+/**
+ * Decodes the UTF-8 character at `at`, and returns its code. Returns NaN if the character is invalid or has more than
+ * three bytes.
+ */
 function codeAt(bytes: Buffer, at: number, end: number): number {
   const first = bytes[at]!;
   if (first < 0x80) return first;

@@ -2,7 +2,8 @@ import { backslash, type Document, missing, quote, skipString, unescaped } from 
 import { infinity, isClock, parseTime, readableText, remainder, type Time, timeForms } from '../times/time.ts';
 import { timeMarkAt } from './value-text.ts';
 
-// A *moment* is a time as a number: its ms since 1970, plus 0.5 if the time lies between two whole ms. A moment thus compares exactly with any whole ms.
+// A *moment* is a time as a number: its ms since 1970, plus 0.5 if the time lies between two whole ms. A moment thus
+// compares exactly with any whole ms.
 
 /** Times that are more than 100,000 years away from 1970 count as infinite. */
 const finiteMsMax = 3_155_695_200_000_000;
@@ -24,8 +25,9 @@ export function nanosOf(moment: number): bigint {
 }
 
 /**
- * Returns the time at `at` in ms since 1970, plus 0.5 if it lies between two whole ms. The value may be a time that a schema has decoded, or a text that begins
- * with a date such as `2026-03-01`. Returns NaN for any other value, including a time of day without a date.
+ * Returns the time at `at` in ms since 1970, plus 0.5 if it lies between two whole ms. The value may be a time that a
+ * schema has decoded, or a text that begins with a date such as `2026-03-01`. Returns NaN for any other value,
+ * including a time of day without a date.
  */
 export function momentAt(document: Document, at: number): number {
   const { bytes } = document;
@@ -41,7 +43,9 @@ export function momentAt(document: Document, at: number): number {
   return Number.isNaN(moment) ? parsedMoment(document, at) : moment;
 }
 
-/** Whether the value is a date without a time of day. Call it only for a value for which `momentAt` does not return NaN. */
+/**
+ * Whether the value is a date without a time of day. Call it only for a value for which `momentAt` does not return NaN.
+ */
 export function isDateAt(document: Document, at: number): boolean {
   const mark = timeMarkAt(document, at);
   if (mark > 0) return timeForms[mark - 1] === 'date';
@@ -66,8 +70,9 @@ function parsedMoment(document: Document, at: number): number {
 }
 
 /**
- * Parses a JSON string as a time, but only if it begins with a date such as `2026-03-01`. An index sorts strings as text, so it can find times only in that
- * form. Other forms are refused here too, so that a query finds the same rows with and without an index.
+ * Parses a JSON string as a time, but only if it begins with a date such as `2026-03-01`. An index sorts strings as
+ * text, so it can find times only in that form. Other forms are refused here too, so that a query finds the same rows
+ * with and without an index.
  */
 function plainTime({ bytes, end }: Document, at: number): Time | undefined {
   const after = skipString(bytes, at, end);
@@ -76,21 +81,23 @@ function plainTime({ bytes, end }: Document, at: number): Time | undefined {
 }
 
 /**
- * Parses a text that begins with a date such as `2026-03-01`, many times faster than `parseTime` does. Returns ms since 1970, as `momentAt` does, or NaN for an
- * unusual spelling.
+ * Parses a text that begins with a date such as `2026-03-01`, many times faster than `parseTime` does. Returns ms since
+ * 1970, as `momentAt` does, or NaN for an unusual spelling.
  */
 function usualMoment(bytes: Buffer, start: number): number {
   const month = pairAt(bytes, start + 5);
   const day = pairAt(bytes, start + 8);
   if (month > 12 || day < 1 || day > monthDays[month]!) return Number.NaN;
-  // The year is shifted to begin in March, so that it ends with the leap day. It is also raised by 400, so that it is never negative.
+  // The year is shifted to begin in March, so that it ends with the leap day. It is also raised by 400, so that it is
+  // never negative.
   const year = 100 * pairAt(bytes, start) + pairAt(bytes, start + 2) + (month < 3 ? 399 : 400);
   const leapDays = (year >> 2) - Math.floor(year / 100) + Math.floor(year / 400);
   const days = 365 * year + leapDays + Math.floor((153 * ((month + 9) % 12) + 2) / 5) + day - 865_566;
   const separator = bytes[start + 10];
   if (separator === quote) return days * 86_400_000;
-  if ((separator !== 0x54 && separator !== 0x20) || bytes[start + 13] !== 0x3a || bytes[start + 16] !== 0x3a)
+  if ((separator !== 0x54 && separator !== 0x20) || bytes[start + 13] !== 0x3a || bytes[start + 16] !== 0x3a) {
     return Number.NaN;
+  }
   const seconds = pairAt(bytes, start + 17);
   if (seconds > 59) return Number.NaN;
   let ms = ((days * 1_440 + minutesAt(bytes, start + 11)) * 60 + seconds) * 1_000;

@@ -18,12 +18,12 @@ import { depthMax } from '../json/depth.ts';
 import { closed, numberText, plainNumberText, tags, writePlainNumber } from '../sort-text.ts';
 import { timeForms } from '../times/time.ts';
 
-// A *sort text* encodes a value so that values compare as their texts do. This file makes the sort texts of queries. Unlike in the sort texts of keys,
-// the fields of an object compare in their written order, as in MongoDB.
+// A *sort text* encodes a value so that values compare as their texts do. This file makes the sort texts of queries.
+// Unlike in the sort texts of keys, the fields of an object compare in their written order, as in MongoDB.
 
 /**
- * A kind of value, such as numbers. Values compare only within their kind. Queries encode values as sortable strings, and every string `s` of one kind
- * satisfies `from <= s < to`.
+ * A kind of value, such as numbers. Values compare only within their kind. Queries encode values as sortable strings,
+ * and every string `s` of one kind satisfies `from <= s < to`.
  */
 export interface Kind {
   readonly from: string;
@@ -53,38 +53,44 @@ export function kindAt({ bytes }: Document, at: number): Kind {
 }
 
 /**
- * Returns the *mark* of a time that a schema or the setting `types` has decoded, or 0 for any other value. The mark is the control byte with which such a
- * time's JSON string begins. It is the index of the time's form in `timeForms`, plus 1.
+ * Returns the *mark* of a time that a schema or the setting `types` has decoded, or 0 for any other value. The mark is
+ * the control byte with which such a time's JSON string begins. It is the index of the time's form in `timeForms`,
+ * plus 1.
  */
 export function timeMarkAt({ bytes, isTyped }: Document, at: number): number {
   return isTyped && bytes[at] === quote && bytes[at + 1]! <= timeForms.length ? bytes[at + 1]! : 0;
 }
 
-/** A second result of `textAt`: the position after the value that it has read last. Without it, each level of a nested value would be scanned twice. */
+/**
+ * A second result of `textAt`: the position after the value that it has read last. Without it, each level of a nested
+ * value would be scanned twice.
+ */
 let valueEnd = 0;
 
 /**
- * Encodes the value at `at` as a string that sorts as the value does. The string may be cut after `lengthMax` characters, which saves encoding all of a large
- * array.
+ * Encodes the value at `at` as a string that sorts as the value does. The string may be cut after `lengthMax`
+ * characters, which saves encoding all of a large array.
  */
 export function textAt(document: Document, at: number, lengthMax = Number.POSITIVE_INFINITY, depth = 0): string {
   const { bytes, end } = document;
   if (at === missing) return nullText;
   const kind = kindAt(document, at);
-  if ((kind === kinds.object || kind === kinds.array) && depth < depthMax)
+  if ((kind === kinds.object || kind === kinds.array) && depth < depthMax) {
     return nestedText(document, at, kind, lengthMax, depth);
+  }
   const after = kind === kinds.string ? skipString(bytes, at, end) : skipValue(bytes, at, end);
   valueEnd = after;
   if (kind === kinds.string) return tags.string + stringText(bytes, timeMarkAt(document, at) > 0 ? at + 1 : at, after);
-  if (kind === kinds.number)
+  if (kind === kinds.number) {
     return plainNumberText(bytes, at, after) ?? numberText(bytes.toString('latin1', at, after), true);
+  }
   if (kind === kinds.boolean) return bytes[at] === 0x66 ? '\x08' : '\x09';
   return nullText;
 }
 
 /**
- * Encodes the value at `at` as bytes that sort as the value does. Writes at most `lengthMax` of these bytes into `to` at `start`, and returns the offset after
- * the last one. `lengthMax` must be at least `plainNumberBytesMax`.
+ * Encodes the value at `at` as bytes that sort as the value does. Writes at most `lengthMax` of these bytes into `to`
+ * at `start`, and returns the offset after the last one. `lengthMax` must be at least `plainNumberBytesMax`.
  */
 export function writeText(document: Document, at: number, to: Buffer, start: number, lengthMax: number): number {
   const { bytes, end } = document;
@@ -116,24 +122,27 @@ function nestedText(document: Document, at: number, kind: Kind, lengthMax: numbe
     if (text.length >= lengthMax) break;
     if (kind === kinds.object) {
       if (bytes[item] !== quote) break;
-      const [name, nameEnd] = [item, skipString(bytes, item, end)];
+      const name = item;
+      const nameEnd = skipString(bytes, item, end);
       item = valueAfter(bytes, nameEnd, end);
       if (item === missing) break;
-      // Put the kind of the value before the name, because members compare by kind first, then by name, and then by value.
+      // Put the kind of the value before the name, because members compare by kind first, then by name, and then by
+      // value.
       text += kindAt(document, item).from + stringText(bytes, name, nameEnd);
     }
     text += textAt(document, item, lengthMax - text.length, depth + 1);
   }
   const closing = skipSpace(bytes, valueEnd, end);
-  // Tell the caller where this array or object ends. If its closing bracket was not reached, because of `lengthMax` or invalid JSON, report the end of the
-  // document. The calls for the enclosing arrays and objects then stop reading too.
+  // Tell the caller where this array or object ends. If its closing bracket was not reached, because of `lengthMax` or
+  // invalid JSON, report the end of the document. The calls for the enclosing arrays and objects then stop reading too.
   valueEnd = (bytes[closing]! | 0x20) === closeBrace ? closing + 1 : end;
   return `${text}\x00`;
 }
 
 function stringText(bytes: Buffer, start: number, end: number): string {
-  for (let at = start; at < end; at += 1)
+  for (let at = start; at < end; at += 1) {
     if (bytes[at] === backslash) return closed(unescaped(bytes, start, end).toString('latin1'));
+  }
   return `${bytes.toString('latin1', start + 1, end - 1)}\x00\x01`;
 }
 

@@ -3,13 +3,14 @@ import { fileURLToPath } from 'node:url';
 import type * as Library from 'cborg';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { MalformedError } from '../avro/bounds.ts';
-import type { View } from '../codec.ts';
+import type { JsonForm } from '../codec.ts';
 import { decimalText } from '../decimals.ts';
 import { secondNanos, timeTextJson } from '../times/time.ts';
 import { type Encoding, Limits } from './encoding.ts';
 import { checkNotKey, encodableOf, nameJson, nestedNameError, scalarJson, timeJson } from './scalars.ts';
 
-// Loads cborg on first use. The package exports itself only to `import`, which is asynchronous, so this synchronous code requires its file directly.
+// Loads cborg on first use. The package exports itself only to `import`, which is asynchronous, so this synchronous
+// code requires its file directly.
 const library = onDemand(
   () => createRequire(import.meta.url)(fileURLToPath(import.meta.resolve('cborg'))) as typeof Library,
 );
@@ -38,15 +39,18 @@ export const cbor: Encoding = {
   write: (json) => Buffer.from(library().encode(encodableOf(json), { mapSorter: () => 0, float64: true })),
 };
 
-/** Turns the library's tokens into JSON. The library's own decoder has no limit on depth, and refuses unknown tags and chunked strings. */
+/**
+ * Turns the library's tokens into JSON. The library's own decoder has no limit on depth, and refuses unknown tags and
+ * chunked strings.
+ */
 class Reader {
-  readonly #view: View;
+  readonly #view: JsonForm;
   readonly #limits = new Limits();
   /** The bytes that `#tokens` reads. */
   #bytes: Buffer;
   #tokens: Library.Tokenizer;
 
-  constructor(bytes: Buffer, view: View) {
+  constructor(bytes: Buffer, view: JsonForm) {
     this.#view = view;
     this.#bytes = bytes;
     this.#tokens = new (library().Tokenizer)(bytes, tokenOptions);
@@ -78,7 +82,8 @@ class Reader {
     const token = this.#next(level);
     const { type, value } = token;
     if (tag === tags.epoch && type.terminal && Number.isFinite(value)) {
-      // Split off the whole seconds, and round the fraction to microseconds. A double holds a present-day time no more precisely than that.
+      // Split off the whole seconds, and round the fraction to microseconds. A double holds a present-day time no more
+      // precisely than that.
       const seconds = Math.floor(value);
       return timeJson(BigInt(seconds) * secondNanos + BigInt(Math.round((value - seconds) * 1e6)) * 1_000n, view);
     }
@@ -86,8 +91,9 @@ class Reader {
       const hex = Buffer.from(value).toString('hex');
       if (tag === tags.bignum) return scalarJson(BigInt(`0x0${hex}`), view);
       if (tag === tags.negativeBignum) return scalarJson(-1n - BigInt(`0x0${hex}`), view);
-      if (tag === tags.uuid && value.length === 16)
+      if (tag === tags.uuid && value.length === 16) {
         return `"${hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')}"`;
+      }
     }
     const json = this.#json(token, level);
     if (tag === tags.set || tag === tags.magic) return json;
@@ -134,7 +140,10 @@ class Reader {
   }
 }
 
-/** Turns the JSON `[exponent,mantissa]` into a decimal number. Returns undefined if the JSON has another form, or too many digits. */
+/**
+ * Turns the JSON `[exponent,mantissa]` into a decimal number. Returns undefined if the JSON has another form, or too
+ * many digits.
+ */
 function decimalOf(json: string): string | undefined {
   const [, exponent, mantissa] = /^\[(-?\d{1,2}),"?(-?\d{1,150})"?\]$/.exec(json) ?? [];
   if (mantissa === undefined) return undefined;

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { MalformedError } from '../avro/bounds.ts';
-import { attempt, isJson, jsonText, MismatchError, type Part, type View } from '../codec.ts';
+import { attempt, isJson, type JsonForm, jsonText, MismatchError, type Part } from '../codec.ts';
 import { editWith } from '../edit.ts';
 import { asUtf8, type Form, type Format, jsonMember, type Misfit, refusal } from '../format.ts';
 import { jsonSpelling } from '../json-spelling.ts';
@@ -10,7 +10,7 @@ import { type Encoding, encodedBytesMax } from './encoding.ts';
 import { type EncodingName, encodings } from './encodings.ts';
 
 /** Decodes the bytes to JSON. Throws an error with a reason for users. */
-export function decode(encoding: Encoding, bytes: Buffer, view: View): string {
+export function decode(encoding: Encoding, bytes: Buffer, view: JsonForm): string {
   if (bytes.length > encodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   return encoding.read(bytes, view);
 }
@@ -19,7 +19,7 @@ export function decode(encoding: Encoding, bytes: Buffer, view: View): string {
 export function encodedFormat(part: Part, name: EncodingName, misfit: Misfit): Format {
   const encoding: Encoding = encodings[name];
   const shownView = part === 'key' ? 'comparable' : 'shown';
-  const read = (latin1: string, view: View): string => decode(encoding, Buffer.from(latin1, 'latin1'), view);
+  const read = (latin1: string, view: JsonForm): string => decode(encoding, Buffer.from(latin1, 'latin1'), view);
   const write = (json: string): Buffer => {
     const bytes = encoding.write(json);
     // Decode the result as a check. This throws if the value could not be read back, so that it is never stored.
@@ -78,8 +78,8 @@ function spellingsOf(encoding: Encoding, write: (json: string) => Buffer): Spell
     takesAnything: true,
     read,
     write: (json, like, isStrict) => {
-      // If `isStrict` is given, whether true or false, the new key copies the field order of the stored key `like`, so decode `like` first. Callers omit
-      // `isStrict` when the order of fields does not matter to them.
+      // If `isStrict` is given, whether true or false, the new key copies the field order of the stored key `like`, so
+      // decode `like` first. Callers omit `isStrict` when the order of fields does not matter to them.
       const example = isStrict === undefined ? undefined : attempt(() => Buffer.from(read(like)));
       return write(
         jsonSpelling

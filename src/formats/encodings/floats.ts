@@ -7,7 +7,10 @@ import { floatJson } from './scalars.ts';
 export const float = real(32);
 export const double = real(64);
 
-/** Returns the encoding of IEEE 754 floats in big-endian order, as Java's FloatSerializer and DoubleSerializer write them. */
+/**
+ * Returns the encoding of IEEE 754 floats in big-endian order, as Java's FloatSerializer and DoubleSerializer write
+ * them.
+ */
 function real(bits: 32 | 64): Encoding {
   const size = bits / 8;
   return {

@@ -4,7 +4,10 @@ import { MalformedError } from '../avro/bounds.ts';
 import { attempt, jsonText, MismatchError, utf8Of } from '../codec.ts';
 import { type Encoding, encodedBytesMax } from './encoding.ts';
 
-/** The encoding for gzipped JSON objects, JSON arrays or text. It also reads uncompressed values, because some producers compress only large ones. */
+/**
+ * The encoding for gzipped JSON objects, JSON arrays or text. It also reads uncompressed values, because some producers
+ * compress only large ones.
+ */
 export const gzip: Encoding = {
   takesText: true,
   read: (bytes) => {
@@ -25,20 +28,23 @@ export function isGzipped(bytes: Buffer): boolean {
 }
 
 /**
- * Returns the decompressed size of a value. A value that cannot be decompressed counts as `encodedBytesMax`, since the attempt may have cost that
- * much work.
+ * Returns the decompressed size of a value. A value that cannot be decompressed counts as `encodedBytesMax`, since the
+ * attempt may have cost that much work.
  */
 export function contentBytes(bytes: Buffer): number {
   return isGzipped(bytes) ? (attempt(() => inflated(bytes).length) ?? encodedBytesMax) : bytes.length;
 }
 
-/** `hasInflatedMuch` returns true after this many decompressed bytes. Decompressing that much takes about a millisecond at most. */
+/**
+ * `hasInflatedMuch` returns true after this many decompressed bytes. Decompressing that much takes about a millisecond
+ * at most.
+ */
 const muchBytes = 32 * 1024;
 let recentBytes = 0;
 
 /**
- * Whether at least `muchBytes` were inflated since this function last returned true. A loop that measures its work in stored bytes must then check
- * the clock, because a value may be a thousand times as large as its gzip.
+ * Whether at least `muchBytes` were inflated since this function last returned true. A loop that measures its work in
+ * stored bytes must then check the clock, because a value may be a thousand times as large as its gzip.
  */
 export function hasInflatedMuch(): boolean {
   if (recentBytes < muchBytes) return false;

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type * as Library from '@msgpack/msgpack';
 import { packageOnDemand } from '../../runtime/on-demand.ts';
 import { MalformedError } from '../avro/bounds.ts';
-import type { View } from '../codec.ts';
+import type { JsonForm } from '../codec.ts';
 import { secondNanos } from '../times/time.ts';
 import { type Encoding, Limits } from './encoding.ts';
 import { checkNotKey, encodableOf, nameJson, nestedNameError, type Scalar, scalarJson, timeJson } from './scalars.ts';
@@ -28,14 +28,19 @@ export const msgpack: Encoding = {
   write: (json) => Buffer.from(library().encode(encodableOf(json), { useBigInt64: true })),
 };
 
-/** Converts a decoded value to JSON. The keys of maps are already quoted, which keeps JavaScript from reordering numeric keys. */
-function jsonOf(value: unknown, view: View): string {
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array)
+/**
+ * Converts a decoded value to JSON. The keys of maps are already quoted, which keeps JavaScript from reordering numeric
+ * keys.
+ */
+function jsonOf(value: unknown, view: JsonForm): string {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) {
     return scalarJson(value as Scalar, view);
+  }
   if (Array.isArray(value)) return `[${value.map((item) => jsonOf(item, view))}]`;
   const { ExtData, EXT_TIMESTAMP, decodeTimestampToTimeSpec } = library();
-  if (!(value instanceof ExtData))
+  if (!(value instanceof ExtData)) {
     return `{${Object.entries(value).map(([name, member]) => `${name}:${jsonOf(member, view)}`)}}`;
+  }
   checkNotKey(view);
   const data = value.data as Uint8Array;
   if (value.type !== EXT_TIMESTAMP) return `{"extension":${value.type},"data":${scalarJson(data, view)}}`;
@@ -44,9 +49,10 @@ function jsonOf(value: unknown, view: View): string {
 }
 
 /**
- * Describes the layout of one MessagePack type. The type's byte is followed by a length field, an unsigned integer that is `lengthBytes` wide, or absent if
- * that is 0. The content's size is that integer plus `length`, counted in bytes, array items or map pairs. `length` is the part of the size that the type's
- * byte implies, such as the 8 bytes of a double.
+ * Describes the layout of one MessagePack type. The type's byte is followed by a length field, an unsigned integer that
+ * is `lengthBytes` wide, or absent if that is 0. The content's size is that integer plus `length`, counted in bytes,
+ * array items or map pairs. `length` is the part of the size that the type's byte implies, such as the 8 bytes of a
+ * double.
  */
 type Head = readonly [content: 'bytes' | 'extension' | 'text' | 'array' | 'map', lengthBytes: number, length: number];
 
@@ -73,8 +79,8 @@ function headOf(byte: number): Head {
 }
 
 /**
- * Validates the value at `start`, and returns the position after it. This must precede decoding, because the library has no limit on depth, allocates
- * each array at whatever length it claims, and does not check that text is UTF-8.
+ * Validates the value at `start`, and returns the position after it. This must precede decoding, because the library
+ * has no limit on depth, allocates each array at whatever length it claims, and does not check that text is UTF-8.
  */
 function valueEnd(bytes: Buffer, start: number, level: number, limits: Limits): number {
   limits.count(level);
@@ -89,8 +95,9 @@ function valueEnd(bytes: Buffer, start: number, level: number, limits: Limits): 
   if (content === 'text' && !isUtf8(bytes.subarray(at, end))) throw notMessagePack('a text is not UTF-8');
   if (content === 'extension') limits.countTagged();
   if (content !== 'array' && content !== 'map') return end;
-  for (let left = content === 'map' ? 2 * length : length; left > 0; left -= 1)
+  for (let left = content === 'map' ? 2 * length : length; left > 0; left -= 1) {
     at = valueEnd(bytes, at, level + 1, limits);
+  }
   return at;
 }
 

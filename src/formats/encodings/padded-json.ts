@@ -5,8 +5,8 @@ import type { Encoding } from './encoding.ts';
 
 /** JSON that may follow a byte order mark, as .NET writes it, and may end in NULs, as C writes it. */
 export const paddedJson: Encoding = {
-  // Values are read-only, because a write could not tell which byte order mark or trailing NULs the topic's consumers expect. Keys can still be written, as
-  // JSON without either.
+  // Values are read-only, because a write could not tell which byte order mark or trailing NULs the topic's consumers
+  // expect. Keys can still be written, as JSON without either.
   writesOnlyKeys: true,
   read: (bytes) => {
     const text = attempt(() => toUtf8(bytes)) ?? bytes;

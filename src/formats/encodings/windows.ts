@@ -18,7 +18,9 @@ export const timeWindowChangelog = windowed(12, { start: 0, sequence: 8 });
 /** The keys that SessionWindowedSerializer writes, and those in the changelog of a session store. */
 export const sessionWindow = windowed(16, { start: 8, end: 0 });
 
-/** Returns the encoding of windowed keys. `places` has the offset of each field within the last `suffixBytes` of a key. */
+/**
+ * Returns the encoding of windowed keys. `places` has the offset of each field within the last `suffixBytes` of a key.
+ */
 function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): Encoding {
   const fields = Object.entries(places);
   const parts = ['key', ...Object.keys(places)];
@@ -33,15 +35,17 @@ function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): 
         if (name === 'sequence') return `"${name}":${suffix.readInt32BE(at)}`;
         const timeMs = suffix.readBigInt64BE(at);
         if (timeMs < 0n || timeMs >= yearTenThousandMs) throw new MalformedError(`its ${name} is not a time`);
-        // Keys are compared by the same ISO 8601 text that responses show. That text always has three decimals here, so it sorts correctly.
+        // Keys are compared by the same ISO 8601 text that responses show. That text always has three decimals here, so
+        // it sorts correctly.
         return `"${name}":${timeJson(timeMs * 1_000_000n, view === 'queried' ? view : 'shown')}`;
       });
       return `{${keyMembers(bytes.subarray(0, -suffixBytes))},${members}}`;
     },
     write: (json) => {
       const { key, keyEncoding, ...window } = (parseJson(json) ?? {}) as Record<string, unknown>;
-      if (typeof key !== 'string' || Object.keys(window).sort().join() !== Object.keys(places).sort().join())
+      if (typeof key !== 'string' || Object.keys(window).sort().join() !== Object.keys(places).sort().join()) {
         throw new MismatchError(`it must be an object with the fields ${names}, of which "key" is text`);
+      }
       const suffix = Buffer.alloc(suffixBytes);
       for (const [name, at] of fields) {
         if (name === 'sequence') suffix.writeInt32BE(sequenceOf(window[name]), at);
@@ -53,8 +57,8 @@ function windowed(suffixBytes: number, places: Partial<Record<Field, number>>): 
 }
 
 /**
- * Returns the JSON members for the key inside a windowed key, as text or base64. A key with control characters gets base64, because it is probably a
- * small binary integer, which happens to be valid UTF-8.
+ * Returns the JSON members for the key inside a windowed key, as text or base64. A key with control characters gets
+ * base64, because it is probably a small binary integer, which happens to be valid UTF-8.
  */
 function keyMembers(key: Buffer): string {
   if (isUtf8(key) && key.every((byte) => byte >= 0x20)) return `"key":${JSON.stringify(key.toString())}`;

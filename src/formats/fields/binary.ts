@@ -1,14 +1,19 @@
 import { Field } from './field.ts';
 import { afterCharacter, scratch } from './scratch.ts';
 
-// Helpers for the field readers of Avro and Protobuf. A function that returns a position returns -1 if the plain decoder must read the row instead.
+// Helpers for the field readers of Avro and Protobuf. A function that returns a position returns -1 if the plain
+// decoder must read the row instead.
 
-/** A special field for values inside an array or object. A value that is assigned to this field is appended to `scratch` as JSON. */
+/**
+ * A special field for values inside an array or object. A value that is assigned to this field is appended to `scratch`
+ * as JSON.
+ */
 export const written = new Field('');
 
 /**
- * The deepest nesting that a field reader accepts. A field reader must not accept a value that the plain decoder refuses. The plain decoders allow at least 64
- * levels, but count a union or a map as an extra level, so this limit is below half of 64.
+ * The deepest nesting that a field reader accepts. A field reader must not accept a value that the plain decoder
+ * refuses. The plain decoders allow at least 64 levels, but count a union or a map as an extra level, so this limit is
+ * below half of 64.
  */
 export const levelsMax = 30;
 
@@ -98,7 +103,10 @@ export function putJson(field: Field, json: string): void {
   field.setWritten(first);
 }
 
-/** Returns the signed big-endian integer in `bytes[start, end)`. Returns NaN for more than six bytes, because a double holds only 15 digits exactly. */
+/**
+ * Returns the signed big-endian integer in `bytes[start, end)`. Returns NaN for more than six bytes, because a double
+ * holds only 15 digits exactly.
+ */
 export function unscaledAt(bytes: Buffer, start: number, end: number): number {
   if (end - start > 6) return Number.NaN;
   let number = start < end ? (bytes[start]! << 24) >> 24 : 0;
@@ -106,7 +114,10 @@ export function unscaledAt(bytes: Buffer, start: number, end: number): number {
   return number;
 }
 
-/** Sets the field to the decimal `unscaled / 10^scale`. Returns false if `unscaled` is NaN, or the scale is not from 0 to 22. */
+/**
+ * Sets the field to the decimal `unscaled / 10^scale`. Returns false if `unscaled` is NaN, or the scale is not from 0
+ * to 22.
+ */
 export function putDecimal(field: Field, unscaled: number, scale: number): boolean {
   const number = unscaled / (powersOfTen[scale] ?? Number.NaN);
   if (Number.isNaN(number)) return false;

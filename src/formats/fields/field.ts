@@ -2,31 +2,35 @@ import { type Document, documentOf } from '../json/bytes.ts';
 import { scratch } from './scratch.ts';
 
 /**
- * Fills the wanted fields from the stored value in `bytes[start, end)`, with the same values as `Documents.comparable` gives. Returns false to
- * decline the row, which the plain decoder (the format's slower, general decoder) then reads. A reader must decline each row that the plain decoder
- * refuses.
+ * Fills the wanted fields from the stored value in `bytes[start, end)`, with the same values as `Documents.comparable`
+ * gives. Returns false to decline the row, which the plain decoder (the format's slower, general decoder) then reads. A
+ * reader must decline each row that the plain decoder refuses.
  */
 export type FieldReader = (bytes: Buffer, start: number, end: number, contentType: string | undefined) => boolean;
 
 /**
- * The states of `Field.holds`, which says what a reader has stored in the field. `members` means that the value is an object, and its wanted members
- * are in the field's children.
+ * The states of `Field.holds`, which says what a reader has stored in the field. `members` means that the value is an
+ * object, and its wanted members are in the field's children.
  */
 export const holds = { nothing: 0, number: 1, json: 2, members: 3 } as const;
 
 /**
- * Lets the JSON reader recognize a member without parsing its name. A label is the bytes between two values, such as `,"name":`, and most rows repeat
- * the same labels. For speed, the bytes are compared eight at a time as doubles, or as two integers if there are fewer than eight. Equal doubles mean
- * equal bytes, because the only exception is 0 and -0, and JSON has no zero bytes.
+ * Lets the JSON reader recognize a member without parsing its name. A label is the bytes between two values, such as
+ * `,"name":`, and most rows repeat the same labels. For speed, the bytes are compared eight at a time as doubles, or as
+ * two integers if there are fewer than eight. Equal doubles mean equal bytes, because the only exception is 0 and -0,
+ * and JSON has no zero bytes.
  */
 export interface Label {
   length: number;
-  /** The index of the child field that receives the member's value. It is negative if the member is not wanted, or if its name has an escape or a dot. */
+  /**
+   * The index of the child field that receives the member's value. It is negative if the member is not wanted, or if
+   * its name has an escape or a dot.
+   */
   index: number;
   first: number;
   /**
-   * The last eight bytes of a label such as `,"name":`, read as a double so that one comparison checks them all. A shorter label has its last four bytes here,
-   * as an integer. These bytes may overlap those in `first` and `middle`.
+   * The last eight bytes of a label such as `,"name":`, read as a double so that one comparison checks them all. A
+   * shorter label has its last four bytes here, as an integer. These bytes may overlap those in `first` and `middle`.
    */
   last: number;
   readonly middle: number[];
@@ -35,31 +39,37 @@ export interface Label {
 const noBytes = Buffer.alloc(0);
 
 /**
- * A node in the tree of the paths that a query wants. It holds that path's value in the current row. If the value is an object and the field has
- * `children`, a reader normally fills the children. Otherwise it stores the whole value in the field. A reader may store any object whole, and must
- * do so if a member's name has a dot.
+ * A node in the tree of the paths that a query wants. It holds that path's value in the current row. If the value is an
+ * object and the field has `children`, a reader normally fills the children. Otherwise it stores the whole value in the
+ * field. A reader may store any object whole, and must do so if a member's name has a dot.
  */
 export class Field {
   readonly name: string;
   /** The UTF-8 of the name. */
   readonly nameBytes: Buffer;
-  /** The sub-fields of this field's object that the query reads. It is undefined if the query needs the field's whole value. */
+  /**
+   * The sub-fields of this field's object that the query reads. It is undefined if the query needs the field's whole
+   * value.
+   */
   readonly children: readonly Field[] | undefined;
   holds: number = holds.nothing;
   /**
-   * The value as a double, so that queries need not parse it. It is NaN if the value is available only in `json`, as for a string or a JSON number with more
-   * than 15 digits.
+   * The value as a double, so that queries need not parse it. It is NaN if the value is available only in `json`, as
+   * for a string or a JSON number with more than 15 digits.
    */
   number = Number.NaN;
   /** The value's JSON. The document ends exactly where the value ends. */
   readonly json: Document = documentOf(noBytes);
-  /** The member names that the JSON reader last saw in this field's object, as raw bytes. They let it match the next row's names quickly. */
+  /**
+   * The member names that the JSON reader last saw in this field's object, as raw bytes. They let it match the next
+   * row's names quickly.
+   */
   readonly labels: Label[] = [];
   readonly #aliases: Field[] = [];
 
   /**
-   * Creates a field. Two fields may share the same `children`. For example, the field for a change event's `after` shares the root's children, because `after`
-   * holds the row.
+   * Creates a field. Two fields may share the same `children`. For example, the field for a change event's `after`
+   * shares the root's children, because `after` holds the row.
    */
   constructor(name: string, children?: readonly Field[]) {
     this.name = name;
@@ -72,21 +82,28 @@ export class Field {
   }
 
   /**
-   * Returns a copy of this field with other `children`, for a field reader that needs other members than the query does. For example, the reader of change
-   * events needs `after`, `op` and `source`. Calling `release` on this field also releases the copy.
+   * Returns a copy of this field with other `children`, for a field reader that needs other members than the query
+   * does. For example, the reader of change events needs `after`, `op` and `source`. Calling `release` on this field
+   * also releases the copy.
    */
   alias(children: readonly Field[] | undefined): Field {
     this.#aliases.push(new Field(this.name, children));
     return this.#aliases.at(-1)!;
   }
 
-  /** Sets the value to a number. The number must be finite, and its shortest text must equal the number in the row's JSON. */
+  /**
+   * Sets the value to a number. The number must be finite, and its shortest text must equal the number in the row's
+   * JSON.
+   */
   setNumber(number: number): void {
     this.holds = holds.number;
     this.number = number;
   }
 
-  /** Sets the value to the JSON in `bytes[start, end)`, without copying it. The JSON must be valid, and have no space around it. */
+  /**
+   * Sets the value to the JSON in `bytes[start, end)`, without copying it. The JSON must be valid, and have no space
+   * around it.
+   */
   setJson(bytes: Buffer, start: number, end: number): void {
     const { json } = this;
     this.holds = holds.json;
@@ -121,7 +138,10 @@ export class Field {
     }
   }
 
-  /** Drops the references to the last row's buffer, which may be a large part of a store, so that it can be garbage collected. */
+  /**
+   * Drops the references to the last row's buffer, which may be a large part of a store, so that it can be garbage
+   * collected.
+   */
   release(): void {
     this.json.bytes = noBytes;
     for (const child of this.children ?? []) child.release();

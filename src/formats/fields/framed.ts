@@ -1,8 +1,8 @@
 import type { FieldReader } from './field.ts';
 
 /**
- * Tells a field reader how to read the values with one framing, which is the prefix by which a value names its schema. It applies to all values that have the
- * same content type and begin with `head`.
+ * Tells a field reader how to read the values with one framing, which is the prefix by which a value names its schema.
+ * It applies to all values that have the same content type and begin with `head`.
  */
 export interface Framing {
   /** The bytes before the data, which name its schema and its type. */
@@ -14,12 +14,15 @@ export interface Framing {
 }
 
 /**
- * A field reader caches up to this many framings. A framing is the prefix by which a value names its schema. Once the cache is full, values with any other
- * framing are left to the slower plain decoder.
+ * A field reader caches up to this many framings. A framing is the prefix by which a value names its schema. Once the
+ * cache is full, values with any other framing are left to the slower plain decoder.
  */
 const framingsMax = 64;
 
-/** Returns a field reader for values whose framing or header names their schema. `framingOf` returns undefined if that schema has not been fetched. */
+/**
+ * Returns a field reader for values whose framing or header names their schema. `framingOf` returns undefined if that
+ * schema has not been fetched.
+ */
 export function framedReader(
   bytesMax: number,
   framingOf: (value: Buffer, contentType: string | undefined) => Framing | undefined,
@@ -31,8 +34,9 @@ export function framedReader(
     if (end - start > bytesMax) return false;
     for (let tries = framings.length; tries > 0; tries -= 1) {
       const framing = framings[last]!;
-      if (fits(framing, bytes, start, end) && contentTypes[last] === contentType)
+      if (fits(framing, bytes, start, end) && contentTypes[last] === contentType) {
         return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
+      }
       last = (last + 1) % framings.length;
     }
     const framing = framings.length < framingsMax ? framingOf(bytes.subarray(start, end), contentType) : undefined;

@@ -5,22 +5,28 @@ import { type Field, type FieldReader, holds, type Label } from './field.ts';
 import { afterCharacter } from './scratch.ts';
 
 /*
- * Checks JSON and finds the wanted fields in the same pass. Each function returns the position after what it has read, or -1 if that is not JSON.
- * The loops use numeric literals in place of named constants for speed, as json/bytes.ts explains.
+ * Checks JSON and finds the wanted fields in the same pass. Each function returns the position after what it has read,
+ * or -1 if that is not JSON. The loops use numeric literals in place of named constants for speed, as json/bytes.ts
+ * explains.
  */
 
 /**
- * The deepest nesting that this reader accepts. It is below `depthMax`, because a row may wrap the value in more levels. Deeper values go to the
- * plain decoder.
+ * The deepest nesting that this reader accepts. It is below `depthMax`, because a row may wrap the value in more
+ * levels. Deeper values go to the plain decoder.
  */
 const levelsMax = depthMax - 8;
 
 const labelBytesMax = 56;
 const labelsMax = 128;
-/** Member names are cached only for objects up to this depth. That limits the memory for queries with many long paths. */
+/**
+ * Member names are cached only for objects up to this depth. That limits the memory for queries with many long paths.
+ */
 const labelLevelsMax = 4;
 const noLabels: readonly Label[] = [];
-/** `childNamed` returns this for a member name with an escape or a dot. Comparing bytes cannot tell whether a query's path refers to such a member. */
+/**
+ * `childNamed` returns this for a member name with an escape or a dot. Comparing bytes cannot tell whether a query's
+ * path refers to such a member.
+ */
 const unclear = -2;
 
 const noBytes = Buffer.alloc(0);
@@ -30,7 +36,9 @@ let view: DataView = noView;
 /** Set when a string with an escape is read. `readObject` resets it before each name. */
 let hasEscape = false;
 
-/** Returns a `DataView` of the bytes. The last view is cached, because consecutive rows mostly lie in the same buffer. */
+/**
+ * Returns a `DataView` of the bytes. The last view is cached, because consecutive rows mostly lie in the same buffer.
+ */
 export function viewOf(bytes: Buffer): DataView {
   if (bytes !== viewed) {
     viewed = bytes;
@@ -39,7 +47,9 @@ export function viewOf(bytes: Buffer): DataView {
   return view;
 }
 
-/** Drops the `DataView` that `viewOf` has cached for the last row's buffer, so that the buffer can be garbage collected. */
+/**
+ * Drops the `DataView` that `viewOf` has cached for the last row's buffer, so that the buffer can be garbage collected.
+ */
 export function releaseView(): void {
   viewed = noBytes;
   view = noView;
@@ -53,7 +63,10 @@ export function jsonReader(root: Field): FieldReader {
   };
 }
 
-/** Reads the value that begins at `start` into the field, or only checks it if there is no field. Returns its end, or `missing`. */
+/**
+ * Reads the value that begins at `start` into the field, or only checks it if there is no field. Returns its end, or
+ * `missing`.
+ */
 export function readJson(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
   return readValue(field, bytes, viewOf(bytes), start, end, 0);
 }
@@ -144,14 +157,16 @@ function hasLabel(words: DataView, at: number, end: number, label: Label): boole
   if (after > end) return false;
   if (after - at < 8) return words.getInt32(at, true) === label.first && words.getInt32(after - 4, true) === label.last;
   if (words.getFloat64(at, true) !== label.first || words.getFloat64(after - 8, true) !== label.last) return false;
-  for (let next = at + 8, i = 0; next < after - 8; next += 8)
+  for (let next = at + 8, i = 0; next < after - 8; next += 8) {
     if (words.getFloat64(next, true) !== label.middle[i++]) return false;
+  }
   return true;
 }
 
 /**
- * Caches a member's label (the bytes before its value, such as `,"name":`), so that the next row can be matched without parsing the name. `member` is
- * the member's position in its object, and `index` is the index of the child field that receives its value.
+ * Caches a member's label (the bytes before its value, such as `,"name":`), so that the next row can be matched without
+ * parsing the name. `member` is the member's position in its object, and `index` is the index of the child field that
+ * receives its value.
  */
 function noteLabel(labels: Label[], member: number, index: number, words: DataView, start: number, end: number): void {
   if (member >= labelsMax) return;
@@ -187,7 +202,8 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
 /** Reads a number. If the number is an unwanted integer, its digits are skipped four at a time. */
 function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, start: number, end: number): number {
   if (field === undefined && bytes[start]! > 0x30) {
-    // Skip the digits of an unwanted positive integer four at a time. Most skipped numbers are such integers, and in change events they are long.
+    // Skip the digits of an unwanted positive integer four at a time. Most skipped numbers are such integers, and in
+    // change events they are long.
     for (let at = start; at + 4 <= end; at += 4) {
       const word = words.getInt32(at, true) ^ 0x30303030;
       const stops = (word | (word + 0x76767676)) & 0x80808080;
@@ -200,7 +216,10 @@ function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, st
   return readAnyNumber(field, bytes, start, end);
 }
 
-/** Reads any number. If the field is wanted and the number has up to 15 digits and no exponent, this also sets `field.number`, as `shortNumberAt` would. */
+/**
+ * Reads any number. If the field is wanted and the number has up to 15 digits and no exponent, this also sets
+ * `field.number`, as `shortNumberAt` would.
+ */
 function readAnyNumber(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
   const first = bytes[start] === 0x2d ? start + 1 : start;
   let whole = 0;
@@ -257,8 +276,8 @@ function afterString(bytes: Buffer, words: DataView, start: number, end: number)
 }
 
 /**
- * Tests four bytes at once for a quote, a backslash, a control character or a non-ASCII byte. Returns 0 if there is none. Otherwise the result's
- * lowest set bit is the high bit of the first such byte.
+ * Tests four bytes at once for a quote, a backslash, a control character or a non-ASCII byte. Returns 0 if there is
+ * none. Otherwise the result's lowest set bit is the high bit of the first such byte.
  */
 function stopsIn(word: number): number {
   return (word | ((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & 0x80808080;
@@ -276,7 +295,10 @@ function afterRestOfString(bytes: Buffer, words: DataView, start: number, end: n
   return -1;
 }
 
-/** Returns the position after an escape, or -1 if it is invalid. The caller checks whether the position is beyond the end. */
+/**
+ * Returns the position after an escape, or -1 if it is invalid. The caller checks whether the position is beyond the
+ * end.
+ */
 function afterEscape(bytes: Buffer, start: number): number {
   hasEscape = true;
   const letter = bytes[start + 1]!;
@@ -287,7 +309,8 @@ function afterEscape(bytes: Buffer, start: number): number {
 function afterWord(bytes: Buffer, words: DataView, start: number, end: number): number {
   const after = start + (bytes[start] === 0x66 ? 5 : 4);
   if (after > end) return -1;
-  // Compare the last four bytes as one integer. The constants below are the last four letters of `false`, `true` and `null`.
+  // Compare the last four bytes as one integer. The constants below are the last four letters of `false`, `true` and
+  // `null`.
   const word = words.getInt32(after - 4);
   return (after - start === 5 ? word === 0x616c7365 : word === 0x74727565 || word === 0x6e756c6c) ? after : -1;
 }

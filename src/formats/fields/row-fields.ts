@@ -6,10 +6,16 @@ import { type Field, type FieldReader, fieldTree, holds } from './field.ts';
 import { jsonReader, releaseView } from './json-fields.ts';
 import { scratch } from './scratch.ts';
 
-/** A switch and counters for tests. Tests turn the field readers off to compare them with the plain decoders, and count the accepted and declined rows. */
+/**
+ * A switch and counters for tests. Tests turn the field readers off to compare them with the plain decoders, and count
+ * the accepted and declined rows.
+ */
 export const fieldReading = { isOn: true, taken: 0, declined: 0 };
 
-/** Extracts the values of some paths from stored rows, in one pass over each row. An instance must be replaced when a schema of the format changes. */
+/**
+ * Extracts the values of some paths from stored rows, in one pass over each row. An instance must be replaced when a
+ * schema of the format changes.
+ */
 export class RowFields {
   /** Whether the last row was decoded by its format, instead of being read as stored JSON. */
   isTyped = false;
@@ -20,16 +26,16 @@ export class RowFields {
   /** For each path, the fields along it in the tree: from the root down to the field that receives its value. */
   readonly #chains: readonly (readonly Field[])[];
   /**
-   * Has one item for each of `paths`: the `Field` in which the field reader stores that path's value. An item is undefined if the reader stores only an
-   * enclosing value, or if the setting `types` has to convert the value.
+   * Has one item for each of `paths`: the `Field` in which the field reader stores that path's value. An item is
+   * undefined if the reader stores only an enclosing value, or if the setting `types` has to convert the value.
    */
   readonly #leaves: readonly (Field | undefined)[];
   readonly #asStored: FieldReader;
   readonly #decoding: FieldReader | undefined;
   readonly #reached: Reached;
   /**
-   * Lets `decoded` give up on a format whose reader cannot produce whole rows. Each success adds 1 and each failure subtracts 1. Below 0, `decoded`
-   * stops trying.
+   * Lets `decoded` give up on a format whose reader cannot produce whole rows. Each success adds 1 and each failure
+   * subtracts 1. Below 0, `decoded` stops trying.
    */
   #credit = 2;
 
@@ -48,7 +54,10 @@ export class RowFields {
     this.#reached = { document: root.json, at: missing, depth: 0 };
   }
 
-  /** Reads the paths' values from a row. Returns false if only `DocumentReader` can read it. The values are valid until any `RowFields` reads again. */
+  /**
+   * Reads the paths' values from a row. Returns false if only `DocumentReader` can read it. The values are valid until
+   * any `RowFields` reads again.
+   */
   read(bytes: Buffer, start: number, end: number, contentType: string | undefined): boolean {
     const documents = this.#documents;
     this.isTyped = documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType);
@@ -63,8 +72,8 @@ export class RowFields {
   }
 
   /**
-   * Decodes a whole row that is not stored as JSON. Returns undefined if the caller must use `DocumentReader`. The result is valid until any
-   * `RowFields` reads again.
+   * Decodes a whole row that is not stored as JSON. Returns undefined if the caller must use `DocumentReader`. The
+   * result is valid until any `RowFields` reads again.
    */
   decoded(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | undefined {
     const { json } = this.#root;
@@ -79,8 +88,8 @@ export class RowFields {
   }
 
   /**
-   * Returns the value of `paths[index]` in the row that was read last, as a double. Returns NaN if the value is not a number, or is not available as a double.
-   * Call `reach` then, which works for every value.
+   * Returns the value of `paths[index]` in the row that was read last, as a double. Returns NaN if the value is not a
+   * number, or is not available as a double. Call `reach` then, which works for every value.
    */
   numberOf(index: number): number {
     const leaf = this.#leaves[index];
@@ -98,15 +107,18 @@ export class RowFields {
     return reached;
   }
 
-  /** Drops the references to the last row's buffer, which may be a large part of a store, so that it can be garbage collected. */
+  /**
+   * Drops the references to the last row's buffer, which may be a large part of a store, so that it can be garbage
+   * collected.
+   */
   release(): void {
     this.#root.release();
     releaseView();
   }
 
   /**
-   * Locates the value of `paths[index]` by searching JSON. The search starts at the longest prefix of the path for which the field reader has extracted a
-   * value, such as `a` for `a.b.c`.
+   * Locates the value of `paths[index]` by searching JSON. The search starts at the longest prefix of the path for
+   * which the field reader has extracted a value, such as `a` for `a.b.c`.
    */
   #reachFromField(index: number): Reached {
     const chain = this.#chains[index]!;

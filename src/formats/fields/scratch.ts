@@ -1,15 +1,21 @@
-/** The JSON form of each ASCII character up to the backslash, indexed by its code. It is used for the characters that need an escape. */
+/**
+ * The JSON form of each ASCII character up to the backslash, indexed by its code. It is used for the characters that
+ * need an escape.
+ */
 const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
   JSON.stringify(String.fromCharCode(code)).slice(1, -1),
 );
 
-/** A shared buffer in which field readers write the JSON of decoded values. If a row overflows it, `RowFields` leaves that row to the plain decoder. */
+/**
+ * A shared buffer in which field readers write the JSON of decoded values. If a row overflows it, `RowFields` leaves
+ * that row to the plain decoder.
+ */
 class Scratch {
   readonly bytes = Buffer.alloc(64 * 1024);
   end = 0;
   /**
-   * Counts the bytes of JSON that a plain decoder had to produce, or that had to be searched for a nested value. Callers use it to estimate the work that a row
-   * took. `RowFields` resets it before each row.
+   * Counts the bytes of JSON that a plain decoder had to produce, or that had to be searched for a nested value.
+   * Callers use it to estimate the work that a row took. `RowFields` resets it before each row.
    */
   plainBytes = 0;
 

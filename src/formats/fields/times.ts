@@ -7,8 +7,8 @@ const yearOneSeconds = -62_135_596_800;
 const yearTenThousandSeconds = 253_402_300_800;
 
 /**
- * Appends a time to `scratch`, in the form that queries compare (see `comparableTimeJson`). `seconds` is an integer, and `nanos` is from 0 to
- * 999,999,999. Returns false for a time outside the years 1 to 9999.
+ * Appends a time to `scratch`, in the form that queries compare (see `comparableTimeJson`). `seconds` is an integer,
+ * and `nanos` is from 0 to 999,999,999. Returns false for a time outside the years 1 to 9999.
  */
 export function addTime(form: 'date' | 'local' | 'zoned', seconds: number, nanos: number): boolean {
   if (!(seconds >= yearOneSeconds && seconds < yearTenThousandSeconds)) return false;

@@ -28,13 +28,17 @@ export function avroDeclarations(files: readonly SchemaFile[], onBroken: OnBroke
       onBroken(file, error);
     }
   }
-  /** Appends to `texts` the sources that `source` needs, and then `source` itself. Each source comes after its own dependencies. */
+  /**
+   * Appends to `texts` the sources that `source` needs, and then `source` itself. Each source comes after its own
+   * dependencies.
+   */
   const addNeeded = (source: Source, seen: Set<Source>, texts: string[]): string[] => {
     seen.add(source);
     for (const name of source.used) {
       const candidates = source.defined.has(name) ? [] : nearest(source, name, definers.get(name) ?? []);
-      if (candidates.some(({ text }) => text !== candidates[0]!.text))
+      if (candidates.some(({ text }) => text !== candidates[0]!.text)) {
         throw new Error(`several files define ${name}: ${candidates.map(({ file }) => file).join(', ')}`);
+      }
       if (candidates.length > 0 && !seen.has(candidates[0]!)) addNeeded(candidates[0]!, seen, texts);
     }
     texts.push(source.text);
@@ -57,7 +61,10 @@ export function avroDeclarations(files: readonly SchemaFile[], onBroken: OnBroke
   });
 }
 
-/** Chooses among the files that define a type. It prefers files that define the type at their top level, and then files beside the file that uses the type. */
+/**
+ * Chooses among the files that define a type. It prefers files that define the type at their top level, and then files
+ * beside the file that uses the type.
+ */
 function nearest(user: Source, name: string, definers: readonly Source[]): readonly Source[] {
   const folderOf = ({ file }: Source): string => file.slice(0, file.lastIndexOf('/') + 1);
   const preferring = (all: readonly Source[], test: (source: Source) => boolean) =>

@@ -12,10 +12,12 @@ export function readAs({ codec }: FileType, bytes: Buffer, view: 'shown' | 'quer
   if (bytes.length > decodedBytesMax) throw new MalformedError('it is larger than 1 MiB');
   const json = view === 'shown' ? codec.read(bytes) : codec.queried!(bytes);
   const lengthMax = jsonLengthMaxOf(bytes.length);
-  // The length limit applies to the JSON that responses show, so that queries and reads accept the same values. The JSON for queries may be longer, because it
-  // includes Protobuf's defaults. If that JSON exceeds the limit, measure the JSON for responses instead.
-  if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax))
+  // The length limit applies to the JSON that responses show, so that queries and reads accept the same values. The
+  // JSON for queries may be longer, because it includes Protobuf's defaults. If that JSON exceeds the limit, measure
+  // the JSON for responses instead.
+  if (json.length > lengthMax && (view === 'shown' || codec.read(bytes).length > lengthMax)) {
     throw new MalformedError(`its JSON has ${json.length} bytes`);
+  }
   return json;
 }
 
@@ -30,8 +32,8 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     followsStored: part === 'value' && type.name.startsWith('avro/'),
     members: (latin1) => {
       try {
-        // Check that a key's JSON loses no data, such as unknown Protobuf fields, because two different keys could then look the same. `spelling.read` throws
-        // for such a key, and the `catch` below shows the key in base64 instead.
+        // Check that a key's JSON loses no data, such as unknown Protobuf fields, because two different keys could then
+        // look the same. `spelling.read` throws for such a key, and the `catch` below shows the key in base64 instead.
         if (part === 'key') spelling.read(bytesIn(latin1));
         return jsonMember(part, readAs(type, bytesIn(latin1)));
       } catch (error) {
@@ -40,7 +42,8 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
     },
     typeOf: (bytes) => attempt(() => (codec.typeOf ? codec.typeOf(bytes) : codec.names?.[0])),
     fieldsOf: (bytes) => attempt(() => codec.fieldsOf?.(bytes, false)),
-    // `fieldsOf` needs a value, so pass a zero byte in place of one. The byte matters only if the schema is an Avro union, where it selects the first type.
+    // `fieldsOf` needs a value, so pass a zero byte in place of one. The byte matters only if the schema is an Avro
+    // union, where it selects the first type.
     latestFields: async () => codec.fieldsOf?.(Buffer.of(0), false),
     // Where the JSON fits several branches of a union, the stored value's branch is kept.
     bytesOf: (text: Buffer, form: Form, likeness?: Likeness) =>

@@ -16,7 +16,9 @@ interface Source extends ReturnType<typeof outlineOf> {
 /** Matches the paths of Google's well-known files, which the codec has built in. */
 const builtIn = /(^|\/)google\/protobuf\/(any|descriptor|duration|empty|field_mask|struct|timestamp|wrappers)\.proto$/;
 
-/** Returns the messages of .proto files and descriptor sets. `root` is the folder in which imports are looked for first. */
+/**
+ * Returns the messages of .proto files and descriptor sets. `root` is the folder in which imports are looked for first.
+ */
 export function protoDeclarations(root: string, files: readonly SchemaFile[], onBroken: OnBroken): Declaration[] {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const parsed = new Map<string, Source>();
@@ -26,7 +28,10 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
       const text = `${decodeLoosely(byPath.get(path)?.bytes ?? readFileSync(path))}\n`;
       return { text, ...outlineOf(text), find: (imported) => findImport(path, imported) };
     });
-  /** Finds an imported file. The user does not give `protoc`'s include path, so the root and each folder above the importing file are tried. */
+  /**
+   * Finds an imported file. The user does not give `protoc`'s include path, so the root and each folder above the
+   * importing file are tried.
+   */
   const findImport = (from: string, imported: string): Source | undefined => {
     const folders = [root];
     for (let at = from; dirname(at) !== at; at = dirname(at)) folders.push(dirname(at));
@@ -56,8 +61,9 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
 
 function sourcesOfSet(bytes: Buffer): Source[] {
   const sources = new Map<string, Source>();
-  for (const [name, text] of filesOfSet(bytes))
+  for (const [name, text] of filesOfSet(bytes)) {
     if (!builtIn.test(name)) sources.set(name, { text, ...outlineOf(text), find: (imported) => sources.get(imported) });
+  }
   return [...sources.values()];
 }
 
@@ -75,7 +81,8 @@ function declarationsOf(file: string, source: Source): Declaration[] {
     }
     const texts = [...new Set([...needed].map(({ text }) => text))];
     try {
-      // Compiling is tried even if imports are missing. A missing file does no harm if it only defines options, such as those for validation.
+      // Compiling is tried even if imports are missing. A missing file does no harm if it only defines options, such as
+      // those for validation.
       return { codec: protobufCodec(texts[0]!, texts.slice(1)), texts };
     } catch (error) {
       if (missing.size === 0) throw error;

@@ -39,12 +39,18 @@ export function fileTypeOf(name: FileFormatName, files: SchemaFiles | undefined)
   );
 }
 
-/** The Avro and Protobuf schemas in a folder, or in one file. The constructor reads the files, and they are parsed at their first use. */
+/**
+ * The Avro and Protobuf schemas in a folder, or in one file. The constructor reads the files, and they are parsed at
+ * their first use.
+ */
 export class SchemaFiles {
   readonly #path: string;
   /** One message for each file that cannot be parsed. */
   readonly #problems: string[] = [];
-  /** Returns the declarations by format name. Each is listed under its type's name, such as `avro/shop.Order`, and under `avro/FILE#shop.Order`. */
+  /**
+   * Returns the declarations by format name. Each is listed under its type's name, such as `avro/shop.Order`, and under
+   * `avro/FILE#shop.Order`.
+   */
   readonly #byName: () => ReadonlyMap<FileFormatName, readonly Declaration[]>;
   readonly #types = new Map<FileFormatName, FileType>();
   #names: readonly FileFormatName[] | undefined;
@@ -62,13 +68,17 @@ export class SchemaFiles {
       for (const each of [
         ...avroDeclarations(files.filter(isAvro), onBroken),
         ...protoDeclarations(root, protobufFiles, onBroken),
-      ])
+      ]) {
         for (const name of namesOf(each)) getOrAdd(byName, name, () => []).push(each);
+      }
       return byName;
     });
   }
 
-  /** Lists one format name for each type. The name includes the file only if another file has a different type of the same name. */
+  /**
+   * Lists one format name for each type. The name includes the file only if another file has a different type of the
+   * same name.
+   */
   get names(): readonly FileFormatName[] {
     if (this.#names !== undefined) return this.#names;
     const all = [...this.#byName()].flatMap(([name, declarations]) => {
@@ -86,7 +96,10 @@ export class SchemaFiles {
     return this.#problems;
   }
 
-  /** Returns the type that a format names. Throws a `FatalError` that says what to do if it is missing, ambiguous or invalid. */
+  /**
+   * Returns the type that a format names. Throws a `FatalError` that says what to do if it is missing, ambiguous or
+   * invalid.
+   */
   typeOf(name: FileFormatName): FileType {
     return getOrAdd(this.#types, name, () => {
       const declarations = this.#byName().get(name);
@@ -131,7 +144,10 @@ function listed(names: readonly string[]): string {
   return names.slice(0, listedMax).join(', ') + more;
 }
 
-/** Reads the schema files at a path. A file that the user names may have any extension. In a folder, hidden entries and node_modules are skipped. */
+/**
+ * Reads the schema files at a path. A file that the user names may have any extension. In a folder, hidden entries and
+ * node_modules are skipped.
+ */
 function readFiles(given: string): { readonly root: string; readonly files: readonly SchemaFile[] } {
   const top = resolve(given);
   const files: SchemaFile[] = [];
@@ -143,14 +159,16 @@ function readFiles(given: string): { readonly root: string; readonly files: read
     const stats = statSync(path, { throwIfNoEntry: path === top });
     const isSchema = stats?.isFile() && (path === top || schemaName.test(name));
     bytes += isSchema ? stats!.size : 0;
-    if (entries > entriesMax || bytes > bytesMax)
+    if (entries > entriesMax || bytes > bytesMax) {
       throw new Error('it has more than 100,000 entries or 64 MiB of schemas, so name a smaller folder');
+    }
     if (isSchema) files.push({ path, name: name || basename(path), bytes: readFileSync(path) });
     // Each folder is visited only once, because a symbolic link may form a cycle.
     if (!stats?.isDirectory() || folders.has(realpathSync(path))) return;
     folders.add(realpathSync(path));
-    for (const entry of readdirSync(path).sort())
+    for (const entry of readdirSync(path).sort()) {
       if (!/^(\.|node_modules$)/.test(entry)) add(join(path, entry), name === '' ? entry : `${name}/${entry}`);
+    }
   };
   try {
     add(top, '');
@@ -160,9 +178,10 @@ function readFiles(given: string): { readonly root: string; readonly files: read
       `the schemas in ${shownValue(given)} cannot be read: ${mayHaveSecret(given) ? code : message}`,
     );
   }
-  if (files.length === 0)
+  if (files.length === 0) {
     throw new FatalError(
       `${given} has no schemas: name a folder with .avsc files, .proto files or descriptor sets (.desc)`,
     );
+  }
   return { root: folders.size > 0 ? top : dirname(top), files };
 }

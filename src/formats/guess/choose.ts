@@ -23,22 +23,28 @@ const formats: Readonly<Record<Exclude<Kind, EncodingName | FileFormatName>, For
   Avro: 'registry',
   Protobuf: 'registry',
   'JSON Schema': 'registry',
-  // The samples have a schema id, but the schema could not be found. Choose `auto`, which works without a registry, and decodes the samples once the user
-  // configures a registry that has their schema.
+  // The samples have a schema id, but the schema could not be found. Choose `auto`, which works without a registry, and
+  // decodes the samples once the user configures a registry that has their schema.
   'unknown schema': 'auto',
   binary: 'bytes',
 };
 
 const formatOf = (kind: Kind): FormatName => (isEncodingName(kind) || isFileFormatName(kind) ? kind : formats[kind]);
 
-/** A structured format, such as `json`, is chosen if at least this share of the values is structured. It still shows the other values as text or bytes. */
+/**
+ * A structured format, such as `json`, is chosen if at least this share of the values is structured. It still shows the
+ * other values as text or bytes.
+ */
 const fieldsShareMin = 0.25;
 /** The binary formats. The guess chooses one of them if it can read more than half of a sample. */
 const binaryFormats: readonly FormatName[] = ['int', 'long', ...encodingNames];
 const alsoRead: Partial<Record<FormatName, FormatName[]>> = { gzip: ['json', 'string'], 'padded-json': ['json'] };
 const problemsMax = 3;
 
-/** Chooses the format that fits the findings best. `isOfDebezium` says that the findings are about the keys of change events. */
+/**
+ * Chooses the format that fits the findings best. `isOfDebezium` says that the findings are about the keys of change
+ * events.
+ */
 export function chooseFormat(part: Part, findings: readonly Finding[], isOfDebezium = false): Choice {
   if (findings.length === 0) return { format: 'auto', kind: 'none', notes: [] };
   const counts = countKinds(part, findings);
@@ -61,7 +67,8 @@ function countKinds(part: Part, findings: readonly Finding[]): (readonly [Kind, 
   const counts = new Map<Kind, number>();
   for (const finding of findings) {
     let kind = finding.kind === 'scalar' ? scalarKind : finding.kind;
-    // In a topic of Debezium, count other Connect records, such as heartbeats, as Debezium's. Count bytes that resemble a schema id by chance as binary.
+    // In a topic of Debezium, count other Connect records, such as heartbeats, as Debezium's. Count bytes that resemble
+    // a schema id by chance as binary.
     if (found.has('Debezium') && kind === 'Connect') kind = 'Debezium';
     if (found.has('binary') && kind === 'unknown schema' && isChance(finding, findings)) kind = 'binary';
     counts.set(kind, (counts.get(kind) ?? 0) + 1);
@@ -69,7 +76,10 @@ function countKinds(part: Part, findings: readonly Finding[]): (readonly [Kind, 
   return [...counts].sort((a, b) => b[1] - a[1]);
 }
 
-/** Whether a sample probably only looks like it begins with a schema id. That is assumed if other binary samples are at least ten times as frequent. */
+/**
+ * Whether a sample probably only looks like it begins with a schema id. That is assumed if other binary samples are at
+ * least ten times as frequent.
+ */
 function isChance({ kind, isNamedInHeader }: Finding, findings: readonly Finding[]): boolean {
   const countOf = (wanted: Kind): number => findings.filter((each) => each.kind === wanted).length;
   return kind === 'unknown schema' && !isNamedInHeader && 10 * countOf(kind) <= countOf('binary');
@@ -85,13 +95,15 @@ function formatFor(
   const countOf = (...names: FormatName[]): number =>
     counts.reduce((sum, [kind, count]) => sum + (names.includes(formatOf(kind)) ? count : 0), 0);
   if (part === 'key') {
-    // A key that names its schema in a record header has no schema id in its bytes, and a table decodes keys from their bytes alone. If all keys are like that,
-    // choose `registry`. It is the only format that then falls back to the latest schema of the subject `TOPIC-key`.
+    // A key that names its schema in a record header has no schema id in its bytes, and a table decodes keys from their
+    // bytes alone. If all keys are like that, choose `registry`. It is the only format that then falls back to the
+    // latest schema of the subject `TOPIC-key`.
     if (findings.every(({ kind, isNamedInHeader }) => isNamedInHeader && kind !== 'unknown schema')) return 'registry';
-    // Keys that Debezium wrote need the format `connect`. If the topic's values are change events (`isOfDebezium`), that includes the keys that look like
-    // `json` or `registry`.
-    for (const name of isOfDebezium ? (['debezium', 'json', 'registry'] as const) : (['debezium'] as const))
+    // Keys that Debezium wrote need the format `connect`. If the topic's values are change events (`isOfDebezium`),
+    // that includes the keys that look like `json` or `registry`.
+    for (const name of isOfDebezium ? (['debezium', 'json', 'registry'] as const) : (['debezium'] as const)) {
       if (wanted.delete(name)) wanted.add('connect');
+    }
   }
   if (wanted.size === 1) return [...wanted][0]!;
   const majorityFormat = [...binaryFormats, ...[...wanted].filter(isFileFormatName)].find(
@@ -99,7 +111,8 @@ function formatFor(
   );
   if (majorityFormat !== undefined) return majorityFormat;
   const withFields = countOf('json', 'connect', 'debezium', 'registry');
-  // Keys need `auto` if even one is unstructured: another format would show that key in base64, while `auto` shows text as it is.
+  // Keys need `auto` if even one is unstructured: another format would show that key in base64, while `auto` shows text
+  // as it is.
   if (withFields < findings.length * (part === 'key' ? 1 : fieldsShareMin)) return 'auto';
   if (wanted.has('debezium') && 2 * countOf('debezium') >= withFields) return 'debezium';
   const hasSchemas = wanted.has('registry') || wanted.has('auto');

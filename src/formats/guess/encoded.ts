@@ -14,7 +14,10 @@ interface Candidate {
 }
 
 const anyPart = ['key', 'value'] as const;
-/** Whether the JSON is a non-empty map or array. An unknown CBOR tag or MessagePack extension is shown as an object too, but does not count. */
+/**
+ * Whether the JSON is a non-empty map or array. An unknown CBOR tag or MessagePack extension is shown as an object too,
+ * but does not count.
+ */
 const hasParts = (json: string): boolean => /^(\{"(?!tag":\d+,"value"|extension":-?\d+,"data")|\[[^\]])/.test(json);
 
 function isWindow(json: string): boolean {
@@ -23,8 +26,9 @@ function isWindow(json: string): boolean {
 }
 
 /**
- * The encodings to try. The one that decodes the most samples wins, and the earlier one wins a tie. Ties happen because a MessagePack map may also be a valid
- * CBOR array, and because Kafka Streams' session-window keys are also valid time-window keys.
+ * The encodings to try. The one that decodes the most samples wins, and the earlier one wins a tie. Ties happen because
+ * a MessagePack map may also be a valid CBOR array, and because Kafka Streams' session-window keys are also valid
+ * time-window keys.
  */
 const candidates: readonly Candidate[] = [
   { kind: 'padded-json', parts: anyPart, isLikely: (json) => /^[[{]/.test(json) },
@@ -38,8 +42,8 @@ const candidates: readonly Candidate[] = [
 const byteOrderMark = '\xef\xbb\xbf';
 
 /**
- * Tries encodings such as CBOR on the unrecognized samples, and returns the updated findings. Except for gzip, an encoding must decode more than half
- * of those samples, because a few may fit any encoding by chance.
+ * Tries encodings such as CBOR on the unrecognized samples, and returns the updated findings. Except for gzip, an
+ * encoding must decode more than half of those samples, because a few may fit any encoding by chance.
  */
 export async function withEncodings(
   part: Part,

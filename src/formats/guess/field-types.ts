@@ -23,7 +23,9 @@ const guessedMax = 32;
 const valueBytesMax = 80;
 /** A field gets a type only if at least this share of its values fits the type. */
 const fittingShare = 0.9;
-/** A field that occurs in less than this share of the rows gets no type, because its name is probably a key of a map. */
+/**
+ * A field that occurs in less than this share of the rows gets no type, because its name is probably a key of a map.
+ */
 const presentShare = 0.02;
 const wholesMin = 5;
 
@@ -91,8 +93,8 @@ function asEpoch(field: string, values: readonly string[]): Verdict | undefined 
 }
 
 /**
- * Guesses whether a field with quoted digits, such as "12.50", should get the type `number`. Codes such as ZIP codes must stay text, so the field
- * needs a name like `price` or a fixed number of decimals.
+ * Guesses whether a field with quoted digits, such as "12.50", should get the type `number`. Codes such as ZIP codes
+ * must stay text, so the field needs a name like `price` or a fixed number of decimals.
  */
 function asNumber(field: string, values: readonly string[]): Verdict | undefined {
   const words = wordsOf(field);
@@ -100,8 +102,8 @@ function asNumber(field: string, values: readonly string[]): Verdict | undefined
   const quoted = values.filter((json) => json.startsWith('"'));
   if (!areNumbers || quoted.length === 0) return undefined;
   const decimals = new Set(quoted.map((json) => /\.(\d{2,})"/.exec(json)?.[1]?.length));
-  // Quoted numbers that all have the same count of decimals are probably amounts. But versions such as "3.10" and "3.11" look the same, so also require several
-  // different integer parts.
+  // Quoted numbers that all have the same count of decimals are probably amounts. But versions such as "3.10" and
+  // "3.11" look the same, so also require several different integer parts.
   const wholes = new Set(quoted.map((json) => json.split('.')[0]));
   const isFixed =
     decimals.size === 1 && !decimals.has(undefined) && wholes.size >= wholesMin && !labelWords.test(words);
@@ -119,7 +121,9 @@ function unitOf(json: string): TypeName | undefined {
   return [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits)?.[0];
 }
 
-/** Splits the last part of a field's path into lower-case words. For example, `order.createdAt` becomes `created at`. */
+/**
+ * Splits the last part of a field's path into lower-case words. For example, `order.createdAt` becomes `created at`.
+ */
 function wordsOf(field: string): string {
   const name = field.slice(field.lastIndexOf('.') + 1).replace(/([a-z\d])([A-Z])/g, '$1 $2');
   return name

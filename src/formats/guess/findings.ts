@@ -1,7 +1,10 @@
 import type { EncodingName } from '../encodings/encodings.ts';
 import type { FileFormatName } from '../files/schema-files.ts';
 
-/** The guess sorts each key and value into one of these kinds. A `scalar`, such as `42`, can be read both as JSON and as text. */
+/**
+ * The guess sorts each key and value into one of these kinds. A `scalar`, such as `42`, can be read both as JSON and as
+ * text.
+ */
 export type Kind =
   | 'text'
   | 'scalar'
@@ -26,7 +29,10 @@ export interface Finding {
   readonly problem?: string | undefined;
 }
 
-/** Whether the sample is still unrecognized: it is binary, or its first bytes look like the id of a schema that cannot decode it. */
+/**
+ * Whether the sample is still unrecognized: it is binary, or its first bytes look like the id of a schema that cannot
+ * decode it.
+ */
 export function isUnread({ kind, isNamedInHeader }: Finding): boolean {
   return kind === 'binary' || (kind === 'unknown schema' && !isNamedInHeader);
 }

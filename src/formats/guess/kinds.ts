@@ -26,7 +26,10 @@ interface SchemaReference {
   readonly isNamedInHeader: boolean;
 }
 
-/** If the samples seem to name more schemas than this, the guess assumes that their first bytes only resemble a framing by chance. */
+/**
+ * If the samples seem to name more schemas than this, the guess assumes that their first bytes only resemble a framing
+ * by chance.
+ */
 const schemasMax = 32;
 const schemasOfLongsMax = 2;
 const registryWithinMs = 10_000;
@@ -37,10 +40,14 @@ const writtenByKafka =
   'Kafka writes this topic in a format of its own. To see groups and transactions, run "bitacora groups list" and "bitacora transactions list".';
 const nullValues = 'If Debezium wrote them for deleted rows, choose "valueFormat: debezium".';
 
-/** Classifies each sampled key, or each sampled value. The samples are judged together, because a single one may look like a number by chance. */
+/**
+ * Classifies each sampled key, or each sampled value. The samples are judged together, because a single one may look
+ * like a number by chance.
+ */
 export async function findKinds(source: Source, all: readonly Bytes[]): Promise<Finding[]> {
-  if (topicsOfKafka.includes(source.topic))
+  if (topicsOfKafka.includes(source.topic)) {
     return all.map(() => ({ kind: 'binary', problem: source.part === 'value' ? writtenByKafka : undefined }));
+  }
   const size = numberSizeOf(all);
   const named = await schemaFindings(source, all, size === undefined ? schemasMax : schemasOfLongsMax);
   const envelopes = new Envelopes();
@@ -53,8 +60,8 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   const findings = await withEncodings(source.part, all, plain);
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
   const number = size && numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
-  // If the samples look like binary numbers of ordinary size, do not try to decode them as Avro or Protobuf. Such numbers have many zero bytes, which would fit
-  // many schemas by chance.
+  // If the samples look like binary numbers of ordinary size, do not try to decode them as Avro or Protobuf. Such
+  // numbers have many zero bytes, which would fit many schemas by chance.
   const typed = number && number.problem !== enormous ? findings : await withTypes(source, all, findings);
   return typed.map((finding, i) => {
     if (!number || !hasSize(finding, i)) return finding;
@@ -86,15 +93,17 @@ async function schemaFindings(
   const findingOf = ({ latin1, contentType }: Bytes, name: SchemaReference): Finding => {
     const { isNamedInHeader } = name;
     const unknown = (problem: string): Finding => ({ kind: 'unknown schema', isNamedInHeader, problem });
-    // Classifies a sample that seems to begin with a schema id, although no registry knows that id. Registries count their ids up from 1. So if the id's
-    // highest byte is not zero, the id is implausibly large, and the sample counts as other binary data.
+    // Classifies a sample that seems to begin with a schema id, although no registry knows that id. Registries count
+    // their ids up from 1. So if the id's highest byte is not zero, the id is implausibly large, and the sample counts
+    // as other binary data.
     const unlisted = (problem: string): Finding =>
       !isNamedInHeader && latin1[0] === '\0' && latin1[1] !== '\0'
         ? { kind: 'binary', problem: resemblanceOf(latin1) }
         : unknown(problem);
     if (registry === undefined || format === undefined) return unlisted(needsRegistry);
-    if (name.schema.apicurio !== undefined && registry.apicurioId === undefined)
+    if (name.schema.apicurio !== undefined && registry.apicurioId === undefined) {
       return unknown("Apicurio's serializers wrote them, so SCHEMA_REGISTRY_URL must end in /apis/ccompat/v7.");
+    }
     const schema = registry.known(pathOf(name.schema, subject));
     if ('problem' in schema) {
       if (schema.isFinal) return unlisted(`${schema.problem} Check that SCHEMA_REGISTRY_URL is that of the producers.`);
@@ -104,8 +113,9 @@ async function schemaFindings(
     const kind = /"connect\.(name|index|type)"/.test(schema.text) ? 'Connect' : schemaKinds[schema.type]!;
     if ((part === 'key' && isNamedInHeader) || latin1.length > decodedBytesMax) return { kind, isNamedInHeader };
     const json = format.eventOf(latin1, part === 'value' ? contentType : undefined);
-    if (json === undefined)
+    if (json === undefined) {
       return unknown('They do not fit it. Check that SCHEMA_REGISTRY_URL is that of the producers.');
+    }
     return { kind: isOfDebezium(json) ? 'Debezium' : kind, isNamedInHeader };
   };
   const pace = paced();
@@ -127,7 +137,8 @@ function schemaNameOf({ part, registry }: Source, { latin1, contentType }: Bytes
 
 function plainFinding(latin1: string, envelopes: Envelopes): Finding {
   if (!isText(latin1)) return { kind: 'binary', problem: foreignFraming(latin1, false) ?? resemblanceOf(latin1) };
-  // A value of this size is classified by its first character. The formats do not decode it either, and parsing it would delay other requests.
+  // A value of this size is classified by its first character. The formats do not decode it either, and parsing it
+  // would delay other requests.
   if (latin1.length > decodedBytesMax) return { kind: /^\s*[[{]/.test(latin1) ? 'JSON' : 'text' };
   const opened = attempt(() => envelopes.open(Buffer.from(latin1, 'latin1')));
   if (opened === undefined) return { kind: 'text' };

@@ -1,9 +1,15 @@
 // biome-ignore-all lint/suspicious/noControlCharactersInRegex: Control characters tell text from other bytes.
 import { isUtf8 } from 'node:buffer';
 
-/** Matches the control characters that do not occur in text. That is all of them except white space and ESC, which begins color codes. */
+/**
+ * Matches the control characters that do not occur in text. That is all of them except white space and ESC, which
+ * begins color codes.
+ */
 const controls = /[\x00-\x08\x0e-\x1a\x1c-\x1f]/;
-/** Matches control characters that never separate fields. FIX, HL7, Hive and the like use a few of the others as separators. */
+/**
+ * Matches control characters that never separate fields. FIX, HL7, Hive and the like use a few of the others as
+ * separators.
+ */
 const nonSeparators = /[\x00\x04-\x08\x0e-\x1a]/;
 
 /** Patterns for the first bytes of data that no format can read, each with a message for users. */

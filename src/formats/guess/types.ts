@@ -16,18 +16,24 @@ export interface TypeSource {
 /** Each type in the schema files is tried on this many keys or values. Only the best type is tried on all of them. */
 const triedMax = 12;
 const rivalsMax = 3;
-/** Many short Avro values also parse as Protobuf, so the guess is Protobuf only if more than this share of the samples parses. */
+/**
+ * Many short Avro values also parse as Protobuf, so the guess is Protobuf only if more than this share of the samples
+ * parses.
+ */
 const protobufShareMin = 0.9;
 
-/** Updates the findings for samples that are Avro or Protobuf without framing. It tries the types of the schema files, and then schemaless Protobuf. */
+/**
+ * Updates the findings for samples that are Avro or Protobuf without framing. It tries the types of the schema files,
+ * and then schemaless Protobuf.
+ */
 export async function withTypes(
   source: TypeSource,
   all: readonly Bytes[],
   findings: readonly Finding[],
 ): Promise<Finding[]> {
   const { part, schemaFiles } = source;
-  // A text sample that begins with a line break may be binary too. That byte is also Protobuf's tag for a string in field 1, and a message of only strings can
-  // look like text.
+  // A text sample that begins with a line break may be binary too. That byte is also Protobuf's tag for a string in
+  // field 1, and a message of only strings can look like text.
   const isBinary = (finding: Finding, i: number): boolean =>
     isUnread(finding) || (finding.kind === 'text' && all[i]!.latin1[0] === '\n');
   if (!findings.some(isBinary)) return [...findings];
@@ -50,8 +56,8 @@ export async function withTypes(
       ? 'name the folder of their schemas with --schema-path'
       : 'add the schema that wrote them to --schema-path and run the command again: no type there fits them';
   const numbered = `The ${part}s seem to be Protobuf, so their fields are shown by number, with guessed types. To see the names, ${remedy}.`;
-  // Selects the binary values that have no explanation yet. The user may be advised to supply a schema for them. Keys are excluded, because they are often
-  // plain bytes, such as a UUID.
+  // Selects the binary values that have no explanation yet. The user may be advised to supply a schema for them. Keys
+  // are excluded, because they are often plain bytes, such as a UUID.
   const lacksAdvice = (finding: Finding): boolean =>
     part === 'value' && finding.kind === 'binary' && finding.problem === undefined;
   const advice: Finding = { kind: 'binary', problem: `If the values are Avro or Protobuf, ${remedy}.` };
@@ -64,23 +70,25 @@ export async function withTypes(
 }
 
 /**
- * Returns a warning that `best`, the schema type chosen for the samples, may be the wrong type. A type with few fields can decode unrelated records by chance.
- * `rivals` are the other types that decode the same number of samples as `best`. There is no warning (undefined) if there are no rivals, and the names of
- * `best` and of the topic share a word.
+ * Returns a warning that `best`, the schema type chosen for the samples, may be the wrong type. A type with few fields
+ * can decode unrelated records by chance. `rivals` are the other types that decode the same number of samples as
+ * `best`. There is no warning (undefined) if there are no rivals, and the names of `best` and of the topic share a
+ * word.
  */
 function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly FileType[]): string | undefined {
   const names = rivals.slice(0, rivalsMax).map(({ name }) => name);
   const others = `${names.join(', ')}${rivals.length > rivalsMax ? ' and others' : ''}`;
   const alsoFit = rivals.length > 0 ? `The ${part}s also fit ${others}. ` : '';
   const topicWords = wordsOf(topic);
-  if ([...wordsOfType(best.name)].some((word) => topicWords.has(word)))
+  if ([...wordsOfType(best.name)].some((word) => topicWords.has(word))) {
     return rivals.length > 0 ? `${alsoFit}If the fields look wrong, choose another format.` : undefined;
+  }
   return `The ${part}s fit ${best.name}, perhaps by chance: it is not named like the topic. ${alsoFit}If the fields look wrong, choose another format, or add the right schema to --schema-path.`;
 }
 
 /**
- * Returns the types that fit the largest number of samples, the best first. A type ranks higher if its name shares more words with the topic's name,
- * and then if the samples leave fewer of its fields unused.
+ * Returns the types that fit the largest number of samples, the best first. A type ranks higher if its name shares more
+ * words with the topic's name, and then if the samples leave fewer of its fields unused.
  */
 async function bestTypes(
   { topic, part }: TypeSource,
@@ -119,15 +127,19 @@ function wordsOfType(format: string): Set<string> {
 }
 
 /**
- * Whether the bytes are a value of this type. Successful decoding does not prove that, because it skips unknown Protobuf fields. So the decoded value is also
- * encoded again as an edit of the original bytes. That step throws if the bytes have fields that the type lacks.
+ * Whether the bytes are a value of this type. Successful decoding does not prove that, because it skips unknown
+ * Protobuf fields. So the decoded value is also encoded again as an edit of the original bytes. That step throws if the
+ * bytes have fields that the type lacks.
  */
 function fits(type: FileType, bytes: Buffer): boolean {
   const { codec } = type;
   return attempt(() => codec.write(readAs(type, bytes), { like: { codec, bytes }, isEdit: true })) !== undefined;
 }
 
-/** Whether the bytes look like Protobuf. A message's first field nearly always has a number below 16, and so a tag of one byte. */
+/**
+ * Whether the bytes look like Protobuf. A message's first field nearly always has a number below 16, and so a tag of
+ * one byte.
+ */
 function isProtobuf(bytes: Buffer): boolean {
   return bytes[0]! < 0x80 && attempt(() => decode(encodings.protobuf, bytes, 'shown')) !== undefined;
 }

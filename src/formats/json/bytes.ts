@@ -2,13 +2,15 @@ import { isUtf8 } from 'node:buffer';
 import { depthMax } from './depth.ts';
 
 /*
- * Finds values in the bytes of JSON without making objects of them. Only `isValid` checks the syntax. The other functions stop at `end` whatever
- * the bytes are, so most values that a query rejects never need a check.
+ * Finds values in the bytes of JSON without making objects of them. Only `isValid` checks the syntax. The other
+ * functions stop at `end` whatever the bytes are, so most values that a query rejects never need a check.
  *
- * Even in bytes that are not JSON, all functions must agree on where strings and brackets are. Then a walk through the items of a value
- * ends within that value. Otherwise it would run on into the next value, and the work could double with each value.
+ * Even in bytes that are not JSON, all functions must agree on where strings and brackets are. Then a walk through the
+ * items of a value ends within that value. Otherwise it would run on into the next value, and the work could double
+ * with each value.
  *
- * The loops over bytes use numeric literals in place of the constants below, because V8 loads an exported constant at each use.
+ * The loops over bytes use numeric literals in place of the constants below, because V8 loads an exported constant at
+ * each use.
  */
 
 /** A JSON value in `bytes[start, end)`. */
@@ -17,8 +19,9 @@ export interface Document {
   start: number;
   end: number;
   /**
-   * Whether the JSON was decoded with a schema. If so, it may have the internal notation for queries, in which a time is a string that begins with a control
-   * byte. It may also have decimals and large longs as numbers, although responses show those as strings.
+   * Whether the JSON was decoded with a schema. If so, it may have the internal notation for queries, in which a time
+   * is a string that begins with a control byte. It may also have decimals and large longs as numbers, although
+   * responses show those as strings.
    */
   isTyped: boolean;
   /** The table's setting `types`. A `Path` applies them to the values that it reaches. */
@@ -27,8 +30,8 @@ export interface Document {
 
 export interface ValueType {
   /**
-   * Converts the value at `at` to the form that queries see. The result begins at position 0, and is valid until the next call. Returns undefined if
-   * the value needs no conversion.
+   * Converts the value at `at` to the form that queries see. The result begins at position 0, and is valid until the
+   * next call. Returns undefined if the value needs no conversion.
    */
   convert(document: Document, at: number): Document | undefined;
 }
@@ -52,7 +55,10 @@ export function documentOf(json: string | Buffer, isTyped = false): Document {
 
 const passing = Buffer.alloc(256);
 
-/** Wraps a JSON text in a `Document` that is valid only until the next call. Short ASCII texts share one buffer, which saves an allocation. */
+/**
+ * Wraps a JSON text in a `Document` that is valid only until the next call. Short ASCII texts share one buffer, which
+ * saves an allocation.
+ */
 export function passingDocumentOf(json: string): Document {
   const end = json.length;
   if (end >= passing.length) return documentOf(json);
@@ -60,7 +66,8 @@ export function passingDocumentOf(json: string): Document {
     if (json.charCodeAt(at) > 0x7f) return documentOf(json);
     passing[at] = json.charCodeAt(at);
   }
-  // End the text with a zero byte. Some JSON functions look one byte beyond the end, and must not see a leftover of the previous text in this shared buffer.
+  // End the text with a zero byte. Some JSON functions look one byte beyond the end, and must not see a leftover of the
+  // previous text in this shared buffer.
   passing[end] = 0;
   return { bytes: passing, start: skipSpace(passing, 0, end), end, isTyped: false, types: undefined };
 }
@@ -85,14 +92,17 @@ export function skipString(bytes: Buffer, start: number, end: number): number {
   return end;
 }
 
-/** Returns the position after the value that begins at `start`. Returns `start` if a comma or a closing bracket is there. */
+/**
+ * Returns the position after the value that begins at `start`. Returns `start` if a comma or a closing bracket is
+ * there.
+ */
 export function skipValue(bytes: Buffer, start: number, end: number): number {
   const first = bytes[start]!;
   if (first === quote) return skipString(bytes, start, end);
   if (first !== openBrace && first !== openBracket) {
     let at = start;
-    // Skip a number, `true`, `false` or `null`. These consist of `+` and bytes from `-` to `z`. `[` and `]` lie in that range too, but must end the value.
-    // Setting the bit 0x20 turns them into `{` and `}`, which are above `z`.
+    // Skip a number, `true`, `false` or `null`. These consist of `+` and bytes from `-` to `z`. `[` and `]` lie in that
+    // range too, but must end the value. Setting the bit 0x20 turns them into `{` and `}`, which are above `z`.
     for (let byte = first; at < end && (byte > 0x2c ? (byte | 0x20) < 0x7b : byte === 0x2b); byte = bytes[at]!) at += 1;
     return at;
   }
@@ -106,18 +116,27 @@ export function skipValue(bytes: Buffer, start: number, end: number): number {
   return end;
 }
 
-/** Returns the position of the first item, or of the first member's name, in the array or object at `start`. Returns `missing` if it is empty. */
+/**
+ * Returns the position of the first item, or of the first member's name, in the array or object at `start`. Returns
+ * `missing` if it is empty.
+ */
 export function firstItem(bytes: Buffer, start: number, end: number): number {
   const at = skipSpace(bytes, start + 1, end);
   return at >= end || (bytes[at]! | 0x20) === closeBrace ? missing : at;
 }
 
-/** Returns the position of the item, or of the member's name, that follows the value at `start`. Returns `missing` if none follows. */
+/**
+ * Returns the position of the item, or of the member's name, that follows the value at `start`. Returns `missing` if
+ * none follows.
+ */
 export function nextItem(bytes: Buffer, start: number, end: number): number {
   return itemAfter(bytes, skipValue(bytes, start, end), end);
 }
 
-/** Returns the position of the item, or of the member's name, that follows the value ending at `valueEnd`. Returns `missing` if none follows. */
+/**
+ * Returns the position of the item, or of the member's name, that follows the value ending at `valueEnd`. Returns
+ * `missing` if none follows.
+ */
 export function itemAfter(bytes: Buffer, valueEnd: number, end: number): number {
   const after = skipSpace(bytes, valueEnd, end);
   const at = bytes[after] === comma ? skipSpace(bytes, after + 1, end) : end;
@@ -132,8 +151,8 @@ export function valueAfter(bytes: Buffer, nameEnd: number, end: number): number 
 }
 
 /**
- * Finds the first member with this name in the object at `start`. Returns the position of its value, or `missing`. With `isPrefix`, the member's name
- * only has to begin with `name`.
+ * Finds the first member with this name in the object at `start`. Returns the position of its value, or `missing`. With
+ * `isPrefix`, the member's name only has to begin with `name`.
  */
 export function findMember(bytes: Buffer, start: number, end: number, name: Buffer, isPrefix = false): number {
   const { length } = name;
@@ -149,8 +168,9 @@ export function findMember(bytes: Buffer, start: number, end: number, name: Buff
     const isTight = nameEnd + 1 < end && bytes[nameEnd] === colon && bytes[nameEnd + 1]! > 0x20;
     const value = isTight ? nameEnd + 1 : valueAfter(bytes, nameEnd, end);
     if (value === missing || (same === length && (next === quote || isPrefix))) return value;
-    if (next === backslash && name.equals(unescaped(bytes, at, nameEnd).subarray(0, isPrefix ? length : undefined)))
+    if (next === backslash && name.equals(unescaped(bytes, at, nameEnd).subarray(0, isPrefix ? length : undefined))) {
       return value;
+    }
     const after = skipValue(bytes, value, end);
     const isFollowed = after + 1 < end && bytes[after] === comma && bytes[after + 1] === quote;
     at = isFollowed ? after + 1 : nameAt(bytes, itemAfter(bytes, after, end));
@@ -170,13 +190,14 @@ export function unescaped(bytes: Buffer, start: number, end: number): Buffer {
 }
 
 /**
- * Parses the string at `at` as a JSON object or array, as a database's JSON column holds it. Returns undefined if the string holds neither, or if the
- * document was not decoded with a schema.
+ * Parses the string at `at` as a JSON object or array, as a database's JSON column holds it. Returns undefined if the
+ * string holds neither, or if the document was not decoded with a schema.
  */
 export function documentInText({ bytes, end, isTyped, types }: Document, at: number): Document | undefined {
   const first = bytes[at + 1]!;
-  if (!isTyped || bytes[at] !== quote || ((first | 0x20) !== openBrace && first !== 0x20 && first !== backslash))
+  if (!isTyped || bytes[at] !== quote || ((first | 0x20) !== openBrace && first !== 0x20 && first !== backslash)) {
     return undefined;
+  }
   const inner = documentOf(unescaped(bytes, at, skipString(bytes, at, end)));
   inner.types = types;
   return isNested(inner, inner.start) && isValid(inner) ? inner : undefined;
@@ -187,7 +208,10 @@ export function isNested({ bytes }: Document, at: number): boolean {
   return (bytes[at]! | 0x20) === openBrace;
 }
 
-/** Estimates the number of values in JSON by counting its commas and opening brackets. It stops once the count exceeds `valuesMax`. */
+/**
+ * Estimates the number of values in JSON by counting its commas and opening brackets. It stops once the count exceeds
+ * `valuesMax`.
+ */
 export function countValues(bytes: Buffer, valuesMax: number): number {
   let values = 0;
   for (let at = 0; at < bytes.length && values <= valuesMax; at += 1) {
@@ -201,7 +225,10 @@ export function countValues(bytes: Buffer, valuesMax: number): number {
 /** Set if a string in the document that `isValid` is checking has bytes beyond ASCII. */
 let hasHighBytes = false;
 
-/** Whether the document is valid JSON in UTF-8, within the depth limit. `levelsAbove` is the number of enclosing levels, which count toward that limit. */
+/**
+ * Whether the document is valid JSON in UTF-8, within the depth limit. `levelsAbove` is the number of enclosing levels,
+ * which count toward that limit.
+ */
 export function isValid({ bytes, start, end }: Document, levelsAbove = 0): boolean {
   hasHighBytes = false;
   const after = checkValue(bytes, start, end, levelsAbove);
@@ -210,7 +237,10 @@ export function isValid({ bytes, start, end }: Document, levelsAbove = 0): boole
   );
 }
 
-/** Returns the position after the value, or `missing` if it is invalid. The other `check` functions below return the same. */
+/**
+ * Returns the position after the value, or `missing` if it is invalid. The other `check` functions below return the
+ * same.
+ */
 function checkValue(bytes: Buffer, start: number, end: number, depth: number): number {
   if (start >= end) return missing;
   const first = bytes[start]!;

@@ -1,8 +1,8 @@
 import { depthMax } from './depth.ts';
 
 /*
- * Finds the parts of JSON in text. Unlike `JSON.parse`, these functions keep all digits of a number. They do not check the syntax: on text that is
- * not JSON, they still take linear time, but the result is meaningless.
+ * Finds the parts of JSON in text. Unlike `JSON.parse`, these functions keep all digits of a number. They do not check
+ * the syntax: on text that is not JSON, they still take linear time, but the result is meaningless.
  */
 
 /** Matches an object whose only field is a positive integer, as most keys are. Every match is valid JSON. */
@@ -15,7 +15,10 @@ const opens = (code: number): boolean => (code | 0x20) === 0x7b;
 const closes = (code: number): boolean => (code | 0x20) === 0x7d;
 const separates = (code: number): boolean => code <= 0x20 || code === 0x2c || code === 0x3a;
 
-/** A cursor that reads JSON values in order. It visits each character only once, even when the caller descends into nested values. */
+/**
+ * A cursor that reads JSON values in order. It visits each character only once, even when the caller descends into
+ * nested values.
+ */
 export class JsonReader {
   readonly #json: string;
   #at = 0;
@@ -30,7 +33,10 @@ export class JsonReader {
     return this.#json.charAt(this.#at);
   }
 
-  /** Enters the next array or object, calls `read` for each item or member, and returns the results. For any other value, it returns an empty array. */
+  /**
+   * Enters the next array or object, calls `read` for each item or member, and returns the results. For any other
+   * value, it returns an empty array.
+   */
   map<T>(read: () => T): T[] {
     const json = this.#json;
     const results: T[] = [];
@@ -75,7 +81,10 @@ export function membersOf(json: string): [name: string, json: string][] {
   return reader.map(() => [reader.name(), reader.value()]);
 }
 
-/** Whether the JSON is nested deeper than `depthMax`, counting `levelsAbove` enclosing levels. This check is much faster than parsing. */
+/**
+ * Whether the JSON is nested deeper than `depthMax`, counting `levelsAbove` enclosing levels. This check is much faster
+ * than parsing.
+ */
 export function nestsTooDeep(json: string, levelsAbove = 0): boolean {
   return valueEnd(json, Math.max(0, json.search(/\S/)), depthMax - levelsAbove) < 0;
 }
@@ -103,7 +112,9 @@ export function tokenEnd(json: string, start: number): number {
   return Math.max(at, start + 1);
 }
 
-/** Returns the position of the quote that closes the string at `opening`, or the length of the text if there is none. */
+/**
+ * Returns the position of the quote that closes the string at `opening`, or the length of the text if there is none.
+ */
 export function closingQuote(json: string, opening: number): number {
   for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
     let before = at - 1;

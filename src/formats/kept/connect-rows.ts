@@ -19,13 +19,16 @@ const flat = objectOf(scalar);
 const row = objectOf(`${scalar}|${flat}|${arrayOf(`${scalar}|${flat}`)}`);
 const ending = String.raw`(?:,"ts_[mun]s":(?:[1-9]\d*|null)|,"transaction":(?:null|${flat}))*`;
 /**
- * Matches a change event as Debezium writes it for an SQL database. Every match is valid JSON that `rowOf` would also treat as an event. One pass of
- * a compiled regular expression is several times faster than a walk through the members.
+ * Matches a change event as Debezium writes it for an SQL database. Every match is valid JSON that `rowOf` would also
+ * treat as an event. One pass of a compiled regular expression is several times faster than a walk through the members.
  */
 const usualEvent = new RegExp(
   String.raw`^\{"before":(?:null|${row}),"after":(null|${row}),"source":${flat}${ending},"op":"([a-z])"${ending}\}$`,
 );
-/** The size limit for payloads that are matched against `usualEvent`. The regular expression needs memory for each member that it passes. */
+/**
+ * The size limit for payloads that are matched against `usualEvent`. The regular expression needs memory for each
+ * member that it passes.
+ */
 const usualBytesMax = 64 * 1024;
 /** Matches a time that begins with a four-digit year or a two-digit hour. */
 const usualTime = /^"(?:\d{4}-|\d\d:)/;
@@ -42,15 +45,17 @@ interface Column {
 type Columns = readonly Column[];
 
 /**
- * Says how to convert the rows of one schema. `after` has the columns of the row inside a change event, and `whole` those of a payload that is itself
- * the row. If one is undefined, such records go to the table's slower format instead.
+ * Says how to convert the rows of one schema. `after` has the columns of the row inside a change event, and `whole`
+ * those of a payload that is itself the row. If one is undefined, such records go to the table's slower format instead.
  */
 interface Plan {
   readonly after: Columns | undefined;
   readonly whole: Columns | undefined;
 }
 
-/** A fast path that extracts ordinary rows from the JSON of Connect's converter, without decoding the rest of a record. */
+/**
+ * A fast path that extracts ordinary rows from the JSON of Connect's converter, without decoding the rest of a record.
+ */
 export class ConnectRows {
   readonly #isDebezium: boolean;
   readonly #fields: KeptFields;
@@ -63,8 +68,8 @@ export class ConnectRows {
   }
 
   /**
-   * Returns the row to store for a record, or the record's kind if it is not a row. Returns undefined if the record is unusual, so that the table's
-   * format must decode it. Do not pass bytes that name a schema of the registry.
+   * Returns the row to store for a record, or the record's kind if it is not a row. Returns undefined if the record is
+   * unusual, so that the table's format must decode it. Do not pass bytes that name a schema of the registry.
    */
   read(bytes: Buffer): KeptRow | Exclude<RecordKind, 'row'> | undefined {
     if (bytes.length > decodedBytesMax) return undefined;
@@ -78,12 +83,16 @@ export class ConnectRows {
     const payload = bytes.toString('utf8', start, end);
     const event = usualEvent.exec(payload);
     if (event === null || (payload.includes('\ufffd') && !isUtf8(bytes))) return undefined;
-    const [kind, after] = [kindOfOp(event[2]!), event[1]!];
+    const kind = kindOfOp(event[2]!);
+    const after = event[1]!;
     if (kind !== 'row') return kind;
     return after === 'null' ? undefined : this.#rowOf(after, envelope, 'after');
   }
 
-  /** Returns the row of a record whose payload is itself the row, not a change event. It also caches the record's schema for later records. */
+  /**
+   * Returns the row of a record whose payload is itself the row, not a change event. It also caches the record's schema
+   * for later records.
+   */
   #readWhole(bytes: Buffer): KeptRow | undefined {
     const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
     if (!payload?.startsWith('{') || (this.#isDebezium && attempt(() => rowOf(payload)) !== payload)) return undefined;
@@ -96,7 +105,10 @@ export class ConnectRows {
     return columns && this.#converted(json, columns);
   }
 
-  /** Converts a row for storage. Returns undefined if the row has members that are not in the schema, or not in the schema's order. */
+  /**
+   * Converts a row for storage. Returns undefined if the row has members that are not in the schema, or not in the
+   * schema's order.
+   */
   #converted(json: string, columns: Columns): KeptRow | undefined {
     const writer = new NoteWriter();
     let result = '{';
@@ -115,9 +127,9 @@ export class ConnectRows {
   }
 
   /**
-   * Converts a column's value from Connect's JSON (`given`) to the JSON that responses show, which the table stores. `at` is the character index that the
-   * result will have in the stored row. If queries compare the value in another form, this adds the needed edits to `writer`. Returns undefined if `keepFields`
-   * keeps nothing of the value.
+   * Converts a column's value from Connect's JSON (`given`) to the JSON that responses show, which the table stores.
+   * `at` is the character index that the result will have in the stored row. If queries compare the value in another
+   * form, this adds the needed edits to `writer`. Returns undefined if `keepFields` keeps nothing of the value.
    */
   #valueOf({ label, type, isJson, kept }: Column, given: string, writer: NoteWriter, at: number): string | undefined {
     const shown = isJson ? openedColumn(given) : type.show(given, 'shown');
@@ -140,7 +152,8 @@ export class ConnectRows {
       const { schema } = envelope;
       const json = jsonColumnsOf(schema, [], this.#isDebezium);
       const fields = fieldsOf(schema);
-      // Treat the schema as that of a change event only if `op` is a string and `source` is a struct. Otherwise they might be columns of a plain row.
+      // Treat the schema as that of a change event only if `op` is a string and `source` is a struct. Otherwise they
+      // might be columns of a plain row.
       const isUsual = fields?.get('op')?.type === 'string' && fieldsOf(fields.get('source')) !== undefined;
       const after = isUsual ? this.#columnsOf(fields!.get('after'), json) : undefined;
       plan = { after, whole: this.#columnsOf(schema, json) };
@@ -162,18 +175,22 @@ export class ConnectRows {
   }
 }
 
-/** Returns the fields of a struct. Returns undefined if the schema is not a struct, or stands for a single value such as a decimal. */
+/**
+ * Returns the fields of a struct. Returns undefined if the schema is not a struct, or stands for a single value such as
+ * a decimal.
+ */
 function fieldsOf(schema: unknown): Map<string, Readonly<Record<string, unknown>>> | undefined {
   if (!isObject(schema) || !Array.isArray(schema.fields) || connectType(schema).shownAs !== 'struct') return undefined;
   return new Map(schema.fields.filter(isObject).map((field) => [String(field.field), field]));
 }
 
 /**
- * Chooses how queries must convert one stored value. The table stores the value as responses show it (`shown`), but queries may compare another form, such as a
- * decimal without its quotes. `given` is the value as Connect wrote it.
+ * Chooses how queries must convert one stored value. The table stores the value as responses show it (`shown`), but
+ * queries may compare another form, such as a decimal without its quotes. `given` is the value as Connect wrote it.
  *
- * Returns the code of the conversion, or `none` if no conversion is needed. Returns undefined if the column's type alone does not decide. The caller must then
- * compute the form for queries, and pass both forms to `NoteWriter.compare`.
+ * Returns the code of the conversion, or `none` if no conversion is needed. Returns undefined if the column's type
+ * alone does not decide. The caller must then compute the form for queries, and pass both forms to
+ * `NoteWriter.compare`.
  */
 function ruleOf({ shownAs }: ConnectType, given: string, shown: string): Rule | 'none' | undefined {
   if (given === 'null' || shownAs === 'given') return 'none';

@@ -3,20 +3,21 @@ import { attempt } from '../codec.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { itemsOf, membersOf, withoutSpace } from '../json/text.ts';
 
-// Finds JSON columns. Debezium writes them as text, and names their type in the schema, which may be Connect's own, Avro or a JSON Schema.
+// Finds JSON columns. Debezium writes them as text, and names their type in the schema, which may be Connect's own,
+// Avro or a JSON Schema.
 
 type Schema = Readonly<Record<string, unknown>>;
 
 const jsonName = 'io.debezium.data.Json';
 /**
- * A JSON column's content may lie two levels deep: in the row's object, and in an array for a column such as PostgreSQL's `json[]`. These levels count toward
- * the limit on how deeply a row's JSON may be nested.
+ * A JSON column's content may lie two levels deep: in the row's object, and in an array for a column such as
+ * PostgreSQL's `json[]`. These levels count toward the limit on how deeply a row's JSON may be nested.
  */
 const levelsAbove = 2;
 
 /**
- * Returns the names of the columns that hold JSON, or an array of JSON. `others` are the schemas that `schema` refers to. If `hasEvents` is set and
- * `schema` describes a change event, the columns are those of the event's row.
+ * Returns the names of the columns that hold JSON, or an array of JSON. `others` are the schemas that `schema` refers
+ * to. If `hasEvents` is set and `schema` describes a change event, the columns are those of the event's row.
  */
 export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEvents: boolean): ReadonlySet<string> {
   const columns = [...columnSchemas(schema, others, hasEvents)];
@@ -24,8 +25,8 @@ export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEv
 }
 
 /**
- * Returns the schema of each column. `others` are the schemas that `schema` refers to. If `hasEvents` is set and `schema` describes a change event,
- * the columns are those of the event's row.
+ * Returns the schema of each column. `others` are the schemas that `schema` refers to. If `hasEvents` is set and
+ * `schema` describes a change event, the columns are those of the event's row.
  */
 export function columnSchemas(schema: unknown, others: readonly unknown[], hasEvents: boolean): Map<string, unknown> {
   const fields = fieldsOf(schema);
@@ -44,7 +45,10 @@ function present(type: unknown): unknown {
   return others.length === 1 ? others[0] : undefined;
 }
 
-/** Resolves a type to its definition: unwraps a union with null, and looks up a type's name in `others`. Returns undefined if the name is not there. */
+/**
+ * Resolves a type to its definition: unwraps a union with null, and looks up a type's name in `others`. Returns
+ * undefined if the name is not there.
+ */
 export function defined(given: unknown, others: readonly unknown[]): unknown {
   const type = present(given);
   if (typeof type !== 'string') return type;
@@ -68,7 +72,10 @@ export function holdsJson(given: unknown, mayBeArray = true): boolean {
   return [type.name, type['connect.name'], type.title].includes(jsonName);
 }
 
-/** Unwraps a JSON column: returns the JSON that its string holds. A string that is not JSON, or is nested too deeply, stays a string. */
+/**
+ * Unwraps a JSON column: returns the JSON that its string holds. A string that is not JSON, or is nested too deeply,
+ * stays a string.
+ */
 export function openedColumn(json: string): string {
   if (json.startsWith('[')) return `[${itemsOf(json).map(openedText)}]`;
   return openedText(json);
@@ -76,7 +83,8 @@ export function openedColumn(json: string): string {
 
 function openedText(json: string): string {
   const text = json.startsWith('"') ? attempt(() => JSON.parse(json) as string) : undefined;
-  // A column with a lone surrogate stays a quoted string. Unwrapping it would remove that character's escape, and UTF-8 cannot encode the character itself.
+  // A column with a lone surrogate stays a quoted string. Unwrapping it would remove that character's escape, and UTF-8
+  // cannot encode the character itself.
   if (text === undefined || (json.includes('\\u') && /\p{Surrogate}/u.test(text))) return json;
   return isValid(documentOf(text), levelsAbove) ? withoutSpace(text) : json;
 }

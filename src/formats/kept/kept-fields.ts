@@ -7,11 +7,14 @@ export type { Keep };
 
 export const keptFieldsMax = 200;
 
-/** The version of the rules that turn a record into a stored row. Increase it whenever they change. Snapshots and peers with another version are not used. */
+/**
+ * The version of the rules that turn a record into a stored row. Increase it whenever they change. Snapshots and peers
+ * with another version are not used.
+ */
 const rulesVersion = 1;
 /**
- * The version of the rules for nested paths in `keepFields`, such as `a.b`. Increase it whenever they change. A node does not load a snapshot that
- * has another version. Unlike `rulesVersion`, this version is not compared between peers.
+ * The version of the rules for nested paths in `keepFields`, such as `a.b`. Increase it whenever they change. A node
+ * does not load a snapshot that has another version. Unlike `rulesVersion`, this version is not compared between peers.
  */
 const pathsVersion = 3;
 const keepsRows = 'KEEP=rows';
@@ -23,8 +26,9 @@ export function keptSettings(valueFormat: string, { fields }: Keep): string {
 }
 
 /**
- * Returns the text by which a snapshot records the settings of a table with `keep: rows`. If a kept field is nested, such as `a.b`, the text includes the
- * version of the rules for such paths. That keeps a node from loading a snapshot that was made under other rules.
+ * Returns the text by which a snapshot records the settings of a table with `keep: rows`. If a kept field is nested,
+ * such as `a.b`, the text includes the version of the rules for such paths. That keeps a node from loading a snapshot
+ * that was made under other rules.
  */
 export function snapshotSettings({ settings, fields }: Keep & { readonly settings: string }): string {
   return fields?.some((field) => field.includes('.')) ? `${settings} (paths ${pathsVersion})` : settings;
@@ -43,7 +47,10 @@ export class KeptFields {
     this.#projection = fields && new Projection(fields, { isQueried: true });
   }
 
-  /** Says how much of the row's member of this name is kept: `all`, `part`, or undefined for nothing. For example, `a.b` keeps a part of `a`. */
+  /**
+   * Says how much of the row's member of this name is kept: `all`, `part`, or undefined for nothing. For example, `a.b`
+   * keeps a part of `a`.
+   */
   of(name: string): 'all' | 'part' | undefined {
     const fields = this.#projection?.names;
     if (fields === undefined || fields.includes(name)) return 'all';
@@ -71,8 +78,9 @@ export function keptFieldsProblem(list: readonly string[]): string | undefined {
 }
 
 /**
- * Returns the first of the field paths in `names` that the table does not store completely, or undefined if it stores them all. `kept` is the setting
- * `keepFields`, which lists the only fields to store. Without that setting, all fields are stored.
+ * Returns the first of the field paths in `names` that the table does not store completely, or undefined if it stores
+ * them all. `kept` is the setting `keepFields`, which lists the only fields to store. Without that setting, all fields
+ * are stored.
  */
 export function unkeptField(kept: readonly string[] | undefined, names: Iterable<string>): string | undefined {
   if (kept === undefined) return undefined;

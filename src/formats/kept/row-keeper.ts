@@ -21,8 +21,8 @@ import { notedReader } from './noted-fields.ts';
 import { failureIn, failureNote, isFailure, NoteWriter, noteMark, queriedRow } from './row-note.ts';
 
 /**
- * Returns the format for a table with `keep: rows`, which stores decoded rows instead of the records' bytes. `format` decodes the records as they arrive. The
- * returned format reads the stored rows.
+ * Returns the format for a table with `keep: rows`, which stores decoded rows instead of the records' bytes. `format`
+ * decodes the records as they arrive. The returned format reads the stored rows.
  */
 export function keepingRows(format: TableFormat, keep: Keep, misfit: Misfit): TableFormat {
   const keeper = new RowKeeper(format, keep);
@@ -30,8 +30,8 @@ export function keepingRows(format: TableFormat, keep: Keep, misfit: Misfit): Ta
 }
 
 /**
- * Decodes records for a table with `keep: rows`. The table stores each row as the JSON that responses show. Beside it, the table stores a *note*, which lists
- * the edits that turn this JSON into the form that queries compare.
+ * Decodes records for a table with `keep: rows`. The table stores each row as the JSON that responses show. Beside it,
+ * the table stores a *note*, which lists the edits that turn this JSON into the form that queries compare.
  */
 export class RowKeeper implements Keeper {
   readonly fields: Keep['fields'];
@@ -53,14 +53,19 @@ export class RowKeeper implements Keeper {
   }
 
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
-    // An error in the fast path falls back to the slow path. If it were thrown, the node could not read any later record.
+    // An error in the fast path falls back to the slow path. If it were thrown, the node could not read any later
+    // record.
     const usual = isFramed(bytes[0], contentType) ? undefined : attempt(() => this.#fastPath?.read(bytes));
-    // Debezium writes a placeholder for a value that it does not have. Only the slow path hides those from queries, so use it if the row may have one.
+    // Debezium writes a placeholder for a value that it does not have. Only the slow path hides those from queries, so
+    // use it if the row may have one.
     const isUnusual = this.#deletions && typeof usual === 'object' && mayHavePlaceholder(usual.value.toString());
     return usual === undefined || isUnusual ? this.decode(bytes, contentType) : usual;
   }
 
-  /** Returns the row to store for a record, or the record's kind if it is not a row. This slow path uses the table's format, and so handles every record. */
+  /**
+   * Returns the row to store for a record, or the record's kind if it is not a row. This slow path uses the table's
+   * format, and so handles every record.
+   */
   decode(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {
     const kind = this.#deletions?.kindOf(bytes, contentType) ?? 'row';
     if (kind !== 'row') return kind;
@@ -70,7 +75,8 @@ export class RowKeeper implements Keeper {
       return { value: this.fields === undefined ? bytes : this.#kept.cut(bytes.toString(), false), note: undefined };
     }
     const latin1 = bytes.toString('latin1');
-    const [shown, queried] = [documents.shown(latin1, contentType), documents.comparable(latin1, contentType)];
+    const shown = documents.shown(latin1, contentType);
+    const queried = documents.comparable(latin1, contentType);
     if (shown === undefined || queried === undefined) return this.#failure(bytes, contentType);
     const columns = attempt(() => this.source.jsonColumns?.(bytes, contentType));
     const keptOf = (json: string): string => {
@@ -94,8 +100,8 @@ export class RowKeeper implements Keeper {
 }
 
 /**
- * Returns the format that reads the decoded rows of a table with `keep: rows`. In place of a content type, such a row may have a *note*. The note says how to
- * convert the row for queries, or why its record could not be decoded.
+ * Returns the format that reads the decoded rows of a table with `keep: rows`. In place of a content type, such a row
+ * may have a *note*. The note says how to convert the row for queries, or why its record could not be decoded.
  */
 function storedRows({ schemas }: Format, misfit: Misfit): Format {
   const comparable = (json: string, note: string | undefined): string | undefined =>
@@ -108,7 +114,8 @@ function storedRows({ schemas }: Format, misfit: Misfit): Format {
       const members = misfit('value', latin1, reason);
       return hasBytes ? members : members.replace('"value":""', '"value":null');
     },
-    // Return a request's text without encoding it. The result is never stored, because a table with `keep: rows` refuses all writes.
+    // Return a request's text without encoding it. The result is never stored, because a table with `keep: rows`
+    // refuses all writes.
     bytesOf: (text) => text,
     documents: {
       isAsStored: (_, note) => note === undefined,

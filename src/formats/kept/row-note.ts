@@ -4,7 +4,8 @@ import { queriedFloat } from '../numbers.ts';
 import { type TimeForm, timeForms, timeTextJson } from '../times/time.ts';
 
 /*
- * A table that keeps rows stores a note in place of each value's content type. docs/contributors/SNAPSHOT.md has the format.
+ * A table that keeps rows stores a note in place of each value's content type. docs/contributors/SNAPSHOT.md has the
+ * format.
  *
  *   none                  JSON without a schema
  *   NUL steps             a decoded row. The steps turn its JSON into that of `Codec.queried`
@@ -19,8 +20,8 @@ export const noteMark = '\0';
 type Note = `${typeof noteMark}${string}`;
 
 /**
- * The one-letter codes of the conversions that prepare a stored time for queries. There is one for each form of time, in the order of `timeForms`: date, local,
- * zoned, clock and zonedClock.
+ * The one-letter codes of the conversions that prepare a stored time for queries. There is one for each form of time,
+ * in the order of `timeForms`: date, local, zoned, clock and zonedClock.
  */
 const timeRules = 'dlzcy';
 const pointAndNanos = '.000000000';
@@ -28,8 +29,9 @@ const usualZonedTime =
   /^"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,9})?Z"$/;
 
 /**
- * The functions that convert a value from its JSON in responses to the JSON that queries compare, each under a one-letter code. A table with `keep: rows`
- * stores these codes with each row, to say which values need which conversion.
+ * The functions that convert a value from its JSON in responses to the JSON that queries compare, each under a
+ * one-letter code. A table with `keep: rows` stores these codes with each row, to say which values need which
+ * conversion.
  */
 const rules = {
   /** Removes the quotes from a decimal or a long. */
@@ -51,16 +53,18 @@ export type Rule = keyof typeof rules;
 const textRules = Object.keys(rules).filter((rule) => rule !== 'm') as Rule[];
 
 /**
- * Returns the one-letter code (`Rule`) of the conversion that prepares this kind of time, such as a date, for queries. The table stores that code with the row.
- * The conversion works only for ISO 8601 times in UTC, with a year of four digits.
+ * Returns the one-letter code (`Rule`) of the conversion that prepares this kind of time, such as a date, for queries.
+ * The table stores that code with the row. The conversion works only for ISO 8601 times in UTC, with a year of four
+ * digits.
  */
 export function ruleOfTime(form: TimeForm): Rule {
   return timeRules[timeForms.indexOf(form)] as Rule;
 }
 
 /**
- * Converts a time's JSON to the JSON that queries compare. It inserts a leading control byte for the kind of time (`form`), such as date or local time, and
- * pads the fraction to nine digits. The time is not parsed, so it must be in ISO 8601 and UTC, with a year of four digits.
+ * Converts a time's JSON to the JSON that queries compare. It inserts a leading control byte for the kind of time
+ * (`form`), such as date or local time, and pads the fraction to nine digits. The time is not parsed, so it must be in
+ * ISO 8601 and UTC, with a year of four digits.
  */
 function markedTime(json: string, form: TimeForm): string {
   const mark = String.fromCharCode(timeForms.indexOf(form) + 1);
@@ -71,8 +75,9 @@ function markedTime(json: string, form: TimeForm): string {
 }
 
 /**
- * Builds a row's *note*: the list of edits that turn the row's JSON in responses into the JSON that queries compare. A table with `keep: rows` stores the note
- * beside the row. Positions refer to the JSON in responses, and must be given in ascending order.
+ * Builds a row's *note*: the list of edits that turn the row's JSON in responses into the JSON that queries compare. A
+ * table with `keep: rows` stores the note beside the row. Positions refer to the JSON in responses, and must be given
+ * in ascending order.
  */
 export class NoteWriter {
   #steps = '';
@@ -80,16 +85,17 @@ export class NoteWriter {
   #hasTexts = false;
 
   /**
-   * The recorded edits, as one string with a character for each byte of UTF-8. They turn the row's JSON in responses into the JSON that queries compare. A
-   * decoded row needs no content type, so the table stores this string in that slot.
+   * The recorded edits, as one string with a character for each byte of UTF-8. They turn the row's JSON in responses
+   * into the JSON that queries compare. A decoded row needs no content type, so the table stores this string in that
+   * slot.
    */
   get note(): string {
     return noteMark + (this.#hasTexts ? Buffer.from(this.#steps).toString('latin1') : this.#steps);
   }
 
   /**
-   * Records that queries must convert one value of the row with `rule`, for example by removing a decimal's quotes. The value begins at index `at` of the row's
-   * JSON, and has `length` characters.
+   * Records that queries must convert one value of the row with `rule`, for example by removing a decimal's quotes. The
+   * value begins at index `at` of the row's JSON, and has `length` characters.
    */
   rule(at: number, length: number, rule: Rule): void {
     this.#steps += at - this.#passed + rule;
@@ -97,8 +103,8 @@ export class NoteWriter {
   }
 
   /**
-   * Records the edits that turn one value's JSON in responses (`shown`) into the JSON that queries compare (`queried`). The value begins at index `at` of the
-   * row's JSON. Neither text may have white space between its tokens.
+   * Records the edits that turn one value's JSON in responses (`shown`) into the JSON that queries compare (`queried`).
+   * The value begins at index `at` of the row's JSON. Neither text may have white space between its tokens.
    */
   compare(at: number, shown: string, queried: string): void {
     if (shown === queried) return;
@@ -110,8 +116,9 @@ export class NoteWriter {
   }
 
   /**
-   * Records the edits for an array or object, item by item or member by member. They turn its JSON in responses (`shown`) into the JSON that queries compare
-   * (`queried`). The value begins at index `at` of the row's JSON. Returns false, and records nothing, if the two texts differ in structure.
+   * Records the edits for an array or object, item by item or member by member. They turn its JSON in responses
+   * (`shown`) into the JSON that queries compare (`queried`). The value begins at index `at` of the row's JSON. Returns
+   * false, and records nothing, if the two texts differ in structure.
    */
   #compareParts(at: number, shown: string, queried: string): boolean {
     if (shown[0] !== queried[0]) return false;
@@ -120,7 +127,8 @@ export class NoteWriter {
   }
 
   #compareItems(start: number, shown: string, queried: string): boolean {
-    const [items, others] = [itemsOf(shown), itemsOf(queried)];
+    const items = itemsOf(shown);
+    const others = itemsOf(queried);
     if (items.length !== others.length) return false;
     let at = start + 1;
     for (const [i, item] of items.entries()) {
@@ -131,16 +139,19 @@ export class NoteWriter {
   }
 
   /**
-   * Compares two JSON texts of one object member by member: `shown` for responses, and `queried` for queries. Records the edits that turn `shown` into
-   * `queried`. Returns false unless `queried` has all members of `shown`, in the same order. `queried` may have extra members, because queries see the default
-   * of an unset Protobuf field, while responses omit that field.
+   * Compares two JSON texts of one object member by member: `shown` for responses, and `queried` for queries. Records
+   * the edits that turn `shown` into `queried`. Returns false unless `queried` has all members of `shown`, in the same
+   * order. `queried` may have extra members, because queries see the default of an unset Protobuf field, while
+   * responses omit that field.
    */
   #compareMembers(start: number, shown: string, queried: string): boolean {
-    const [members, others] = [labelled(shown), labelled(queried)];
+    const members = labelled(shown);
+    const others = labelled(queried);
     let found = 0;
     for (const [label] of others) if (label === members[found]?.[0]) found += 1;
     if (found < members.length) return false;
-    let [at, next] = [start + 1, 0];
+    let at = start + 1;
+    let next = 0;
     for (const [i, [label, other]] of others.entries()) {
       const member = members[next];
       if (member === undefined) this.#text(start + shown.length - 1, 0, `${i === 0 ? '' : ','}${label}${other}`);
@@ -155,8 +166,9 @@ export class NoteWriter {
   }
 
   /**
-   * Records an edit that replaces the `length` characters at index `at` of the row's JSON with `text`. It is the fallback if none of the conversions in `rules`
-   * fits. The edit is marked with `=`, or with `+` if `length` is 0 and it only inserts.
+   * Records an edit that replaces the `length` characters at index `at` of the row's JSON with `text`. It is the
+   * fallback if none of the conversions in `rules` fits. The edit is marked with `=`, or with `+` if `length` is 0 and
+   * it only inserts.
    */
   #text(at: number, length: number, text: string): void {
     this.#steps += `${at - this.#passed}${length === 0 ? '+' : '='}${text.length}:${text}`;
@@ -165,22 +177,30 @@ export class NoteWriter {
   }
 }
 
-/** Splits an object into its members. The JSON must have no white space. Each label is the member's name and colon, exactly as written. */
+/**
+ * Splits an object into its members. The JSON must have no white space. Each label is the member's name and colon,
+ * exactly as written.
+ */
 function labelled(json: string): [label: string, json: string][] {
   const values = membersOf(json);
   return itemsOf(json).map((member, i) => [member.slice(0, -values[i]![1].length), values[i]![1]]);
 }
 
-/** Converts a row's JSON from the form in responses to the form that queries compare. `note` is the list of edits that is stored with the row. */
+/**
+ * Converts a row's JSON from the form in responses to the form that queries compare. `note` is the list of edits that
+ * is stored with the row.
+ */
 export function queriedRow(json: string, note: string): string {
   const steps = note.includes(':') ? Buffer.from(note, 'latin1').toString() : note;
   let result = '';
   let passed = 0;
   for (let i = noteMark.length; i < steps.length; ) {
     let gap = 0;
-    for (let code = steps.charCodeAt(i); code >= 0x30 && code <= 0x39; code = steps.charCodeAt(++i))
+    for (let code = steps.charCodeAt(i); code >= 0x30 && code <= 0x39; code = steps.charCodeAt(++i)) {
       gap = gap * 10 + code - 0x30;
-    const [at, rule] = [passed + gap, steps[i++]!];
+    }
+    const at = passed + gap;
+    const rule = steps[i++]!;
     result += json.slice(passed, at);
     passed = rule === '+' ? at : valueEnd(json, at);
     if (rule === '+' || rule === '=') {
@@ -194,8 +214,9 @@ export function queriedRow(json: string, note: string): string {
 }
 
 /**
- * Returns the string that a table with `keep: rows` stores in place of the content type if a record cannot be decoded. The string has the reason. Pass `kept`
- * if the table stores the record's bytes; the string then also has their content type.
+ * Returns the string that a table with `keep: rows` stores in place of the content type if a record cannot be decoded.
+ * The string has the reason. Pass `kept` if the table stores the record's bytes; the string then also has their content
+ * type.
  */
 export function failureNote(reason: string, kept: { readonly contentType: string | undefined } | undefined): string {
   const text = Buffer.from(reason.replaceAll(noteMark, '')).toString('latin1');
@@ -208,7 +229,8 @@ export function isFailure(note: string | undefined): note is Note {
 }
 
 /**
- * Parses the string that `failureNote` has made for an undecodable record. Returns why decoding failed, and whether the table has stored the record's bytes.
+ * Parses the string that `failureNote` has made for an undecodable record. Returns why decoding failed, and whether the
+ * table has stored the record's bytes.
  */
 export function failureIn(note: string): { readonly reason: string; readonly hasBytes: boolean } {
   const reason = Buffer.from(note.slice(2).split(noteMark, 1)[0]!, 'latin1').toString();
@@ -220,9 +242,10 @@ export function isNote(contentType: string | undefined): contentType is Note {
 }
 
 /**
- * Returns the content type that clients see for a row. `stored` is what the table has in the row's slot for the content type. A table with `keep: rows` may use
- * that slot for internal data (a *note*), which clients must not see:
- * - If the row is the raw bytes of an undecodable record, its note ends with that record's content type, if any. The function returns that type.
+ * Returns the content type that clients see for a row. `stored` is what the table has in the row's slot for the content
+ * type. A table with `keep: rows` may use that slot for internal data (a *note*), which clients must not see:
+ * - If the row is the raw bytes of an undecodable record, its note ends with that record's content type, if any. The
+ *   function returns that type.
  * - For any other note, the function returns undefined.
  */
 export function shownType(stored: string | undefined): string | undefined {

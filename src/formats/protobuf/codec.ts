@@ -31,7 +31,10 @@ type Members = Readonly<Record<string, unknown>>;
 /** A message as an object of its fields, in the form that the Protobuf library's encoder takes. */
 type Fields = Record<string, unknown>;
 
-/** Serializes a decoded message as JSON text. `value` is the JavaScript value that the library's ProtoJSON converter has made from the message. */
+/**
+ * Serializes a decoded message as JSON text. `value` is the JavaScript value that the library's ProtoJSON converter has
+ * made from the message.
+ */
 type Text = (type: Protobuf.Type, value: unknown) => string;
 
 interface File {
@@ -40,9 +43,15 @@ interface File {
   readonly imports: readonly string[];
 }
 
-/** A codec for Protobuf. The methods of `Codec` take bytes that begin with the indexes of their message, as in Confluent's framing. */
+/**
+ * A codec for Protobuf. The methods of `Codec` take bytes that begin with the indexes of their message, as in
+ * Confluent's framing.
+ */
 export interface ProtobufCodec extends Codec {
-  /** Returns a codec for just the message with this name. It takes bytes without the leading indexes by which Confluent's framing names a message. */
+  /**
+   * Returns a codec for just the message with this name. It takes bytes without the leading indexes by which
+   * Confluent's framing names a message.
+   */
   only(name: string): Codec;
 }
 
@@ -54,13 +63,16 @@ const floatMax = 3.4028234663852886e38;
 const wrapperName = /^\.google\.protobuf\.(Float|Double|U?Int(32|64))Value$/;
 /** Matches the messages that hold arbitrary JSON. Their numbers are doubles. */
 const structName = /^\.google\.protobuf\.(Struct|Value|ListValue)$/;
-/** A placeholder for -0, which ProtoJSON would treat as 0. It serializes as half of a surrogate pair, which no real string in a message contains. */
+/**
+ * A placeholder for -0, which ProtoJSON would treat as 0. It serializes as half of a surrogate pair, which no real
+ * string in a message contains.
+ */
 const negativeZero = { toNumber: () => 1, toJSON: () => '\ud800' } as unknown as number;
 const negativeZeroJson = JSON.stringify(negativeZero);
 
 /**
- * Returns a codec between Protobuf data and its JSON mapping (ProtoJSON). The schema is the text of a .proto file, or a FileDescriptorProto in
- * base64, as Python's serializer registers it. Throws if the schema is invalid.
+ * Returns a codec between Protobuf data and its JSON mapping (ProtoJSON). The schema is the text of a .proto file, or a
+ * FileDescriptorProto in base64, as Python's serializer registers it. Throws if the schema is invalid.
  */
 export function protobufCodec(schema: string, references: readonly string[], isConnect = false): ProtobufCodec {
   const root = new (protobuf().Root)();
@@ -96,7 +108,8 @@ export function protobufCodec(schema: string, references: readonly string[], isC
     const manner = { view, rewrite: isConnect ? comparableConnectType(view) : undefined };
     return (type, value) => comparableJson(type, value, manner);
   };
-  const [comparableText, queriedText] = [comparable('comparable'), comparable('queried')];
+  const comparableText = comparable('comparable');
+  const queriedText = comparable('queried');
   let forConnect: Codec | undefined;
   const codec: ProtobufCodec = {
     only: (name) => withoutIndexes(codec, typeAt(places.get(name)!), indexBytes(places.get(name)!)),
@@ -124,8 +137,9 @@ export function protobufCodec(schema: string, references: readonly string[], isC
     write(json, { name, like, isEdit, key } = {}) {
       const indexes = name === undefined ? [0] : places.get(name)!;
       const type = typeAt(indexes);
-      if (isEdit && hasUnknownFields(type, like!.bytes))
+      if (isEdit && hasUnknownFields(type, like!.bytes)) {
         throw new MismatchError('it has fields that its schema lacks, which a patch would lose');
+      }
       const value = parseJson(prepared(type, json, isConnect, key));
       try {
         const message = protojson().fromJson(type, value);
@@ -156,8 +170,9 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
   const read = (bytes: Buffer): string => {
     const json = codec.read(indexed(bytes));
     // Protobuf skips unknown fields, so unrelated bytes could decode as an empty message. They are refused here.
-    if (json === '{}' && hasUnknownFields(type, indexed(bytes)))
+    if (json === '{}' && hasUnknownFields(type, indexed(bytes))) {
       throw new MalformedError(`its fields are not those of ${name}`);
+    }
     return json;
   };
   return {
@@ -173,8 +188,9 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     },
     queried: (bytes) => {
       const json = codec.queried!(indexed(bytes));
-      // If all fields have their defaults, the bytes may be unrelated data, because Protobuf skips unknown fields. `read` throws for such data. Call it for
-      // that check alone, so that queries do not match a value that responses cannot show.
+      // If all fields have their defaults, the bytes may be unrelated data, because Protobuf skips unknown fields.
+      // `read` throws for such data. Call it for that check alone, so that queries do not match a value that responses
+      // cannot show.
       if (json === defaults) read(bytes);
       return json;
     },
@@ -194,7 +210,9 @@ function indexBytes(indexes: readonly number[]): Uint8Array {
   return writer.finish();
 }
 
-/** Returns the full names of a schema's messages, and the files that it imports. Throws if the schema cannot be parsed. */
+/**
+ * Returns the full names of a schema's messages, and the files that it imports. Throws if the schema cannot be parsed.
+ */
 export function outlineOf(schema: string): { readonly names: readonly string[]; readonly imports: readonly string[] } {
   const root = new (protobuf().Root)();
   const { package: name, messages, imports } = addFile(root, schema);
@@ -203,7 +221,10 @@ export function outlineOf(schema: string): { readonly names: readonly string[]; 
   return { names, imports };
 }
 
-/** Returns the files of a FileDescriptorSet by their names, as schemas for `protobufCodec`. Throws if the bytes are not such a set. */
+/**
+ * Returns the files of a FileDescriptorSet by their names, as schemas for `protobufCodec`. Throws if the bytes are not
+ * such a set.
+ */
 export function filesOfSet(bytes: Buffer): Map<string, string> {
   const { FileDescriptorSet, FileDescriptorProto } = descriptor();
   const { file } = FileDescriptorSet.decode(bytes) as unknown as { file: { name: string }[] };
@@ -216,7 +237,8 @@ export function filesOfSet(bytes: Buffer): Map<string, string> {
 /** Returns the full name and the indexes of each message, including nested ones. */
 function placesOf(messages: readonly Message[], namespace: string, outer: readonly number[]): [string, number[]][] {
   return messages.flatMap(({ name, nestedType = [] }, index): [string, number[]][] => {
-    const [fullName, indexes] = [namespace === '' ? name : `${namespace}.${name}`, [...outer, index]];
+    const fullName = namespace === '' ? name : `${namespace}.${name}`;
+    const indexes = [...outer, index];
     return [[fullName, indexes], ...placesOf(nestedType, fullName, indexes)];
   });
 }
@@ -224,8 +246,8 @@ function placesOf(messages: readonly Message[], namespace: string, outer: readon
 /** Rewrites the JSON of a request into the form that `parseJson` and ProtoJSON need. Throws a `MismatchError`. */
 function prepared(type: Protobuf.Type, json: string, isConnect: boolean, key: KeyManner | undefined): string {
   if (!isConnect && !(key && /\d-\d/.test(json)) && !/\d{16}|34028|3\.4028/.test(json)) return json;
-  // `jsonText` throws if the JSON is invalid or nested too deeply. Such JSON cannot be rewritten, so return it unchanged. The caller reports the error when it
-  // parses the result.
+  // `jsonText` throws if the JSON is invalid or nested too deeply. Such JSON cannot be rewritten, so return it
+  // unchanged. The caller reports the error when it parses the result.
   if (attempt(() => jsonText(Buffer.from(json))) === undefined) return json;
   const rewrite: Rewrite = (name, text) => {
     if (structName.test(name)) return withDoubles(text);
@@ -236,21 +258,27 @@ function prepared(type: Protobuf.Type, json: string, isConnect: boolean, key: Ke
   return rewritten(type, json.trim(), rewrite);
 }
 
-/** Replaces 3.4028235e38, the shown form of the largest float, with its exact value. The shown form is slightly larger, so ProtoJSON would refuse it. */
+/**
+ * Replaces 3.4028235e38, the shown form of the largest float, with its exact value. The shown form is slightly larger,
+ * so ProtoJSON would refuse it.
+ */
 function withinFloats(json: string): string {
   const float = Math.fround(Number(json));
   return Math.abs(float) === floatMax && fitsFloat(json, 32) ? String(float) : json;
 }
 
 /**
- * Appends `.0` to each integer beyond 2^53 in JSON that is meant for a `google.protobuf.Struct`. Our JSON parser turns such integers into strings, which a
- * `Struct` would store as text. With `.0`, the parser treats them as doubles.
+ * Appends `.0` to each integer beyond 2^53 in JSON that is meant for a `google.protobuf.Struct`. Our JSON parser turns
+ * such integers into strings, which a `Struct` would store as text. With `.0`, the parser treats them as doubles.
  */
 function withDoubles(json: string): string {
   return replaceTokens(json, (token) => (isUnsafeInteger(token) ? `${token}.0` : token));
 }
 
-/** Restores the float fields whose value is -0. ProtoJSON mistakes -0 for the default value, and leaves such fields out of the message. */
+/**
+ * Restores the float fields whose value is -0. ProtoJSON mistakes -0 for the default value, and leaves such fields out
+ * of the message.
+ */
 function keepNegativeZeros(type: Protobuf.Type, value: unknown, message: Fields | undefined): void {
   if (message === undefined || value === null) return;
   const isWrapper = wrapperName.test(type.fullName);
@@ -307,7 +335,8 @@ function checkNumber(type: string, value: unknown, path: string): void {
     const bits = type === 'float' ? 32 : 64;
     if (!fitsFloat(text, bits)) throw roundingError(text, bits, path);
   } else if (/^([su]?int|s?fixed)(32|64)$/.test(type)) {
-    // The library parses an integer exactly only from a string of digits. Any other form passes through a double, which may round it.
+    // The library parses an integer exactly only from a string of digits. Any other form passes through a double, which
+    // may round it.
     const isPlain = typeof value === 'string' && /^[+-]?\d+$/.test(text);
     if (!isPlain && !isSameNumber(text, Number(text).toFixed(0))) {
       throw new Error(`the number in "${path}" would be rounded: write it as a whole number without an exponent`);
@@ -325,14 +354,20 @@ function hasUnknownFields(type: Protobuf.Type, bytes: Buffer): boolean {
   return lengthWith(false) !== lengthWith(true);
 }
 
-/** Reads the indexes that name a value's message: its index in the file, then the index of a message nested in that one, and so on. */
+/**
+ * Reads the indexes that name a value's message: its index in the file, then the index of a message nested in that one,
+ * and so on.
+ */
 function messageIndexes(walk: Walk): number[] {
   const count = walk.long();
   if (count < 0 || count > messageDepthMax) throw new MalformedError('the indexes of its message are invalid');
   return count === 0 ? [0] : Array.from({ length: count }, () => walk.long());
 }
 
-/** Returns a reader that stops after `valuesMax` fields, keeps the sign of -0, and gives 32-bit floats their shortest digits. */
+/**
+ * Returns a reader that stops after `valuesMax` fields, keeps the sign of -0, and gives 32-bit floats their shortest
+ * digits.
+ */
 function readerOf(bytes: Buffer): Protobuf.Reader {
   const reader = protobuf().Reader.create(bytes);
   const { tag, float, floats, double, doubles } = reader;
@@ -387,8 +422,9 @@ function addDescriptor(root: Protobuf.Root, bytes: Buffer): File {
   for (const message of messageType) place.add(protobuf().Type.fromDescriptor(message, edition));
   for (const each of enumType) place.add(protobuf().Enum.fromDescriptor(each, edition));
   // Extensions of Google's messages are skipped. They define options, which never occur in values.
-  for (const each of extension)
+  for (const each of extension) {
     if (!each.extendee.startsWith('.google.protobuf.')) place.add(protobuf().Field.fromDescriptor(each, edition));
+  }
   return { package: name, messages: messageType as readonly Message[], imports: dependency };
 }
 
@@ -398,7 +434,10 @@ function messagesOf(objects: readonly Protobuf.ReflectionObject[]): Message[] {
     .map(({ name, nestedArray }) => ({ name, nestedType: messagesOf(nestedArray) }));
 }
 
-/** Whether any field has a name such as `constructor`. Every object inherits such a property, which the library's encoder would take for the field's value. */
+/**
+ * Whether any field has a name such as `constructor`. Every object inherits such a property, which the library's
+ * encoder would take for the field's value.
+ */
 function hasInheritedName(object: Protobuf.ReflectionObject): boolean {
   if (object instanceof protobuf().Type && object.fieldsArray.some(({ name }) => name in {})) return true;
   return object instanceof protobuf().Namespace && object.nestedArray.some(hasInheritedName);

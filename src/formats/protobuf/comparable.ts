@@ -1,4 +1,4 @@
-import type { View } from '../codec.ts';
+import type { JsonForm } from '../codec.ts';
 import { queriedFloat } from '../numbers.ts';
 import { timeTextJson } from '../times/time.ts';
 import { type Protobuf, protobuf } from './library.ts';
@@ -7,7 +7,7 @@ import type { Rewrite } from './messages-in-json.ts';
 const longType = /^(\.google\.protobuf\.U?Int64Value|(u?int|sint|s?fixed)64)$/;
 
 export interface Manner {
-  readonly view: Exclude<View, 'shown'>;
+  readonly view: Exclude<JsonForm, 'shown'>;
   /** A hook that is called first for each message. If it returns JSON, that JSON replaces the message. */
   readonly rewrite: Rewrite | undefined;
 }
@@ -21,9 +21,9 @@ export function comparableJson(type: Protobuf.Type, value: unknown, manner: Mann
   if (type.fullName.startsWith('.google.protobuf.')) return JSON.stringify(value);
   const members = value as Readonly<Record<string, unknown>>;
   if (manner.view === 'queried') return withDefaults(type, members, manner);
-  // This JSON is used to compare keys, so it must stay the same when a later version of the schema adds a field. The unset fields after the last set one are
-  // therefore omitted. Sort by field number, so that new fields come last. The declared order would not do: a field may be declared anywhere, and registries
-  // print a `oneof` last.
+  // This JSON is used to compare keys, so it must stay the same when a later version of the schema adds a field. The
+  // unset fields after the last set one are therefore omitted. Sort by field number, so that new fields come last. The
+  // declared order would not do: a field may be declared anywhere, and registries print a `oneof` last.
   const fields = type.fieldsArray.toSorted((a, b) => a.id - b.id);
   const count = Math.max(1, fields.findLastIndex((field) => Object.hasOwn(members, nameOf(field))) + 1);
   const texts = fields.slice(0, count).map((field) => {
@@ -33,7 +33,9 @@ export function comparableJson(type: Protobuf.Type, value: unknown, manner: Mann
   return `{${[...texts, ...extensionsOf(members)]}}`;
 }
 
-/** Returns the JSON of a message with the defaults filled in. A missing field that tracks its presence stays missing. */
+/**
+ * Returns the JSON of a message with the defaults filled in. A missing field that tracks its presence stays missing.
+ */
 function withDefaults(type: Protobuf.Type, members: Readonly<Record<string, unknown>>, manner: Manner): string {
   const texts: string[] = [];
   for (const field of type.fieldsArray) {

@@ -1,14 +1,16 @@
-import { MismatchError, type View } from '../codec.ts';
+import { type JsonForm, MismatchError } from '../codec.ts';
 import { decimalText, scaledBytes } from '../decimals.ts';
 import { avroTimes, NumberedTime } from '../times/numbered.ts';
 import { timeTextJson } from '../times/time.ts';
 import { type Protobuf, protobuf } from './library.ts';
 import type { Rewrite } from './messages-in-json.ts';
 
-// Converts the messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect, such as decimals and dates.
+// Converts the messages in which Confluent's `ProtobufConverter` writes the logical types of Kafka Connect, such as
+// decimals and dates.
 
 /**
- * A Protobuf message for a decimal, a date or a time of day, as a ProtoJSON object such as `{ year: 2026, month: 3, day: 1 }`. Fields that are 0 may be absent.
+ * A Protobuf message for a decimal, a date or a time of day, as a ProtoJSON object such as
+ * `{ year: 2026, month: 3, day: 1 }`. Fields that are 0 may be absent.
  */
 interface Fields {
   readonly [name: string]: number | string | undefined;
@@ -82,7 +84,10 @@ const textTypes = new Map([
   ['.google.type.TimeOfDay', time],
 ]);
 
-/** Finds a type by its full name. Debezium's decimal is matched by the end of the name, since the converter nests a copy in each message that uses it. */
+/**
+ * Finds a type by its full name. Debezium's decimal is matched by the end of the name, since the converter nests a copy
+ * in each message that uses it.
+ */
 function textTypeOf(name: string): TextType | undefined {
   return name.endsWith('.VariableScaleDecimal') ? variableDecimal : textTypes.get(name);
 }
@@ -91,10 +96,14 @@ export function isConnectType(name: string): boolean {
   return textTypeOf(name) !== undefined;
 }
 
-/** Makes JSON use the declared field names, as Connect does: `unit_price` in place of ProtoJSON's `unitPrice`. Writes accept both. */
+/**
+ * Makes JSON use the declared field names, as Connect does: `unit_price` in place of ProtoJSON's `unitPrice`. Writes
+ * accept both.
+ */
 export function useDeclaredNames(object: Protobuf.ReflectionObject): void {
-  if (object instanceof protobuf().Type)
+  if (object instanceof protobuf().Type) {
     for (const field of object.fieldsArray) Object.assign(field, { jsonName: field.protoName });
+  }
   if (object instanceof protobuf().Namespace) object.nestedArray.forEach(useDeclaredNames);
 }
 
@@ -105,10 +114,11 @@ export const showConnectType: Rewrite = (name, json) => {
 };
 
 /**
- * Returns a function that converts Connect's decimals, dates and times from ProtoJSON to JSON that compares correctly. A decimal becomes a number, and a date
- * or time becomes normalized text. `view` says whether the result is for comparing keys or for queries.
+ * Returns a function that converts Connect's decimals, dates and times from ProtoJSON to JSON that compares correctly.
+ * A decimal becomes a number, and a date or time becomes normalized text. `view` says whether the result is for
+ * comparing keys or for queries.
  */
-export function comparableConnectType(view: View): Rewrite {
+export function comparableConnectType(view: JsonForm): Rewrite {
   return (name, json) => {
     const shown = showConnectType(name, json);
     return shown && (name.endsWith('Decimal') ? shown.slice(1, -1) : timeTextJson(shown, view));

@@ -24,7 +24,10 @@ const connectScalars: Rules = [
 
 const known = new WeakMap<Protobuf.Type, DeclaredFields>();
 
-/** Returns the types of a message's fields. If `hasEvents` is set and the message is a change event, it returns those of the event's row. */
+/**
+ * Returns the types of a message's fields. If `hasEvents` is set and the message is a change event, it returns those of
+ * the event's row.
+ */
 export function declaredFields(message: Protobuf.Type, isConnect: boolean, hasEvents: boolean): DeclaredFields {
   const { after, op, source } = message.fields;
   const row = hasEvents && op && source?.resolvedType ? after?.resolvedType : undefined;

@@ -8,21 +8,25 @@ import { type Protobuf, protobuf } from './library.ts';
 /** The settings and functions of a codec that the field reader needs. */
 export interface PlanOptions {
   readonly isConnect: boolean;
-  /** Decodes a message with the plain decoder, and returns the JSON that queries see. Throws if the decoder refuses the bytes. */
+  /**
+   * Decodes a message with the plain decoder, and returns the JSON that queries see. Throws if the decoder refuses the
+   * bytes.
+   */
   jsonOf(type: Protobuf.Type, bytes: Buffer): string;
 }
 
 /**
- * Says how the field reader handles a type of message. It can validate and skip a `plain` message, but calls the plain decoder on that message if the query
- * needs its value. It cannot even skip an `unknown` message, and declines each row that contains one.
+ * Says how the field reader handles a type of message. It can validate and skip a `plain` message, but calls the plain
+ * decoder on that message if the query needs its value. It cannot even skip an `unknown` message, and declines each row
+ * that contains one.
  */
 type Form = 'members' | 'wrapper' | 'time' | 'decimal' | 'plain' | 'unknown';
 
 export const wires = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
 
 /**
- * The lowest and highest values that the fast field reader accepts in some well-known fields, by full name. A row with another value is left to the
- * plain decoder, which may refuse the value or turn it into a long text.
+ * The lowest and highest values that the fast field reader accepts in some well-known fields, by full name. A row with
+ * another value is left to the plain decoder, which may refuse the value or turn it into a long text.
  */
 const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
   [/^\.google\.protobuf\.Timestamp\.seconds$/, -62_135_596_800, 253_402_300_799],
@@ -33,7 +37,10 @@ const ranges: readonly (readonly [name: RegExp, min: number, max: number])[] = [
 ];
 const booleans: ReadonlyMap<number, Buffer> = new Map(['false', 'true'].map((json, i) => [i, Buffer.from(json)]));
 
-/** One step of the field reader: it says how to read one field of a message. If `field` is undefined, the value is only validated. */
+/**
+ * One step of the field reader: it says how to read one field of a message. If `field` is undefined, the value is only
+ * validated.
+ */
 export class Step {
   kind: 'string' | 'bytes' | 'unscaled' | 'integer' | 'real' | 'symbol' | 'message' | 'unknown';
   readonly wire: number;
@@ -48,13 +55,14 @@ export class Step {
   isRepeated = false;
   isMap = false;
   /**
-   * Detects a field that occurs twice in a message. It is the bit for this field, or for its `oneof`, in the mask of fields seen, or 0 if repeats are
-   * not checked. A repeat leaves the row to the plain decoder, since the second value would replace or extend the first.
+   * Detects a field that occurs twice in a message. It is the bit for this field, or for its `oneof`, in the mask of
+   * fields seen, or 0 if repeats are not checked. A repeat leaves the row to the plain decoder, since the second value
+   * would replace or extend the first.
    */
   bit = 0;
   /**
-   * The field's wire tag if the field reader can skip the field on a fast path, and otherwise -1. The fast path is for strings and varints that the query does
-   * not need, unless they must be checked against a minimum and a maximum.
+   * The field's wire tag if the field reader can skip the field on a fast path, and otherwise -1. The fast path is for
+   * strings and varints that the query does not need, unless they must be checked against a minimum and a maximum.
    */
   skippedTag = -1;
   field: Field | undefined = undefined;
@@ -118,12 +126,14 @@ export function planOf(type: Protobuf.Type, field: Field | undefined, options: P
       const step = stepOf(declared, field && fieldFor(declared, field, plan), plan);
       const { partOf, required, id } = declared;
       const isMerged = step.field !== undefined && (step.isRepeated || step.kind === 'message');
-      if (required || isMerged || (partOf !== null && partOf.oneof.length > 1))
+      if (required || isMerged || (partOf !== null && partOf.oneof.length > 1)) {
         step.bit = getOrAdd(bits, partOf ?? declared, () => 1 << bits.size);
+      }
       if (required) plan.requiredBits |= step.bit;
       const given = defaultOf(declared);
-      if (step.field !== undefined && given !== null && !plan.parts.includes(step.field))
+      if (step.field !== undefined && given !== null && !plan.parts.includes(step.field)) {
         plan.defaults.push({ field: step.field, json: Buffer.from(JSON.stringify(given)) });
+      }
       plan.steps[id] = step;
     }
     if (bits.size > 32) plan.form = 'unknown';
@@ -185,8 +195,8 @@ function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type
   if (resolvedType instanceof protobuf().Enum) {
     const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));
     const isNull = field !== undefined && resolvedType.fullName === '.google.protobuf.NullValue';
-    // protobufjs takes an enum's first symbol as the default, while queries take the symbol with the number 0. If the two differ, the field reader declines
-    // each row that contains this field.
+    // protobufjs takes an enum's first symbol as the default, while queries take the symbol with the number 0. If the
+    // two differ, the field reader declines each row that contains this field.
     const hasOddDefault = !declared.hasPresence && !repeated && !map && declared.typeDefault !== 0;
     step.symbols = symbols;
     step.jsonLength += longest;

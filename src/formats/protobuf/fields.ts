@@ -28,12 +28,21 @@ import type { Protobuf } from './library.ts';
 const unknownSteps = ['int64', 'sfixed64', 'bytes', '', '', 'sfixed32', '', ''].map((type) => new Step(type));
 /** A field takes at least two bytes, so a row of up to this size stays within the plain decoder's limit on fields. */
 const rowBytesMax = 2 * valuesMax;
-/** One byte of Protobuf decodes to at most this many characters of JSON. Field names and enum symbols count apart, in `Step.jsonLength`. */
+/**
+ * One byte of Protobuf decodes to at most this many characters of JSON. Field names and enum symbols count apart, in
+ * `Step.jsonLength`.
+ */
 const jsonPerByteMax = 24;
-/** How much more JSON the current row may produce. A row over the limit is left to the slower plain decoder, which might refuse it. */
+/**
+ * How much more JSON the current row may produce. A row over the limit is left to the slower plain decoder, which might
+ * refuse it.
+ */
 const left = { jsonLength: 0 };
 
-/** Returns a field reader for messages of this type, or undefined if the type needs the plain decoder. The bytes must not begin with message indexes. */
+/**
+ * Returns a field reader for messages of this type, or undefined if the type needs the plain decoder. The bytes must
+ * not begin with message indexes.
+ */
 export function protobufReader(type: Protobuf.Type, root: Field, options: PlanOptions): FieldReader | undefined {
   const plan = planOf(type, root, options);
   if (plan.form !== 'members') return undefined;
@@ -55,9 +64,9 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   const view = viewOf(bytes);
   let bits = 0;
   let jsonLength = 0;
-  // If a row has bytes but all its known fields have default values, it may have been written with another schema. This reader declines such a row, so that the
-  // plain decoder can check it. `shownId` is the number of a field with a non-default value, or 0 until one is found. It is -1 for nested and empty messages,
-  // which need no check.
+  // If a row has bytes but all its known fields have default values, it may have been written with another schema. This
+  // reader declines such a row, so that the plain decoder can check it. `shownId` is the number of a field with a
+  // non-default value, or 0 until one is found. It is -1 for nested and empty messages, which need no check.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start; at < end; ) {
     const first = at;
@@ -80,8 +89,9 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
     else at = (tag & 7) === step.wire ? readValue(step, step.field, bytes, at, end, level) : -1;
     if (at < 0 || (bits & step.bit) !== 0) return false;
     bits |= step.bit;
-    if (known !== undefined && (shownId === 0 || shownId === id))
+    if (known !== undefined && (shownId === 0 || shownId === id)) {
       shownId = isZero(bytes, from, isVarint ? Math.min(at, from + 4) : at) ? 0 : id;
+    }
   }
   left.jsonLength -= jsonLength;
   return shownId !== 0 && (bits & plan.requiredBits) === plan.requiredBits;
@@ -117,8 +127,9 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
   }
   const json = plainJson(parent, bytes, start, at);
   if (json === undefined) return -1;
-  // This map field was read by the slow plain decoder. `plainBytes` counts that decoder's output, to estimate how long the row took. Count the whole JSON,
-  // because the decoder has also written the defaults of the message's other fields.
+  // This map field was read by the slow plain decoder. `plainBytes` counts that decoder's output, to estimate how long
+  // the row took. Count the whole JSON, because the decoder has also written the defaults of the message's other
+  // fields.
   scratch.plainBytes += json.length;
   putJson(field, new Map(membersOf(json)).get(field.name)!);
   return at;
@@ -140,8 +151,9 @@ function readValue(
   const from = isShort ? start + 1 : afterSize(bytes, start, end);
   const at = from + (isShort ? bytes[start]! : varintValue() | 0);
   if (from < 0 || at > end) return -1;
-  if (kind === 'string')
+  if (kind === 'string') {
     return (field ? field.setText(bytes, from, at) : isText(bytes, viewOf(bytes), from, at)) ? at : -1;
+  }
   if (kind === 'message') {
     step.inner ??= step.makeInner!();
     return readInner(step.inner, field, bytes, from, at, level + 1) ? at : -1;
@@ -181,7 +193,10 @@ function fixedAt({ kind, wire, isUnsigned }: Step, view: DataView, at: number): 
   return view.getInt32(at + 4, true) * 4_294_967_296 + view.getUint32(at, true);
 }
 
-/** Reads a nested message into `field`, or only validates it if there is no field. Returns false if the plain decoder must read the row. */
+/**
+ * Reads a nested message into `field`, or only validates it if there is no field. Returns false if the plain decoder
+ * must read the row.
+ */
 function readInner(
   plan: Plan,
   field: Field | undefined,
@@ -211,14 +226,17 @@ function plainJson({ type, options }: Plan, bytes: Buffer, start: number, end: n
   return scratch.hasOverflowed ? undefined : attempt(() => options.jsonOf(type, bytes.subarray(start, end)));
 }
 
-/** Reads a tag or a length, and returns the position after it. `varintValue` then returns the number. Returns -1 if it takes more than four bytes. */
+/**
+ * Reads a tag or a length, and returns the position after it. `varintValue` then returns the number. Returns -1 if it
+ * takes more than four bytes.
+ */
 function afterSize(bytes: Buffer, start: number, end: number): number {
   return afterVarint(bytes, start, Math.min(end, start + 4), false);
 }
 
 /**
- * Whether the bytes may encode a field's default value. It is true for every default, and for few other values. For a varint, pass only its first
- * four bytes, because the decoder may cut the number to 32 bits.
+ * Whether the bytes may encode a field's default value. It is true for every default, and for few other values. For a
+ * varint, pass only its first four bytes, because the decoder may cut the number to 32 bits.
  */
 function isZero(bytes: Buffer, start: number, end: number): boolean {
   for (let at = start; at < end; at += 1) if ((bytes[at]! & 0x7f) !== 0) return false;

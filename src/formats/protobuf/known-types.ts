@@ -1,7 +1,8 @@
 import { createRequire } from 'node:module';
 import { type Protobuf, protobuf } from './library.ts';
 
-// Defines Google's and Confluent's well-known types. Confluent's serializers register no references for them, because its registry has them built in.
+// Defines Google's and Confluent's well-known types. Confluent's serializers register no references for them, because
+// its registry has them built in.
 
 interface GoogleFile {
   readonly nested: { google: { nested: { protobuf: { nested: Record<string, Protobuf.AnyNestedObject> } } } };
@@ -14,7 +15,9 @@ const googleEnums = {
   Month: 'MONTH_UNSPECIFIED JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER',
 };
 
-/** The names and numbers of the fields of Google's common types (github.com/googleapis/googleapis, Apache License 2.0). */
+/**
+ * The names and numbers of the fields of Google's common types (github.com/googleapis/googleapis, Apache License 2.0).
+ */
 const googleTypes = `syntax = "proto3"; package google.type;
 ${Object.entries(googleEnums).map(enumText).join('')}
 message Color { float red = 1; float green = 2; float blue = 3; .google.protobuf.FloatValue alpha = 4; }
@@ -43,13 +46,14 @@ message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`;
 /** Adds the well-known types that the root lacks. `sources` is the text of the root's files. */
 export function addKnownTypes(root: Protobuf.Root, sources: string): void {
   const files = Object.entries(protobuf().common).flatMap(([name, file]) => (name.endsWith('.proto') ? [file] : []));
-  if (/descriptor\.proto|extend/.test(sources))
+  if (/descriptor\.proto|extend/.test(sources)) {
     files.push(createRequire(import.meta.url)('protobufjs/google/protobuf/descriptor.json'));
+  }
   for (const file of files) add(root, 'google.protobuf', (file as GoogleFile).nested.google.nested.protobuf.nested);
   for (const source of [googleTypes, confluentTypes]) {
     const { root: known, package: name } = protobuf().parse(source);
-    // Add a package of well-known types only if the schema imports it, which few schemas do. For the package `google.type`, the import path contains
-    // `google/type`.
+    // Add a package of well-known types only if the schema imports it, which few schemas do. For the package
+    // `google.type`, the import path contains `google/type`.
     if (!sources.includes(name!.replace('.', '/'))) continue;
     add(root, name!, (known.lookup(name!) as Protobuf.Namespace).toJSON().nested!);
   }

@@ -2,8 +2,8 @@ import { itemsOf, membersOf } from '../json/text.ts';
 import { type Protobuf, protobuf } from './library.ts';
 
 /**
- * A callback that returns new JSON for a value of the named type, such as `float` or `.google.type.Date`. If it returns undefined, the value's fields
- * are visited next.
+ * A callback that returns new JSON for a value of the named type, such as `float` or `.google.type.Date`. If it returns
+ * undefined, the value's fields are visited next.
  */
 export type Rewrite = (typeName: string, json: string) => string | undefined;
 
@@ -12,7 +12,10 @@ export function namesOf(field: Protobuf.Field): (string | undefined)[] {
   return [field.name, field.jsonName, field.protoName];
 }
 
-/** Applies `rewrite` to each value in the valid JSON of a message. Values that do not fit the type stay unchanged, so that ProtoJSON refuses them later. */
+/**
+ * Applies `rewrite` to each value in the valid JSON of a message. Values that do not fit the type stay unchanged, so
+ * that ProtoJSON refuses them later.
+ */
 export function rewritten(type: Protobuf.Type, json: string, rewrite: Rewrite): string {
   const own = rewrite(type.fullName, json);
   if (own !== undefined || !json.startsWith('{')) return own ?? json;

@@ -1,8 +1,9 @@
 import { type Protobuf, protobuf } from './library.ts';
 
 /**
- * Gives the type of each field its full name, as `protoc` resolves it: first in the field's message, and then in each enclosing scope. The library
- * also searches nested scopes, so for a field of `Order` it would pick `Order.Line.Status` over a top-level `Status`.
+ * Gives the type of each field its full name, as `protoc` resolves it: first in the field's message, and then in each
+ * enclosing scope. The library also searches nested scopes, so for a field of `Order` it would pick `Order.Line.Status`
+ * over a top-level `Status`.
  */
 export function qualifyTypes(namespace: Protobuf.NamespaceBase): void {
   for (const field of namespace instanceof protobuf().Type ? namespace.fieldsArray : []) {

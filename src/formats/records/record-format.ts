@@ -49,24 +49,32 @@ import {
   rowParts,
 } from './record-row.ts';
 
-type View = 'shown' | 'comparable';
+type DecodedForm = 'shown' | 'comparable';
 
-/** The result of decoding a key or value: its JSON, `lacking` if its schema has not been fetched, or undefined if it cannot be read as JSON. */
+/**
+ * The result of decoding a key or value: its JSON, `lacking` if its schema has not been fetched, or undefined if it
+ * cannot be read as JSON.
+ */
 type Decoded = Document | 'lacking' | undefined;
 
 const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
 const nullJson = Buffer.from('null');
-/** The members of `$record` that `recordReader` can read. A query on any other member needs the slower plain decoder. */
+/**
+ * The members of `$record` that `recordReader` can read. A query on any other member needs the slower plain decoder.
+ */
 const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'headers', 'headerValues'];
 /** The depth of `$record.value` within a row. */
 const levelsAbove = 2;
 const yearTenThousandMs = 253_402_300_800_000;
 
-/** Returns the format of a table of records. Each record becomes a row with the fields of its value, plus the member `$record`. See docs/EXPLORE.md. */
+/**
+ * Returns the format of a table of records. Each record becomes a row with the fields of its value, plus the member
+ * `$record`. See docs/EXPLORE.md.
+ */
 export function recordsFormat(options: TableFormatOptions): TableFormat {
-  // Build one decoder for the records' keys, and one for their values. Both are made as if for a table's values (`keys.value` and `values.value`), because only
-  // a decoder of values gives queries access to single fields.
+  // Build one decoder for the records' keys, and one for their values. Both are made as if for a table's values
+  // (`keys.value` and `values.value`), because only a decoder of values gives queries access to single fields.
   const [keys, values] = (['key', 'value'] as const).map((part) =>
     tableFormat({ ...options, key: 'bytes', value: options[part], valuesAre: part, types: undefined }),
   ) as [TableFormat, TableFormat];
@@ -149,8 +157,8 @@ class RecordFormat implements Format {
   }
 
   /**
-   * Returns the parts that a search reads: the key, the headers and the value. Partition, offset, time and type are omitted, or a search for `12`
-   * would find nearly every record.
+   * Returns the parts that a search reads: the key, the headers and the value. Partition, offset, time and type are
+   * omitted, or a search for `12` would find nearly every record.
    */
   searchedParts(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[] {
     const { hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
@@ -172,7 +180,8 @@ class RecordFormat implements Format {
     const valueStart = headersStart + headersBytesAt(stored.view, start);
     const hasKey = keyBytes >= 0;
     if (!isVerbatim(this.#values, bytes, valueStart, end, type)) return false;
-    // Do not skip a value that is not a complete JSON object. The query must read it, so that it can warn of undecodable values in a hint.
+    // Do not skip a value that is not a complete JSON object. The query must read it, so that it can warn of
+    // undecodable values in a hint.
     if (sought.isInField && (bytes[valueStart] !== openBrace || bytes[end - 1] !== closeBrace)) return false;
     if (sought.mayBeInWords(stored, valueStart, end)) return false;
     if (sought.isInField) return true;
@@ -181,21 +190,22 @@ class RecordFormat implements Format {
     return headersStart === valueStart || !sought.mayBeInWords(stored, headersStart, valueStart);
   }
 
-  #text(latin1: string, contentType: string | undefined, view: View): string | undefined {
+  #text(latin1: string, contentType: string | undefined, view: DecodedForm): string | undefined {
     const row = this.#row(Buffer.from(latin1, 'latin1'), 0, latin1.length, contentType, view, rowParts.all);
     return row && jsonOf(row);
   }
 
   /**
-   * Builds the JSON row for a stored record. `parts` is a bit mask that says what the row must have, such as the value's fields or the key and headers. Returns
-   * undefined if the row is for a query and needs a schema that has not been fetched.
+   * Builds the JSON row for a stored record. `parts` is a bit mask that says what the row must have, such as the
+   * value's fields or the key and headers. Returns undefined if the row is for a query and needs a schema that has not
+   * been fetched.
    */
   #row(
     bytes: Buffer,
     start: number,
     end: number,
     contentType: string | undefined,
-    view: View,
+    view: DecodedForm,
     parts: number,
   ): Document | undefined {
     const record = partsAt(bytes, start);
@@ -213,13 +223,18 @@ class RecordFormat implements Format {
     const own = `"$record":{${type}${labels}"time":${this.#timeJson(record.timeMs, view)},${place}`;
     if (fields !== undefined) return documentOf(withMember(fields, `${own}}`), true);
     let valueMembers = '"value":null';
-    if (typeof value === 'object') valueMembers = `"value":${jsonOf(value)}`;
-    else if (needsValue)
+    if (typeof value === 'object') {
+      valueMembers = `"value":${jsonOf(value)}`;
+    } else if (needsValue) {
       valueMembers = this.#values.value.members(bytes.toString('latin1', valueStart, end), contentType);
+    }
     return documentOf(`{${own},${valueMembers}}}`, true);
   }
 
-  /** Returns `"type":"NAME",` for a row's `$record`, where NAME is the value's type in its schema. Returns "" if no schema names the type. */
+  /**
+   * Returns `"type":"NAME",` for a row's `$record`, where NAME is the value's type in its schema. Returns "" if no
+   * schema names the type.
+   */
   #typeMember(bytes: Buffer, start: number, end: number, contentType: string | undefined): string {
     const format = this.#values.value;
     if (format.typeOf === undefined || format.documents?.isAsStored(bytes[start] ?? -1, contentType)) return '';
@@ -227,22 +242,26 @@ class RecordFormat implements Format {
     return type === undefined ? '' : `"type":${JSON.stringify(type)},`;
   }
 
-  /** Returns `"key":...,"headers":...,` for a row's `$record`. Returns undefined if the row is for a query and the key's schema has not been fetched. */
+  /**
+   * Returns `"key":...,"headers":...,` for a row's `$record`. Returns undefined if the row is for a query and the key's
+   * schema has not been fetched.
+   */
   #keyAndHeaders(
     bytes: Buffer,
     { hasKey, keyStart, headersStart, valueStart }: RecordParts,
-    view: View,
+    view: DecodedForm,
   ): string | undefined {
     const key = hasKey ? decode(this.#keys, bytes, keyStart, headersStart, undefined, view, true) : undefined;
     if (view === 'comparable' && key === 'lacking') return undefined;
     const headers = `"headers":${headersStart === valueStart ? '{}' : bytes.toString('utf8', headersStart, valueStart)},`;
     if (typeof key === 'object' || !hasKey) return `"key":${typeof key === 'object' ? jsonOf(key) : null},${headers}`;
-    if (this.#keys.names.value === 'bytes')
+    if (this.#keys.names.value === 'bytes') {
       return `${base64Member('key', bytes.subarray(keyStart, headersStart))},${headers}`;
+    }
     return `${bytesMember('key', bytes.toString('latin1', keyStart, headersStart))},${headers}`;
   }
 
-  #timeJson(timeMs: number, view: View): string {
+  #timeJson(timeMs: number, view: DecodedForm): string {
     if (!(timeMs >= 0 && timeMs < yearTenThousandMs)) return 'null';
     if (view === 'shown') return `"${new Date(timeMs).toISOString()}"`;
     const ms = timeMs % 1_000;
@@ -256,8 +275,8 @@ class RecordFormat implements Format {
 }
 
 /**
- * Returns a fast reader that extracts only the fields under `root` from a stored record. It decodes the value and the key only if those fields need it.
- * Returns undefined if it does not support one of the fields.
+ * Returns a fast reader that extracts only the fields under `root` from a stored record. It decodes the value and the
+ * key only if those fields need it. Returns undefined if it does not support one of the fields.
  */
 function recordReader(root: Field, keys: TableFormat, values: TableFormat): FieldReader | undefined {
   if (root.children === undefined) return undefined;
@@ -267,8 +286,8 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
   if (hasOthers || members.some(({ name }) => ownName.test(name))) return undefined;
   const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));
   const readValue = members.length === 0 ? undefined : valueReader(root, members, values);
-  // Read the key even if only headers are wanted. The plain decoder (`#keyAndHeaders`) fails for both if the key's schema is missing, and this
-  // reader must fail for the same rows.
+  // Read the key even if only headers are wanted. The plain decoder (`#keyAndHeaders`) fails for both if the key's
+  // schema is missing, and this reader must fail for the same rows.
   const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? root.alias([]), keys);
   return (bytes, start, end, contentType) => {
     const { timeMs, hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
@@ -292,8 +311,9 @@ function recordReader(root: Field, keys: TableFormat, values: TableFormat): Fiel
 }
 
 /**
- * Returns a fast reader for the wanted fields (`members`) of a record's value. A row shows the record's key, offset and time under `$record`, so a value with
- * its own member `$record` could fake them. For such a value, the reader returns false, which leaves the row to the plain decoder.
+ * Returns a fast reader for the wanted fields (`members`) of a record's value. A row shows the record's key, offset and
+ * time under `$record`, so a value with its own member `$record` could fake them. For such a value, the reader returns
+ * false, which leaves the row to the plain decoder.
  */
 function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
   const impostor = new Field('$record');
@@ -315,7 +335,8 @@ function keyReader(key: Field, keys: TableFormat): FieldReader {
     key.clear();
     if (read(bytes, start, end, undefined)) return true;
     key.clear();
-    // The fast reader cannot read this key, for example an integer, so decode it the slow way. Keys are short, so that beats decoding the whole row.
+    // The fast reader cannot read this key, for example an integer, so decode it the slow way. Keys are short, so that
+    // beats decoding the whole row.
     const decoded = decode(keys, bytes, start, end, undefined, 'comparable', true);
     if (typeof decoded === 'object') key.setJson(decoded.bytes, decoded.start, decoded.end);
     return decoded === undefined
@@ -324,9 +345,13 @@ function keyReader(key: Field, keys: TableFormat): FieldReader {
   };
 }
 
-/** Returns a fast reader that fills `field` from a record's key or value. It parses bytes that have no schema as JSON only if `mayBeJson` is set. */
+/**
+ * Returns a fast reader that fills `field` from a record's key or value. It parses bytes that have no schema as JSON
+ * only if `mayBeJson` is set.
+ */
 function partReader(field: Field, { value: { documents } }: TableFormat, mayBeJson: boolean): FieldReader {
-  const [readStored, readDecoded] = [mayBeJson ? jsonReader(field) : undefined, documents?.fieldReader?.(field)];
+  const readStored = mayBeJson ? jsonReader(field) : undefined;
+  const readDecoded = documents?.fieldReader?.(field);
   return (bytes, start, end, contentType) => {
     const isAsStored = documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
     return (isAsStored ? readStored : readDecoded)?.(bytes, start, end, contentType) ?? false;
@@ -345,7 +370,7 @@ function decode(
   start: number,
   end: number,
   contentType: string | undefined,
-  view: View,
+  view: DecodedForm,
   isKey: boolean,
 ): Decoded {
   const { documents } = format;
@@ -355,8 +380,8 @@ function decode(
     if (json !== undefined) return documentOf(json, true);
     return format.lacksSchema?.(latin1, contentType) ? 'lacking' : undefined;
   }
-  // Do not parse the bytes as JSON if their format is `bytes` or `string`. Parse a key only if its format is `json`. Here, `names.value` names the format of
-  // whichever part is being decoded, even the key.
+  // Do not parse the bytes as JSON if their format is `bytes` or `string`. Parse a key only if its format is `json`.
+  // Here, `names.value` names the format of whichever part is being decoded, even the key.
   if (names.value === 'bytes' || names.value === 'string' || (isKey && names.value !== 'json')) return undefined;
   const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true, types: undefined };
   const mayBeJson = document.start < end && (names.value === 'json' || (bytes[document.start]! | 0x20) === openBrace);
@@ -364,8 +389,8 @@ function decode(
 }
 
 /**
- * Wraps a key or value for a search. A binary key is searched as the base64 that responses show. A binary value is not searched, because short words
- * would match its base64 by chance.
+ * Wraps a key or value for a search. A binary key is searched as the base64 that responses show. A binary value is not
+ * searched, because short words would match its base64 by chance.
  */
 function shownPart(
   format: TableFormat,
@@ -402,8 +427,9 @@ function isText(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /**
- * Whether the value is an object whose fields can become the row's fields. A row shows the record's key, offset and time under `$record`. A value with its own
- * member such as `$record` or `$record.key` could fake them, so it is shown whole, under `$record.value`.
+ * Whether the value is an object whose fields can become the row's fields. A row shows the record's key, offset and
+ * time under `$record`. A value with its own member such as `$record` or `$record.key` could fake them, so it is shown
+ * whole, under `$record.value`.
  */
 function hasFields({ bytes, start, end }: Document): boolean {
   if (bytes[start] !== openBrace) return false;

@@ -3,12 +3,15 @@ import { BitacoraError } from '../../runtime/errors.ts';
 /*
  * Defines how a table of records keeps one record in memory. This layout is never written to a disk or sent.
  *
- * The key is partition and offset, big-endian, so that keys sort as the log does. The value has a head of fixed size, and then the
- * record's key, its headers as `headerMembers` writes them, and its value.
+ * The key is partition and offset, big-endian, so that keys sort as the log does. The value has a head of fixed size,
+ * and then the record's key, its headers as `headerMembers` writes them, and its value.
  */
 
 export const rowKeyBytes = 11;
-const [timeAt, keyLengthAt, headersLengthAt, isTombstoneAt] = [11, 19, 23, 27];
+const timeAt = 11;
+const keyLengthAt = 19;
+const headersLengthAt = 23;
+const isTombstoneAt = 27;
 export const headBytes = 28;
 const word = 2 ** 32;
 
@@ -19,7 +22,10 @@ export function writeRowKey(to: Buffer, partition: number, offset: number): void
   to.writeUInt32BE(offset % word, 7);
 }
 
-/** Writes the fixed-size fields that follow the partition and offset in a stored record. `keyLength` is -1 for a record without a key. */
+/**
+ * Writes the fixed-size fields that follow the partition and offset in a stored record. `keyLength` is -1 for a record
+ * without a key.
+ */
 export function writeHead(
   to: Buffer,
   timeMs: number,
@@ -65,7 +71,10 @@ export function partsAt(bytes: Buffer, start: number): RecordParts {
   };
 }
 
-/** Returns the length of the record's key, or -1 if it has none. This is faster than `partsAt` for a scan that needs only the sizes. */
+/**
+ * Returns the length of the record's key, or -1 if it has none. This is faster than `partsAt` for a scan that needs
+ * only the sizes.
+ */
 export function keyBytesAt(view: DataView, start: number): number {
   return view.getInt32(start + keyLengthAt, true);
 }
@@ -83,7 +92,9 @@ export function hasRecordKey(bytes: Buffer, start: number, prefixes: readonly Bu
   );
 }
 
-/** Parses a text such as `0:17` (partition and offset) into a row's key. Returns undefined if the text has another form. */
+/**
+ * Parses a text such as `0:17` (partition and offset) into a row's key. Returns undefined if the text has another form.
+ */
 export function rowKeyIn(text: Buffer): Buffer | undefined {
   const [, partition, offset] = /^(\d{1,9}):(\d{1,16})$/.exec(text.toString('latin1', 0, 32)) ?? [];
   if (partition === undefined || !Number.isSafeInteger(Number(offset))) return undefined;
@@ -99,5 +110,8 @@ export function noRowKey(): BitacoraError {
   );
 }
 
-/** Bits that select parts of a row. `fields` is the value's fields, `place` is time, partition and offset, and `labels` is key and headers. */
+/**
+ * Bits that select parts of a row. `fields` is the value's fields, `place` is time, partition and offset, and `labels`
+ * is key and headers.
+ */
 export const rowParts = { fields: 1, place: 2, labels: 4, all: 7 } as const;

@@ -12,7 +12,10 @@ interface Link {
   readonly version: string;
 }
 
-/** Fetches a schema and its references from Apicurio's own API, which returns the bare schema and lists the references at another path. */
+/**
+ * Fetches a schema and its references from Apicurio's own API, which returns the bare schema and lists the references
+ * at another path.
+ */
 export async function fetchApicurioBundle(servers: RegistryServers, path: string, clock: Clock): Promise<Bundle> {
   const response = await servers.get(path);
   if (isNothing(response)) throw new AbsentError(nothingAt(path));
@@ -45,7 +48,10 @@ async function linksAt(servers: RegistryServers, path: string): Promise<readonly
   throw new BadResponseError('what it returned for the references of a schema is no list of them');
 }
 
-/** Guesses the type of a schema, which Apicurio's response does not name. An ambiguous schema such as `{"type":"string"}` counts as Avro. */
+/**
+ * Guesses the type of a schema, which Apicurio's response does not name. An ambiguous schema such as
+ * `{"type":"string"}` counts as Avro.
+ */
 function typeOf(schema: string): string {
   const parsed = attempt(() => JSON.parse(schema) as { readonly type?: unknown; readonly $schema?: unknown } | null);
   if (parsed === undefined) return 'PROTOBUF';

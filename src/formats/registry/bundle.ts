@@ -11,7 +11,10 @@ export interface Bundle {
   readonly schema: string;
   /** The schemas that this one refers to. Each comes after its own references. */
   readonly references: readonly Reference[];
-  /** The schema's context as a subject prefix, such as `:.staging:`. It is absent for the default context, or if the registry does not say. */
+  /**
+   * The schema's context as a subject prefix, such as `:.staging:`. It is absent for the default context, or if the
+   * registry does not say.
+   */
   readonly context?: string;
   /** Set if the schema has a rule that makes Confluent's serializers encrypt some fields, or the whole payload. */
   readonly encrypts?: 'fields' | 'payload';

@@ -1,9 +1,14 @@
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { TokenFunction } from '../../runtime/token-source.ts';
 
-/** Where a registry is, and how to log in. Certificates and secrets are read at each request, so they may be getters. */
+/**
+ * Where a registry is, and how to log in. Certificates and secrets are read at each request, so they may be getters.
+ */
 export interface RegistryConnection {
-  /** The registry's URL. Give several servers as an array, or separated by commas. The next server takes over when one fails. */
+  /**
+   * The registry's URL. Give several servers as an array, or separated by commas. The next server takes over when one
+   * fails.
+   */
   readonly url: string | readonly string[];
   /** The user for HTTP Basic authentication. With `tokenUrl`, it is the id of the OAuth client. */
   readonly username?: string | undefined;
@@ -28,7 +33,10 @@ export interface RegistryConnection {
   readonly key?: string | undefined;
   /** The password that decrypts `key`. */
   readonly keyPassword?: string | undefined;
-  /** The kind of 8-byte id that precedes a key or value. It must match the producers' `apicurio.registry.use-id`. The default is `globalId`. */
+  /**
+   * The kind of 8-byte id that precedes a key or value. It must match the producers' `apicurio.registry.use-id`. The
+   * default is `globalId`.
+   */
   readonly apicurioId?: 'globalId' | 'contentId' | undefined;
 }
 
@@ -45,7 +53,10 @@ const needs: readonly (readonly [Setting, Setting])[] = [
   ['keyPassword', 'key'],
 ];
 
-/** Returns the servers' URLs without trailing slashes. A comma separates URLs only if another URL follows it; otherwise it is part of a path. */
+/**
+ * Returns the servers' URLs without trailing slashes. A comma separates URLs only if another URL follows it; otherwise
+ * it is part of a path.
+ */
 export function urlsOf({ url }: Pick<RegistryConnection, 'url'>): string[] {
   return [url]
     .flat()
@@ -53,7 +64,10 @@ export function urlsOf({ url }: Pick<RegistryConnection, 'url'>): string[] {
     .map((each) => each.replace(/\/+$/, ''));
 }
 
-/** Validates the connection settings. Returns an error message, or undefined if they are valid. `nameOf` returns a setting's name as the user knows it. */
+/**
+ * Validates the connection settings. Returns an error message, or undefined if they are valid. `nameOf` returns a
+ * setting's name as the user knows it.
+ */
 export function faultOf(connection: RegistryConnection, nameOf: (setting: Setting) => string): string | undefined {
   const has = (setting: Setting): boolean => connection[setting] !== undefined;
   if (urlsOf(connection).length === 0) return `${nameOf('url')} is empty: name a server`;
@@ -100,7 +114,10 @@ export function isTls(url: string): boolean {
   return /^https:/i.test(url);
 }
 
-/** Creates the TLS context for the connection's certificates. Throws if the client certificate or its key cannot be used. */
+/**
+ * Creates the TLS context for the connection's certificates. Throws if the client certificate or its key cannot be
+ * used.
+ */
 export function secureContextOf({ ca, cert, key, keyPassword }: Omit<RegistryConnection, 'url'>): SecureContext {
   return createSecureContext({ ...(ca && { ca }), ...(cert && { cert, key, passphrase: keyPassword }) });
 }

@@ -11,7 +11,10 @@ const referencesTimeoutMs = 15_000;
 export class NoSchemaError extends Error {}
 /** The registry has nothing at the path that the caller named. */
 export class AbsentError extends NoSchemaError {}
-/** The registry responded, but with an error or an invalid body. This is not an outage: other schemas may still be available. */
+/**
+ * The registry responded, but with an error or an invalid body. This is not an outage: other schemas may still be
+ * available.
+ */
 export class BadResponseError extends Error {}
 /** The login has no right to read the schema. */
 export class ForbiddenError extends BadResponseError {}
@@ -27,7 +30,10 @@ interface Found {
   readonly ruleSet?: { readonly domainRules?: unknown; readonly encodingRules?: unknown };
 }
 
-/** Fetches a schema and its references. Rejects with a `NoSchemaError` or a `BadResponseError`. Any other error means that the registry is down. */
+/**
+ * Fetches a schema and its references. Rejects with a `NoSchemaError` or a `BadResponseError`. Any other error means
+ * that the registry is down.
+ */
 export async function fetchBundle(servers: RegistryServers, path: string, clock: Clock): Promise<Bundle> {
   const response = await getSchema(servers, path);
   if (isNothing(response)) throw new AbsentError(nothingAt(path));
@@ -55,7 +61,9 @@ export async function fetchBundle(servers: RegistryServers, path: string, clock:
   return {
     ...(id !== undefined && { id }),
     ...(path.startsWith('subjects/') && Number.isInteger(found.version) && { subjectVersion: found.version as number }),
-    ...{ type, schema, references },
+    type,
+    schema,
+    references,
     ...(context && { context }),
     ...(encrypts && { encrypts }),
   };
@@ -70,8 +78,8 @@ export function checkReferences(count: number, elapsedMs: number): void {
 }
 
 /**
- * Requests a schema. If the registry does not find the id under the table's subject, it asks again by the id alone. That finds the schemas of producers
- * that name subjects after record types instead of topics.
+ * Requests a schema. If the registry does not find the id under the table's subject, it asks again by the id alone.
+ * That finds the schemas of producers that name subjects after record types instead of topics.
  */
 async function getSchema(servers: RegistryServers, path: string): Promise<Response> {
   const response = await servers.get(path);
@@ -79,20 +87,22 @@ async function getSchema(servers: RegistryServers, path: string): Promise<Respon
   if (barePath === path) return response;
   // The request named both the schema id and the subject. Ask again by the id alone in two cases:
   // - The registry has not found the id under that subject.
-  // - Access to the subject is forbidden, and the registry has only one context (namespace of ids). With several contexts, the id alone could name a different
-  // schema.
+  // - Access to the subject is forbidden, and the registry has only one context (namespace of ids). With several
+  //   contexts, the id alone could name a different schema.
   const isUnambiguous = isNothing(response) || (response.status === 403 && (await hasOneContext(servers)));
   return isUnambiguous ? servers.get(barePath) : response;
 }
 
 async function hasOneContext(servers: RegistryServers): Promise<boolean> {
   const { status, body } = await servers.get('contexts');
-  // The registry has only one context (namespace of schema ids) if it lacks the `/contexts` endpoint, or lists only the default context. Confluent names the
-  // default context ".", and Apicurio names it ":.:".
+  // The registry has only one context (namespace of schema ids) if it lacks the `/contexts` endpoint, or lists only the
+  // default context. Confluent names the default context ".", and Apicurio names it ":.:".
   return status === 404 || (status === 200 && ['["."]', '[":.:"]'].includes(JSON.stringify(parsed(body))));
 }
 
-/** Whether the registry says that it has nothing at the path. A 404 without an error code does not come from a registry. */
+/**
+ * Whether the registry says that it has nothing at the path. A 404 without an error code does not come from a registry.
+ */
 export function isNothing({ status, body }: Response): boolean {
   return status === 404 && typeof parsed(body)?.error_code === 'number';
 }
@@ -101,7 +111,10 @@ export function nothingAt(path: string): string {
   return `The schema registry has nothing at /${shownPath(withoutQuery(path))}.`;
 }
 
-/** Returns the body of a successful response, and otherwise throws. No error quotes the body, because a proxy may repeat the credentials in it. */
+/**
+ * Returns the body of a successful response, and otherwise throws. No error quotes the body, because a proxy may repeat
+ * the credentials in it.
+ */
 export function bodyOf(response: Response, path: string): string {
   const { status, body } = response;
   if (isNothing(response)) throw new NoSchemaError(nothingAt(path));

@@ -34,7 +34,10 @@ export class RegistryLogin {
     return { authorization: `Basic ${Buffer.from(`${username}:${password ?? ''}`).toString('base64')}` };
   }
 
-  /** Call this when the registry has answered these headers with 401. The next call of `headers` gets a new token, even if the refused one has not expired. */
+  /**
+   * Call this when the registry has answered these headers with 401. The next call of `headers` gets a new token, even
+   * if the refused one has not expired.
+   */
   refused({ authorization }: LoginHeaders): void {
     this.#tokens?.refused(authorization!.slice('Bearer '.length));
   }

@@ -13,8 +13,8 @@ export function shownPath(path: string): string {
 }
 
 /**
- * Returns a schema's URL path in the registry's API. A registry may have several contexts (namespaces of ids), so the path includes the subject, which selects
- * the context.
+ * Returns a schema's URL path in the registry's API. A registry may have several contexts (namespaces of ids), so the
+ * path includes the subject, which selects the context.
  */
 export function pathOf({ id, guid, apicurio }: SchemaName, subject: string): string {
   if (apicurio !== undefined) return `${apicurioApi}ids/${apicurio}s/${id}`;
@@ -31,14 +31,18 @@ export function subjectOfLatest(path: string): string | undefined {
   return subject && decodeURIComponent(subject);
 }
 
-/** Returns the path of a subject's version, even a deleted one. Stored values may still need a deleted schema and its deleted references. */
+/**
+ * Returns the path of a subject's version, even a deleted one. Stored values may still need a deleted schema and its
+ * deleted references.
+ */
 export function versionOf(subject: string, version: number): string {
   return `subjects/${encodeURIComponent(subject)}/versions/${version}?deleted=true`;
 }
 
 /**
- * Removes the query string from a URL path of the registry. Without `?subject=`, the registry cannot tell to which context (namespace of ids) a schema id
- * belongs. It then uses the context in the registry's URL, or else the default one.
+ * Removes the query string from a URL path of the registry. Without `?subject=`, the registry cannot tell to which
+ * context (namespace of ids) a schema id belongs. It then uses the context in the registry's URL, or else the default
+ * one.
  */
 export function withoutQuery(path: string): string {
   return path.replace(/\?.*/, '');

@@ -6,17 +6,20 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Bundle } from './bundle.ts';
 import { withoutQuery } from './paths.ts';
 
-/** The version of the files' format. Files of version 1 have no version marker, and identify a schema by its id alone. */
+/**
+ * The version of the files' format. Files of version 1 have no version marker, and identify a schema by its id alone.
+ */
 const version = 2;
 /**
- * The cache key of a marker file, which is saved like a schema with this URL path. The marker records that one id may name several schemas in this registry, as
- * it does if the registry has several contexts. A cached schema must then not be looked up by its id alone.
+ * The cache key of a marker file, which is saved like a schema with this URL path. The marker records that one id may
+ * name several schemas in this registry, as it does if the registry has several contexts. A cached schema must then not
+ * be looked up by its id alone.
  */
 const ambiguityPath = 'contexts';
 
 /**
- * A cache of schemas on disk, for when the registry does not return a schema. Each schema is a JSON file, which is found by the schema's URL path in the
- * registry's API.
+ * A cache of schemas on disk, for when the registry does not return a schema. Each schema is a JSON file, which is
+ * found by the schema's URL path in the registry's API.
  */
 export class SchemaFolder {
   readonly #folder: string;
@@ -31,8 +34,9 @@ export class SchemaFolder {
   }
 
   /**
-   * Reads the saved schema for a URL path of the registry. Never rejects. With `byIdAlone`, it falls back to a file that was saved under the id without a
-   * subject, as in format version 1. It skips that fallback if the registry is known to use one id for several schemas.
+   * Reads the saved schema for a URL path of the registry. Never rejects. With `byIdAlone`, it falls back to a file
+   * that was saved under the id without a subject, as in format version 1. It skips that fallback if the registry is
+   * known to use one id for several schemas.
    */
   async read(path: string, { byIdAlone }: { readonly byIdAlone: boolean }): Promise<Bundle | undefined> {
     await this.#lastWrite;
@@ -70,8 +74,8 @@ export class SchemaFolder {
   }
 
   /**
-   * Reads the file that was saved for a URL path of the registry. Several registry URLs may be configured, and a file's name is derived from the first. Their
-   * order may have changed since the file was saved, so each URL is tried.
+   * Reads the file that was saved for a URL path of the registry. Several registry URLs may be configured, and a file's
+   * name is derived from the first. Their order may have changed since the file was saved, so each URL is tried.
    */
   async #readFile(path: string): Promise<Record<string, unknown> | undefined> {
     for (const url of this.#urls) {
@@ -91,7 +95,10 @@ export class SchemaFolder {
     await move(`${file}.new`, file);
   }
 
-  /** Returns the name of the file for a URL path of the registry. The name also depends on the registry's own URL, because each registry has its own ids. */
+  /**
+   * Returns the name of the file for a URL path of the registry. The name also depends on the registry's own URL,
+   * because each registry has its own ids.
+   */
   #fileOf(url: string, path: string): string {
     const digest = createHash('sha256').update(`${url}/${path}`).digest('hex');
     return join(this.#folder, `${digest.slice(0, 32)}.json`);

@@ -18,24 +18,36 @@ interface Server {
   readonly url: string;
   /** The URL without a password. */
   readonly name: string;
-  /** Set by a `Retry-After` header. Until `untilMs` on the monotonic clock, requests to this server fail with `error` without being sent. */
+  /**
+   * Set by a `Retry-After` header. Until `untilMs` on the monotonic clock, requests to this server fail with `error`
+   * without being sent.
+   */
   pause?: { readonly untilMs: number; readonly error: Error };
 }
 
 export const responseBytesMax = 1024 * 1024;
 /** Each server gets this long to respond. */
 const timeoutMs = 3_000;
-/** Allows 32 connections, because one page may need hundreds of schemas, and the timeout also runs while a request waits for a connection. */
+/**
+ * Allows 32 connections, because one page may need hundreds of schemas, and the timeout also runs while a request waits
+ * for a connection.
+ */
 const agentOptions = { keepAlive: true, maxSockets: 32 };
 /** If a `Retry-After` is at most this long, the request waits and is retried. With a longer one, the request fails. */
 const patienceMs = 2_000;
 const pauseMinMs = 100;
 const pauseMaxMs = 10 * 60_000;
-/** These statuses mean that all requests to a server will fail: a wrong login, too many requests, or a proxy without a registry behind it. */
+/**
+ * These statuses mean that all requests to a server will fail: a wrong login, too many requests, or a proxy without a
+ * registry behind it.
+ */
 const downStatuses = [401, 407, 408, 429, 502, 503, 504];
 const accept = 'application/vnd.schemaregistry.v1+json, application/json';
 
-/** Sends requests to the servers of one registry, with failover. A request goes to the server that responded last, and to the next if that one fails. */
+/**
+ * Sends requests to the servers of one registry, with failover. A request goes to the server that responded last, and
+ * to the next if that one fails.
+ */
 export class RegistryServers {
   readonly #connection: RegistryConnection;
   readonly #clock: Clock;
@@ -64,8 +76,8 @@ export class RegistryServers {
   }
 
   /**
-   * Sends a GET request for a URL path of the registry, and rejects if no server works. It retries once in two cases: after a short `Retry-After`, or after a
-   * 401 if the login has a fresh access token by then.
+   * Sends a GET request for a URL path of the registry, and rejects if no server works. It retries once in two cases:
+   * after a short `Retry-After`, or after a 401 if the login has a fresh access token by then.
    */
   async get(path: string): Promise<Response> {
     const clock = this.#clock;
@@ -79,7 +91,8 @@ export class RegistryServers {
       const waitMs = resumeAtMs - clock.monotonicMs();
       if (waitMs <= patienceMs) {
         await pause(clock, Math.max(0, Math.ceil(waitMs)));
-        // Pass at least `resumeAtMs` as the time. A timer may fire a little early, and the server would then still count as paused.
+        // Pass at least `resumeAtMs` as the time. A timer may fire a little early, and the server would then still
+        // count as paused.
         return this.#askInTurn(path, await this.#headers(), Math.max(resumeAtMs, clock.monotonicMs()));
       }
       const renewed = error instanceof LoginError ? await this.#headers() : headers;
@@ -157,7 +170,10 @@ export class RegistryServers {
     };
   }
 
-  /** Returns the TLS agent, which is replaced when the certificates change. Requests that are under way finish on their old connections. */
+  /**
+   * Returns the TLS agent, which is replaced when the certificates change. Requests that are under way finish on their
+   * old connections.
+   */
   #currentTlsAgent(): TlsAgent {
     const { ca, cert, key, keyPassword } = this.#connection;
     const settings = JSON.stringify([ca, cert, key, keyPassword]);

@@ -9,7 +9,10 @@ type Schema = Readonly<Record<string, unknown>>;
 /** Returns the schema that the given schema's `$ref` names. */
 export type Resolve = (schema: Schema) => unknown;
 
-/** A callback that returns the new JSON for a string that holds a time. `isZoned` says that the schema requires a date and a zone. */
+/**
+ * A callback that returns the new JSON for a string that holds a time. `isZoned` says that the schema requires a date
+ * and a zone.
+ */
 export type ConvertTime = (json: string, isZoned: boolean) => string;
 
 /** Converts each string in valid JSON that one of the given JSON Schemas declares as a time. */
@@ -32,7 +35,10 @@ export function withTimes(json: string, given: readonly unknown[], resolve: Reso
   return `{${members}}`;
 }
 
-/** Returns a `JsonType` that converts the strings which these JSON Schemas declare as times. It leaves all other values unchanged. */
+/**
+ * Returns a `JsonType` that converts the strings which these JSON Schemas declare as times. It leaves all other values
+ * unchanged.
+ */
 export function typeWithTimes(given: readonly unknown[], resolve: Resolve): JsonType {
   const schemas = expanded(given, resolve);
   const takesTime = schemas.some(isTime);

@@ -1,4 +1,4 @@
-import type { View } from '../codec.ts';
+import type { JsonForm } from '../codec.ts';
 import {
   clockTextOf,
   comparableTimeJson,
@@ -15,8 +15,9 @@ type Ends = readonly [afterAll: bigint, beforeAll: bigint];
 
 const microEnds: Ends = [9_223_372_036_825_200_000n, -9_223_372_036_832_400_000n];
 /**
- * The pairs of numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`. The index is the type's number of fractional digits: 3, 6 or 9 for
- * timestamps, and 0 for dates. Dates have two pairs, because Debezium's arithmetic overflows differently for streamed changes and for its initial load.
+ * The pairs of numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`. The index is the type's number
+ * of fractional digits: 3, 6 or 9 for timestamps, and 0 for dates. Dates have two pairs, because Debezium's arithmetic
+ * overflows differently for streamed changes and for its initial load.
  */
 const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
   0: [
@@ -31,11 +32,17 @@ const endsByDigits: Readonly<Record<number, readonly Ends[]>> = {
 const shownNanosMax = 100_000_000n * dayNanos;
 
 const daySeconds = 86_400;
-/** The beginning of the year 10000, in seconds since 1970. The fast path for formatting times handles only earlier times. */
+/**
+ * The beginning of the year 10000, in seconds since 1970. The fast path for formatting times handles only earlier
+ * times.
+ */
 const usualSecondsMax = 253_402_300_800;
 const twoDigits = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'));
 
-/** The ISO 8601 pattern that a time must match when a client writes it in a value. Keys are less strict: they may have any time that `parseTime` accepts. */
+/**
+ * The ISO 8601 pattern that a time must match when a client writes it in a value. Keys are less strict: they may have
+ * any time that `parseTime` accepts.
+ */
 const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
   date: /^(\d{4}|[+-]\d{6})-\d\d-\d\d$/,
   local: /^(\d{4}|[+-]\d{6})-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?$/,
@@ -54,8 +61,8 @@ export class NumberedTime {
   readonly #ends: readonly Ends[];
 
   /**
-   * `digits` gives the unit, such as 3 for milliseconds. Set `isDebeziums` for Debezium's types, which also allow infinity
-   * and times of day beyond 24 hours.
+   * `digits` gives the unit, such as 3 for milliseconds. Set `isDebeziums` for Debezium's types, which also allow
+   * infinity and times of day beyond 24 hours.
    */
   constructor(form: TimeForm, digits = 0, isDebeziums = false) {
     this.form = form;
@@ -67,7 +74,7 @@ export class NumberedTime {
   }
 
   /** Returns the JSON of a time. Returns undefined if ISO 8601 has no text for it; the caller then shows the number. */
-  jsonOf(value: bigint, view: View): string | undefined {
+  jsonOf(value: bigint, view: JsonForm): string | undefined {
     const ends = this.#ends.find((each) => each.includes(value));
     const nanos = ends === undefined ? value * this.#unit : value === ends[0] ? infinity : -infinity;
     if (view !== 'shown') return comparableTimeJson({ form: this.form, nanos }, view);
@@ -76,8 +83,8 @@ export class NumberedTime {
   }
 
   /**
-   * A fast path that returns the JSON that responses show for a time, without using bigints. Returns undefined for a time of day, a time before 1970,
-   * or one that is too large. Call `jsonOf` then.
+   * A fast path that returns the JSON that responses show for a time, without using bigints. Returns undefined for a
+   * time of day, a time before 1970, or one that is too large. Call `jsonOf` then.
    */
   usualJsonOf(value: number): string | undefined {
     if (!Number.isSafeInteger(value) || value < 0 || isClock(this.form)) return undefined;
@@ -93,8 +100,9 @@ export class NumberedTime {
   }
 
   /**
-   * Converts the text of a time to the number that this logical type stores. Returns undefined if the text is the wrong kind of time, such as a time of day for
-   * a date type, or is more precise than the type. The text must be ISO 8601 unless `isKey` is set: keys may be written in other common notations.
+   * Converts the text of a time to the number that this logical type stores. Returns undefined if the text is the wrong
+   * kind of time, such as a time of day for a date type, or is more precise than the type. The text must be ISO 8601
+   * unless `isKey` is set: keys may be written in other common notations.
    */
   parse(text: string, isKey = false): bigint | undefined {
     const form = this.form;
@@ -122,7 +130,10 @@ export class NumberedTime {
   }
 }
 
-/** Formats a number of days since 1970 as a date, faster than `Date` does. It counts years from March, so that a leap day is the last of its year. */
+/**
+ * Formats a number of days since 1970 as a date, faster than `Date` does. It counts years from March, so that a leap
+ * day is the last of its year.
+ */
 function dayText(days: number): string {
   const sinceYearZero = days + 719_468;
   const centuries = Math.floor((4 * sinceYearZero + 3) / 146_097);
@@ -147,7 +158,10 @@ export const avroTimes: Readonly<Record<string, NumberedTime>> = {
   'long local-timestamp-nanos': new NumberedTime('local', 9),
 };
 
-/** The time types of Connect and Debezium, keyed by name. Connect's are in UTC. Debezium's have no zone, as in the database. */
+/**
+ * The time types of Connect and Debezium, keyed by name. Connect's are in UTC. Debezium's have no zone, as in the
+ * database.
+ */
 export const connectTimes: Readonly<Record<string, NumberedTime>> = {
   'org.apache.kafka.connect.data.Date': new NumberedTime('date', 0, true),
   'org.apache.kafka.connect.data.Time': new NumberedTime('clock', 3),

@@ -19,7 +19,10 @@ export class Span {
   readonly #months: number;
   readonly #originMs: number;
 
-  /** Parses a text such as `15m`. Returns undefined unless it is a whole number with a unit, and the span is at most `spanYearsMax` years long. */
+  /**
+   * Parses a text such as `15m`. Returns undefined unless it is a whole number with a unit, and the span is at most
+   * `spanYearsMax` years long.
+   */
   static parse(text: string): Span | undefined {
     const [, count, unit] = /^(\d{1,11})(s|m|h|d|w|mo|y)$/.exec(text) ?? [];
     const span = unit === undefined ? undefined : new Span(Number(count), unit as keyof typeof unitsMs);
@@ -33,7 +36,10 @@ export class Span {
     this.#originMs = unit === 'w' ? firstMondayMs : 0;
   }
 
-  /** Adds or subtracts the span in UTC. If the resulting month is too short for the day, the result is that month's last day. */
+  /**
+   * Adds or subtracts the span in UTC. If the resulting month is too short for the day, the result is that month's last
+   * day.
+   */
   from(ms: number, sign: 1 | -1): number {
     if (this.#months === 0) return ms + sign * this.ms;
     const month = monthOf(ms);
@@ -42,11 +48,15 @@ export class Span {
     return Math.min(startMs + withinMs, endMs - dayMs + (withinMs % dayMs));
   }
 
-  /** Divides a zone's local time into ranges of this length, and returns the range that contains the moment `ms`. Ranges have no gaps and never overlap. */
+  /**
+   * Divides a zone's local time into ranges of this length, and returns the range that contains the moment `ms`. Ranges
+   * have no gaps and never overlap.
+   */
   rangeAt(ms: number, zone: Zone): [startMs: number, endMs: number] {
     if (this.isOfClock) return [this.#clockStart(ms, zone), this.#clockEnd(ms, zone)];
-    // Start with the range of the local date at `ms`, and step back if that range begins after `ms`. For example, if the clocks go back from 00:01 to 23:01,
-    // midnight comes twice, and the new day counts from the second one. The minute after the first midnight then belongs to the old day.
+    // Start with the range of the local date at `ms`, and step back if that range begins after `ms`. For example, if
+    // the clocks go back from 00:01 to 23:01, midnight comes twice, and the new day counts from the second one. The
+    // minute after the first midnight then belongs to the old day.
     for (let number = this.#numberOf(ms + zone.offsetAt(ms)); ; number -= 1) {
       const startMs = zone.momentOf(this.#localStartOf(number));
       if (startMs <= ms) return [startMs, zone.momentOf(this.#localStartOf(number + 1))];
@@ -78,8 +88,8 @@ export class Span {
   }
 
   /**
-   * Whether a clock change, such as for daylight saving, starts a new range. It does if the clocks jump to the start of a
-   * range, or into a different range.
+   * Whether a clock change, such as for daylight saving, starts a new range. It does if the clocks jump to the start of
+   * a range, or into a different range.
    */
   #beginsRange(changeMs: number, zone: Zone): boolean {
     const localMs = changeMs + zone.offsetAt(changeMs);

@@ -1,7 +1,10 @@
-// `$prefix` matches a time by the text that reads show, which may be in any zone. Indexes have the time's `comparableText`,
-// which is in UTC. This file says where in an index the matches can lie.
+// `$prefix` matches a time by the text that reads show, which may be in any zone. Indexes have the time's
+// `comparableText`, which is in UTC. This file says where in an index the matches can lie.
 
-/** The comparable texts of infinite times, of years beyond 0 to 9999, and of negative or very long times of day begin so. */
+/**
+ * The comparable texts of infinite times, of years beyond 0 to 9999, and of negative or very long times of day begin
+ * so.
+ */
 const outliers = ['-0', ':0', ':1'];
 const digits = [...'0123456789'];
 const hours = digits.flatMap((tens) => digits.map((ones) => `${tens}${ones}:`));
@@ -9,8 +12,8 @@ const hours = digits.flatMap((tens) => digits.map((ones) => `${tens}${ones}:`));
 const dateStart = /^(?:(\d{1,4})$|(\d{4})-(?:(\d\d|\d(?=-))(?:-(\d\d|\d(?=\D)))?)?)/;
 
 /**
- * Returns beginnings of comparable texts. Each time that may be shown with the prefix has one of them. The list is empty
- * if no time begins with the prefix.
+ * Returns beginnings of comparable texts. Each time that may be shown with the prefix has one of them. The list is
+ * empty if no time begins with the prefix.
  */
 export function timeStartsFor(prefix: string): string[] {
   if (/^(?:[-+]?$|[-+]\d{1,10}(?:[-:]|$))/.test(prefix)) return [...outliers, ...digits];
@@ -28,7 +31,8 @@ export function timeStartsFor(prefix: string): string[] {
 function daysAround(prefix: string): string[] {
   const [, yearStart, years = yearStart, month, day] = dateStart.exec(prefix) ?? [];
   if (years === undefined) return [];
-  const [firstMonth, firstDay] = [Number(month ?? 1), Number(day ?? 1)];
+  const firstMonth = Number(month ?? 1);
+  const firstDay = Number(day ?? 1);
   const before = dayText(Number(years.padEnd(4, '0')), firstMonth, firstDay - 1);
   const lastYear = Number(years.padEnd(4, '9'));
   const after =

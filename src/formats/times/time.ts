@@ -1,10 +1,11 @@
-import type { KeyManner, View } from '../codec.ts';
+import type { JsonForm, KeyManner } from '../codec.ts';
 
-// Parses times as people and programs write them, and converts them to the form that keys and queries compare. See docs/adr/0030-times.md.
+// Parses times as people and programs write them, and converts them to the form that keys and queries compare. See
+// docs/adr/0030-times.md.
 
 /**
- * The kinds of time. `local` is a date and time without a zone, and counts as UTC. `clock` is a time of day, or MySQL's `TIME`, which may be negative
- * or longer than a day. `zoned` and `zonedClock` have a zone.
+ * The kinds of time. `local` is a date and time without a zone, and counts as UTC. `clock` is a time of day, or MySQL's
+ * `TIME`, which may be negative or longer than a day. `zoned` and `zonedClock` have a zone.
  */
 export type TimeForm = 'date' | 'local' | 'zoned' | 'clock' | 'zonedClock';
 
@@ -15,8 +16,9 @@ export interface Time {
 }
 
 /**
- * Lists the forms of time. In the internal JSON that queries read, a time is a string that begins with a control byte. That byte is the index of the time's
- * form in this list, plus 1. Valid JSON has no such byte, so no stored text can pass for a time.
+ * Lists the forms of time. In the internal JSON that queries read, a time is a string that begins with a control byte.
+ * That byte is the index of the time's form in this list, plus 1. Valid JSON has no such byte, so no stored text can
+ * pass for a time.
  */
 export const timeForms: readonly TimeForm[] = ['date', 'local', 'zoned', 'clock', 'zonedClock'];
 
@@ -26,7 +28,8 @@ export const dayNanos = 86_400n * secondNanos;
 export const infinity = 10n ** 29n;
 
 const dayMs = 86_400_000;
-export const [yearZero, yearTenThousand] = [-719_528n * dayNanos, 2_932_897n * dayNanos];
+export const yearZero = -719_528n * dayNanos;
+export const yearTenThousand = 2_932_897n * dayNanos;
 const clockMax = 100n * 3_600n * secondNanos;
 /** The calendar repeats after 400 years. */
 const cycleDays = 146_097;
@@ -43,7 +46,9 @@ export function isClock(form: TimeForm): boolean {
   return form === 'clock' || form === 'zonedClock';
 }
 
-/** Parses ISO 8601, and the times that SQL databases and `strftime` print. Returns undefined if the text is not a time. */
+/**
+ * Parses ISO 8601, and the times that SQL databases and `strftime` print. Returns undefined if the text is not a time.
+ */
 export function parseTime(text: string): Time | undefined {
   if (text.length > 64) return undefined;
   const date = dateText.exec(text);
@@ -93,15 +98,20 @@ export function remainder(value: bigint, divisor: bigint): bigint {
 /** Formats nanoseconds since midnight like `10:15:30.000000000`. The hours may have more than two digits. */
 export function clockTextOf(nanos: bigint): string {
   const seconds = Number(nanos / secondNanos);
-  const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor(seconds / 60) % 60];
+  const hours = Math.floor(seconds / 3_600);
+  const minutes = Math.floor(seconds / 60) % 60;
   return `${padded(hours)}:${padded(minutes)}:${padded(seconds % 60)}.${padded(Number(nanos % secondNanos), 9)}`;
 }
 
-/** Returns a text that sorts like the time, among times of the same form. For usual times, it is ISO 8601 with nine digits after the second. */
+/**
+ * Returns a text that sorts like the time, among times of the same form. For usual times, it is ISO 8601 with nine
+ * digits after the second.
+ */
 export function comparableText({ form, nanos }: Time): string {
   const isOfDay = isClock(form);
-  // ISO 8601 text sorts correctly only for the years 0 to 9999, and a time of day only from 0 up to 100 hours. Write other times as a padded number with a
-  // prefix. Earlier times get `-`, which sorts before the digits, and later times get `:`, which sorts after them.
+  // ISO 8601 text sorts correctly only for the years 0 to 9999, and a time of day only from 0 up to 100 hours. Write
+  // other times as a padded number with a prefix. Earlier times get `-`, which sorts before the digits, and later times
+  // get `:`, which sorts after them.
   if (nanos < (isOfDay ? 0n : yearZero)) return `-${String(infinity + nanos).padStart(30, '0')}`;
   if (nanos >= (isOfDay ? clockMax : yearTenThousand)) return `:${String(nanos).padStart(30, '0')}`;
   if (isOfDay) return clockTextOf(nanos) + (form === 'zonedClock' ? 'Z' : '');
@@ -130,48 +140,53 @@ function padded(number: number, digits = 2): string {
   return String(number).padStart(digits, '0');
 }
 
-export function comparableTimeJson(time: Time, view: Exclude<View, 'shown'>): string {
+export function comparableTimeJson(time: Time, view: Exclude<JsonForm, 'shown'>): string {
   const mark = view === 'queried' ? String.fromCharCode(timeForms.indexOf(time.form) + 1) : '';
   return `"${mark}${comparableText(time)}"`;
 }
 
-/** Turns the JSON that queries see into valid JSON, by removing the control byte that begins each decoded time (see `timeForms`). */
+/**
+ * Turns the JSON that queries see into valid JSON, by removing the control byte that begins each decoded time (see
+ * `timeForms`).
+ */
 export function withoutTimeMarks(json: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are the marks.
   return json.replace(/[\x01-\x05]/g, '');
 }
 
 /**
- * Converts a time that is stored as a JSON string to the form that `view` selects: for responses, for comparing keys, or for queries. Any other value stays as
- * it is.
+ * Converts a time that is stored as a JSON string to the form that `view` selects: for responses, for comparing keys,
+ * or for queries. Any other value stays as it is.
  */
-export function timeTextJson(json: string, view: View): string {
+export function timeTextJson(json: string, view: JsonForm): string {
   const time = view === 'shown' ? undefined : timeIn(json);
   if (time === undefined) return json;
-  // When keys are compared (the view `comparable`), treat a time without a zone as UTC. `zonedKeyJson` adds a zone to the time in a requested key, which must
-  // still match a stored key that has no zone.
+  // When keys are compared (the view `comparable`), treat a time without a zone as UTC. `zonedKeyJson` adds a zone to
+  // the time in a requested key, which must still match a stored key that has no zone.
   const form = view === 'comparable' && time.form === 'local' ? 'zoned' : time.form;
-  return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<View, 'shown'>);
+  return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<JsonForm, 'shown'>);
 }
 
 /**
- * Rewrites a time in a key as UTC text with microseconds, such as `"2024-01-31T10:00:00.000000Z"`, because Debezium writes keys that way. Use it for fields
- * that store times as text with a zone.
+ * Rewrites a time in a key as UTC text with microseconds, such as `"2024-01-31T10:00:00.000000Z"`, because Debezium
+ * writes keys that way. Use it for fields that store times as text with a zone.
  *
- * `manner` says how much to normalize. `strict` rewrites every time, and `loose` keeps a time that is already in RFC 3339. Callers pass undefined when they
- * encode a record's value instead of its key, and the JSON then stays unchanged.
+ * `manner` says how much to normalize. `strict` rewrites every time, and `loose` keeps a time that is already in
+ * RFC 3339. Callers pass undefined when they encode a record's value instead of its key, and the JSON then stays
+ * unchanged.
  */
 export function zonedKeyJson(json: string, manner: KeyManner | undefined): string {
-  if (manner === undefined || (manner === 'loose' && /^"[\d-]+T[\d:]{8}(\.\d+)?(Z|[+-]\d\d:\d\d)"$/.test(json)))
+  if (manner === undefined || (manner === 'loose' && /^"[\d-]+T[\d:]{8}(\.\d+)?(Z|[+-]\d\d:\d\d)"$/.test(json))) {
     return json;
+  }
   const time = timeIn(json);
   const text = time && comparableText({ form: isClock(time.form) ? 'zonedClock' : 'zoned', nanos: time.nanos });
   return text?.endsWith('Z') ? `"${text.replace(/000Z$/, 'Z')}"` : json;
 }
 
 /**
- * Normalizes a time in a key to the text that Debezium writes for the logical type `name`. An `IsoDate` becomes a date such as `2024-01-31Z`. Other
- * types become a time with a zone.
+ * Normalizes a time in a key to the text that Debezium writes for the logical type `name`. An `IsoDate` becomes a date
+ * such as `2024-01-31Z`. Other types become a time with a zone.
  */
 export function debeziumKeyJson(name: unknown, json: string, manner: KeyManner | undefined): string {
   if (manner === undefined || name !== 'io.debezium.time.IsoDate') return zonedKeyJson(json, manner);

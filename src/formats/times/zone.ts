@@ -1,6 +1,9 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 
-/** A zone's cached offset from UTC during one period of length `stretchMs`. The offset is `before` until `changeMs`, and `after` from then on. */
+/**
+ * A zone's cached offset from UTC during one period of length `stretchMs`. The offset is `before` until `changeMs`, and
+ * `after` from then on.
+ */
 interface Stretch {
   readonly before: number;
   readonly changeMs: number;
@@ -8,16 +11,25 @@ interface Stretch {
 }
 
 const dayMs = 86_400_000;
-/** A zone's offsets from UTC are cached for periods of this length. No zone changes its clocks twice within such a period. */
+/**
+ * A zone's offsets from UTC are cached for periods of this length. No zone changes its clocks twice within such a
+ * period.
+ */
 const stretchMs = 4 * dayMs;
 const stretchesMax = 10_000;
 const knownZones = new Map<string, Zone>();
 const knownZonesMax = 16;
 
-/** Counts the calls to `Intl` by all zones. These calls are slow, so a loop over many times must pause when the count has grown a lot. */
+/**
+ * Counts the calls to `Intl` by all zones. These calls are slow, so a loop over many times must pause when the count
+ * has grown a lot.
+ */
 export const zoneWork = { asks: 0 };
 
-/** A time zone, which gives its offset from UTC at any moment. Offsets are cached, because `Intl` takes microseconds for each. All times are in ms. */
+/**
+ * A time zone, which gives its offset from UTC at any moment. Offsets are cached, because `Intl` takes microseconds for
+ * each. All times are in ms.
+ */
 export class Zone {
   static readonly utc = new Zone(undefined);
   readonly #format: Intl.DateTimeFormat | undefined;
@@ -60,8 +72,9 @@ export class Zone {
   /**
    * Converts a local time to UTC. If a clock change skips that local time, returns the moment of the change.
    *
-   * If the clocks go back, say from 01:00 to 00:00, some times occur twice. The start of the repeated period (00:00) gives its first occurrence, so that a day
-   * that begins then includes both passes. Later times (00:01) give their second occurrence.
+   * If the clocks go back, say from 01:00 to 00:00, some times occur twice. The start of the repeated period (00:00)
+   * gives its first occurrence, so that a day that begins then includes both passes. Later times (00:01) give their
+   * second occurrence.
    */
   momentOf(localMs: number): number {
     const [changeMs] = this.changesIn(localMs - dayMs, localMs + dayMs);
@@ -73,7 +86,8 @@ export class Zone {
   #stretch(number: number): Stretch {
     const known = this.#stretches.get(number);
     if (known !== undefined) return known;
-    let [low, high] = [number * stretchMs, (number + 1) * stretchMs];
+    let low = number * stretchMs;
+    let high = (number + 1) * stretchMs;
     const before = this.#stretches.get(number - 1)?.after ?? this.#ask(low);
     const after = this.#stretches.get(number + 1)?.before ?? this.#ask(high);
     // Clocks change at whole seconds.

@@ -62,7 +62,10 @@ export const apis = {
   txnOffsetCommit: txnOffsetCommitApi,
 } as const satisfies Record<string, Api>;
 
-/** The APIs that change nothing in Kafka. FindCoordinator is left out, because the first such request makes Kafka create its internal topics. */
+/**
+ * The APIs that change nothing in Kafka. FindCoordinator is left out, because the first such request makes Kafka create
+ * its internal topics.
+ */
 const readingApis: ReadonlySet<Api> = new Set<Api>([
   apis.apiVersions,
   apis.describeCluster,

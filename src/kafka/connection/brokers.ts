@@ -21,9 +21,9 @@ export interface BrokersOptions {
 }
 
 /**
- * The purpose of a connection. A broker handles the requests of one connection one at a time. A Fetch waits for records, and a Produce or
- * OffsetCommit waits for replicas. So these requests have connections of their own: one for each reader, a few for all writers, one for each
- * transactional id, and one for all commits.
+ * The purpose of a connection. A broker handles the requests of one connection one at a time. A Fetch waits for
+ * records, and a Produce or OffsetCommit waits for replicas. So these requests have connections of their own: one for
+ * each reader, a few for all writers, one for each transactional id, and one for all commits.
  */
 export type Purpose = `fetch ${string}` | `produce ${string}` | `transactions ${string}` | 'commits' | 'questions';
 
@@ -41,14 +41,17 @@ const answerBytesMax = 128 * 1024 * 1024;
 /** If a broker takes longer than this to answer, the next broker is asked as well. */
 const patienceMs = 1_000;
 /**
- * How long to wait for the list of all topics before the next broker is asked too. It is longer than `patienceMs` because the list may have tens of
- * megabytes, and asking several brokers would slow all of them down.
+ * How long to wait for the list of all topics before the next broker is asked too. It is longer than `patienceMs`
+ * because the list may have tens of megabytes, and asking several brokers would slow all of them down.
  */
 const listPatienceMs = 5_000;
 const listTimeoutMs = 30_000;
 /** For this long after a broker has failed to answer, other brokers are asked before it. */
 const avoidMs = 30_000;
-/** If a leader has not answered after this long, the client checks whether it was replaced. A healthy leader holds a Fetch for at most 500 ms. */
+/**
+ * If a leader has not answered after this long, the client checks whether it was replaced. A healthy leader holds a
+ * Fetch for at most 500 ms.
+ */
 const leaderPatienceMs = 1_500;
 const lookAgainMs = 1_000;
 /** The first version of the Metadata request that can tell Kafka not to create the topic. */
@@ -57,8 +60,8 @@ const coordinatorKeyTypes = { group: 0, transaction: 1 } as const;
 const addressPattern = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/;
 
 /**
- * Manages the connections to the brokers of one cluster. There is one connection for each broker and purpose. It is opened on first use, and reopened
- * on the next use after it was lost. Callers decide whether and when to retry.
+ * Manages the connections to the brokers of one cluster. There is one connection for each broker and purpose. It is
+ * opened on first use, and reopened on the next use after it was lost. Callers decide whether and when to retry.
  */
 export class Brokers {
   readonly clock: Clock;
@@ -74,7 +77,10 @@ export class Brokers {
   readonly #connections = new Map<string, Promise<BrokerConnection>>();
   readonly #topics = new Map<string, KnownTopic>();
   readonly #metadataRequests = new Map<string, Promise<TopicMetadata>>();
-  /** Maps the address of a broker that failed to answer to a time on the monotonic clock. Until that time, all other brokers are tried before this one. */
+  /**
+   * Maps the address of a broker that failed to answer to a time on the monotonic clock. Until that time, all other
+   * brokers are tried before this one.
+   */
   readonly #avoided = new Map<string, number>();
   readonly #stopRenewing: (() => void) | undefined;
   /** For each address at which the login works, the number of the latest attempt that succeeded. */
@@ -105,7 +111,10 @@ export class Brokers {
     this.#stopRenewing = sasl && mechanismOf(sasl, clock).keepFresh?.(logger);
   }
 
-  /** Sends a request that any broker can answer, and returns the first response. A slow or failed broker causes a retry at the next one. */
+  /**
+   * Sends a request that any broker can answer, and returns the first response. A slow or failed broker causes a retry
+   * at the next one.
+   */
   ask<Q extends Message, A extends Message>(api: Api<Q, A>, body: MessageInput<Q>): Promise<MessageValue<A>> {
     return this.#askAny((connection) => connection.request(api, body));
   }
@@ -128,7 +137,10 @@ export class Brokers {
     return this.#askAny(async ({ address }) => hostPort(address));
   }
 
-  /** Returns the connection for `purpose` to a broker. The broker's address must be known from an earlier call, such as `metadata` or `coordinator`. */
+  /**
+   * Returns the connection for `purpose` to a broker. The broker's address must be known from an earlier call, such as
+   * `metadata` or `coordinator`.
+   */
   async node(nodeId: number, purpose: Purpose = 'questions'): Promise<BrokerConnection> {
     const address = this.#addresses.get(nodeId);
     if (address === undefined) throw new WireClientError('unreachable', `no broker has the id ${nodeId}`);
@@ -156,8 +168,8 @@ export class Brokers {
   }
 
   /**
-   * Waits for `answer` from a leader that may hang. While the answer is overdue, it polls the metadata for a change of leader. Rejects with
-   * NOT_LEADER_OR_FOLLOWER once another leader has been elected.
+   * Waits for `answer` from a leader that may hang. While the answer is overdue, it polls the metadata for a change of
+   * leader. Rejects with NOT_LEADER_OR_FOLLOWER once another leader has been elected.
    */
   fromLeader<T>(answer: Promise<T>, { topic, partitions, leader }: Led): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -223,7 +235,8 @@ export class Brokers {
       return this.#metadataBy(connection, topic);
     };
     let metadata = await this.#askAny(ask);
-    // Two brokers must agree that the topic does not exist, because one that has just started may not have heard of it yet.
+    // Two brokers must agree that the topic does not exist, because one that has just started may not have heard of it
+    // yet.
     const isUnknown = metadata.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code;
     if (isUnknown) metadata = await this.#askAny(ask, { last: answeredBy });
     return metadata.errorCode === 0 ? this.#topics.get(topic)!.metadata : metadata;
@@ -247,8 +260,9 @@ export class Brokers {
   }
 
   /**
-   * Calls `ask` with one broker after another, and returns the first answer. It tries the next broker when one fails or takes longer than `patienceMs`.
-   * `answerPatienceMs` replaces that limit once a broker is connected. The broker in `last` is asked only after all other healthy ones.
+   * Calls `ask` with one broker after another, and returns the first answer. It tries the next broker when one fails or
+   * takes longer than `patienceMs`. `answerPatienceMs` replaces that limit once a broker is connected. The broker in
+   * `last` is asked only after all other healthy ones.
    */
   #askAny<T>(
     ask: (connection: BrokerConnection) => Promise<T>,
@@ -308,7 +322,10 @@ export class Brokers {
     });
   }
 
-  /** Returns the addresses in the order in which to ask them: known brokers, configured brokers, `last`, and brokers that recently did not answer. */
+  /**
+   * Returns the addresses in the order in which to ask them: known brokers, configured brokers, `last`, and brokers
+   * that recently did not answer.
+   */
   #candidates(last?: BrokerAddress): BrokerAddress[] {
     const nowMs = this.clock.monotonicMs();
     const all = [...this.#addresses.values(), ...this.#bootstrap];
@@ -350,7 +367,8 @@ export class Brokers {
     }
     const opening = BrokerConnection.open(address, this.#connectionOptions);
     this.#connections.set(key, opening);
-    const [name, attempt] = [hostPort(address), ++this.#loginAttempts];
+    const name = hostPort(address);
+    const attempt = ++this.#loginAttempts;
     try {
       const connection = await opening;
       this.#loggedIn.set(name, Math.max(attempt, this.#loggedIn.get(name) ?? 0));
@@ -360,10 +378,11 @@ export class Brokers {
       throw closed();
     } catch (error) {
       if (this.#connections.get(key) === opening) this.#connections.delete(key);
-      // Log a refused login here, because callers log only the first cause of an outage, which is often a closed connection.
+      // Log a refused login here, because callers log only the first cause of an outage, which is often a closed
+      // connection.
       const isRefused = error instanceof WireClientError && error.kind === 'login-refused';
-      // Report the refusal only if this attempt began after the last successful login at this address. An earlier attempt may have used a password that has
-      // been replaced since.
+      // Report the refusal only if this attempt began after the last successful login at this address. An earlier
+      // attempt may have used a password that has been replaced since.
       if (isRefused && attempt > (this.#loggedIn.get(name) ?? attempt)) {
         this.#loggedIn.delete(name);
         this.#logger.error(
@@ -374,7 +393,10 @@ export class Brokers {
     }
   }
 
-  /** Forgets a connection and closes it: immediately if `atOnce` is set, and otherwise after its pending requests are answered. */
+  /**
+   * Forgets a connection and closes it: immediately if `atOnce` is set, and otherwise after its pending requests are
+   * answered.
+   */
   #drop(key: string, { atOnce }: { atOnce: boolean }): void {
     const opened = this.#connections.get(key);
     this.#connections.delete(key);

@@ -57,7 +57,10 @@ const refusals: ReadonlySet<KafkaErrorName> = new Set([
   'INVALID_CONFIG',
 ]);
 
-/** Converts an error to `log_rejected` if Kafka refused, or to `log_unavailable` if a retry may help. `what` is the action, such as "create topic x". */
+/**
+ * Converts an error to `log_rejected` if Kafka refused, or to `log_unavailable` if a retry may help. `what` is the
+ * action, such as "create topic x".
+ */
 export function asLogError(error: unknown, what: string): BitacoraError {
   if (error instanceof BitacoraError) return error;
   const isAnswer = error instanceof KafkaError;
@@ -65,8 +68,9 @@ export function asLogError(error: unknown, what: string): BitacoraError {
   const isRefused = isAnswer
     ? refusals.has(error.error)
     : error instanceof WireClientError && error.kind === 'login-refused';
-  if (isRefused && lacksToken(error))
+  if (isRefused && lacksToken(error)) {
     return new BitacoraError('log_rejected', `Cannot ${what}: ${reason}`, { cause: error });
+  }
   return isRefused
     ? new BitacoraError('log_rejected', `Kafka refused to ${what}: ${reason}`, { cause: error })
     : new BitacoraError('log_unavailable', `Cannot ${what}: ${reason}`, { cause: error });

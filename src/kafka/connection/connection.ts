@@ -35,23 +35,26 @@ export interface ConnectionOptions {
   /** The size limit of a response. The connection is closed if the broker announces a larger one. */
   readonly answerBytesMax: number;
   /**
-   * Called when the broker asks the client to wait because of a quota. Returns how long to wait. Without this callback, the client waits as long as
-   * asked.
+   * Called when the broker asks the client to wait because of a quota. Returns how long to wait. Without this callback,
+   * the client waits as long as asked.
    */
   readonly onThrottle?: (api: Api, throttleTimeMs: number) => number;
 }
 
 export interface RequestOptions {
   readonly timeoutMs?: number;
-  /** If true, the timeout restarts whenever a part of the response arrives. Set this for large responses, which take long on a slow network. */
+  /**
+   * If true, the timeout restarts whenever a part of the response arrives. Set this for large responses, which take
+   * long on a slow network.
+   */
   readonly isLarge?: boolean;
   /** The highest version to use. */
   readonly versionMax?: number;
 }
 
 /**
- * A response whose `records` may point into a pooled buffer. `release` returns the buffer to the pool, so do not use the records afterwards. If
- * `release` is never called, the buffer is garbage-collected.
+ * A response whose `records` may point into a pooled buffer. `release` returns the buffer to the pool, so do not use
+ * the records afterwards. If `release` is never called, the buffer is garbage-collected.
  */
 export interface HeldAnswer<A> {
   readonly answer: A;
@@ -85,11 +88,11 @@ const software = { clientSoftwareName: 'bitacora', clientSoftwareVersion: 'unkno
 const correlationIdMax = 0x7fff_ffff;
 
 /**
- * One connection to one broker. Requests are pipelined, and the broker answers them in order. So a Fetch that waits for records blocks the requests
- * behind it: see `Purpose` in brokers.ts. Methods reject with a `WireClientError`.
+ * One connection to one broker. Requests are pipelined, and the broker answers them in order. So a Fetch that waits for
+ * records blocks the requests behind it: see `Purpose` in brokers.ts. Methods reject with a `WireClientError`.
  *
- * After a response with a `throttle_time_ms`, the broker reads nothing for that time (KIP-219). This class queues new requests meanwhile, and their
- * timeouts start when the throttle ends.
+ * After a response with a `throttle_time_ms`, the broker reads nothing for that time (KIP-219). This class queues new
+ * requests meanwhile, and their timeouts start when the throttle ends.
  */
 export class BrokerConnection {
   readonly address: BrokerAddress;
@@ -108,8 +111,8 @@ export class BrokerConnection {
   #refuseOpening: ((error: WireClientError) => void) | undefined;
   #isOpen = false;
   /**
-   * Whether the broker has answered a request after the connection's setup. If a required SASL login is missing, the broker closes the connection instead. So
-   * once this is true, error messages no longer suggest a login.
+   * Whether the broker has answered a request after the connection's setup. If a required SASL login is missing, the
+   * broker closes the connection instead. So once this is true, error messages no longer suggest a login.
    */
   #isServed = false;
   #freshUntilMs = Number.POSITIVE_INFINITY;
@@ -128,9 +131,11 @@ export class BrokerConnection {
     const onread = {
       buffer: () => this.#frames.room() ?? readBuffer,
       callback: (bytes: number, buffer: Uint8Array) => {
-        if (buffer === readBuffer)
+        if (buffer === readBuffer) {
           this.#receive(() => this.#frames.push(Buffer.from(readBuffer.subarray(0, bytes))), false);
-        else this.#receive(() => this.#frames.filled(bytes), true);
+        } else {
+          this.#receive(() => this.#frames.filled(bytes), true);
+        }
         return true;
       },
     };
@@ -178,7 +183,10 @@ export class BrokerConnection {
     return !this.isClosed && !this.#endsWhenIdle && this.#options.clock.monotonicMs() < this.#freshUntilMs;
   }
 
-  /** How many requests were handed to the socket. Callers use it to tell a request that was not sent from one whose outcome is unknown. */
+  /**
+   * How many requests were handed to the socket. Callers use it to tell a request that was not sent from one whose
+   * outcome is unknown.
+   */
   get written(): number {
     return this.#written;
   }
@@ -277,15 +285,19 @@ export class BrokerConnection {
     });
   }
 
-  /** Asks which API versions the broker serves. A broker that does not know ApiVersions 3 refuses it in the format of version 0 (KIP-511). */
+  /**
+   * Asks which API versions the broker serves. A broker that does not know ApiVersions 3 refuses it in the format of
+   * version 0 (KIP-511).
+   */
   async #learnVersions(): Promise<void> {
     const { loginTimeoutMs: timeoutMs } = this.#options;
     for (const max of [3, 0]) {
       this.#served = new Map([[apiVersionsKey, { min: 0, max }]]);
       const { errorCode, apiKeys } = await this.request(apis.apiVersions, software, { timeoutMs });
       if (errorCode === kafkaErrors.UNSUPPORTED_VERSION.code && max > 0) continue;
-      if (errorCode !== 0)
+      if (errorCode !== 0) {
         throw new WireClientError('unsupported', `the broker answered ApiVersions with ${nameOf(errorCode)}`);
+      }
       this.#served = new Map(
         apiKeys.map(({ apiKey, minVersion: min, maxVersion }) => [apiKey, { min, max: maxVersion }]),
       );
@@ -303,8 +315,9 @@ export class BrokerConnection {
     if (errorCode === kafkaErrors.UNSUPPORTED_SASL_MECHANISM.code) {
       throw new WireClientError('login-refused', `the broker supports ${mechanisms.join(', ')}, not ${name}`);
     }
-    // ILLEGAL_SASL_STATE means that this broker requires no login. If the credentials came from the `login` callback, continue without logging in. That
-    // callback may return credentials that are left over from an earlier run of the embedded broker.
+    // ILLEGAL_SASL_STATE means that this broker requires no login. If the credentials came from the `login` callback,
+    // continue without logging in. That callback may return credentials that are left over from an earlier run of the
+    // embedded broker.
     if (login !== undefined && errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code) return;
     throwIfLoginFailed(errorCode, null);
     const send = async (message: Buffer): Promise<Buffer> => {
@@ -329,8 +342,9 @@ export class BrokerConnection {
     const { clock, onThrottle } = this.#options;
     const waitMs = onThrottle?.(api, throttleTimeMs) ?? throttleTimeMs;
     this.#throttledUntilMs = clock.monotonicMs() + waitMs;
-    // The broker has throttled this client, and reads nothing from this connection for `throttleTimeMs`. If the client waits only for a shorter `waitMs`, this
-    // connection is still blocked afterwards. So mark it as stale from the end of `waitMs`, which makes callers open a new one.
+    // The broker has throttled this client, and reads nothing from this connection for `throttleTimeMs`. If the client
+    // waits only for a shorter `waitMs`, this connection is still blocked afterwards. So mark it as stale from the end
+    // of `waitMs`, which makes callers open a new one.
     if (waitMs < throttleTimeMs) this.#freshUntilMs = Math.min(this.#freshUntilMs, this.#throttledUntilMs);
   }
 
@@ -345,17 +359,23 @@ export class BrokerConnection {
     this.#socket.uncork();
   }
 
-  /** Handles the frames that have arrived. It catches all errors, because an error thrown into the socket's callback would end the process. */
+  /**
+   * Handles the frames that have arrived. It catches all errors, because an error thrown into the socket's callback
+   * would end the process.
+   */
   #receive(frames: () => Buffer[], isPooled: boolean): void {
     this.#receivedAtMs = this.#options.clock.monotonicMs();
     try {
       for (const frame of frames()) if (!this.isClosed) this.#handleAnswer(frame, isPooled);
     } catch (error) {
       const asked = this.#pending[0]?.api.request.name.replace(/Request$/, '');
-      // Report `too-large` only on an open connection. While it is still opening, a huge frame length means that the other side speaks another protocol.
-      if (error instanceof TooLargeError && this.#isOpen && asked !== undefined)
+      // Report `too-large` only on an open connection. While it is still opening, a huge frame length means that the
+      // other side speaks another protocol.
+      if (error instanceof TooLargeError && this.#isOpen && asked !== undefined) {
         this.#fail('too-large', `the response to ${asked} is too large for this client: ${error.message}`, error);
-      else this.#fail('malformed', `this is not an answer of Kafka: ${rootMessage(error)}${this.#hint()}`, error);
+      } else {
+        this.#fail('malformed', `this is not an answer of Kafka: ${rootMessage(error)}${this.#hint()}`, error);
+      }
     }
   }
 
@@ -384,8 +404,9 @@ export class BrokerConnection {
   }
 
   /**
-   * Returns a hint for the error message that names the setting which may have made the broker close the connection. The hint depends on how far the
-   * connection got: a broker answers ApiVersions even if the login is missing, but not if TLS is missing.
+   * Returns a hint for the error message that names the setting which may have made the broker close the connection.
+   * The hint depends on how far the connection got: a broker answers ApiVersions even if the login is missing, but not
+   * if TLS is missing.
    */
   #hint(): string {
     const { tls, sasl } = this.#options;
@@ -400,7 +421,10 @@ export class BrokerConnection {
     return isTlsFault(error) ? 'login-refused' : 'unreachable';
   }
 
-  /** Closes the connection and rejects all pending requests. Only the first failure counts, because later ones are its consequences. */
+  /**
+   * Closes the connection and rejects all pending requests. Only the first failure counts, because later ones are its
+   * consequences.
+   */
   #fail(kind: WireClientErrorKind, reason: string, cause?: unknown): void {
     if (this.#failure !== undefined) return;
     const { host, port } = this.address;
@@ -416,11 +440,15 @@ export class BrokerConnection {
   }
 }
 
-/** Opens the socket. Throws a `WireClientError` if connecting cannot even begin, for example because a certificate is unreadable. */
+/**
+ * Opens the socket. Throws a `WireClientError` if connecting cannot even begin, for example because a certificate is
+ * unreadable.
+ */
 function dial({ host, port }: BrokerAddress, tls: TlsSettings | undefined, onread: OnReadOpts): Socket {
   try {
     if (tls === undefined) return connect({ host, port, onread });
-    // Do not send an IP address as the TLS server name, because RFC 6066 forbids it. The certificate is still checked against the address.
+    // Do not send an IP address as the TLS server name, because RFC 6066 forbids it. The certificate is still checked
+    // against the address.
     const serverName = isIP(host) === 0 ? { servername: host } : {};
     const settings = { host, port, ...serverName, ...tls, onread };
     return connectTls(settings);

@@ -8,12 +8,18 @@ import { asAddress } from './brokers.ts';
 import type { WireClientError } from './client-error.ts';
 import { afterHandshakeHint, BrokerConnection } from './connection.ts';
 
-/** A mismatch between the connection's settings and what a broker requires, with advice for the user. Neither text ends with a period. */
+/**
+ * A mismatch between the connection's settings and what a broker requires, with advice for the user. Neither text ends
+ * with a period.
+ */
 export interface Diagnosis {
   /** The mismatch, such as "Kafka at HOST:PORT requires TLS". */
   readonly problem: string;
   readonly advice: string;
-  /** Whether the problem may be temporary. For example, a proxy whose broker is down looks like a broker that requires a client certificate. */
+  /**
+   * Whether the problem may be temporary. For example, a proxy whose broker is down looks like a broker that requires a
+   * client certificate.
+   */
   readonly mayPass: boolean;
 }
 
@@ -47,9 +53,9 @@ const tlsFindings: readonly (readonly [code: RegExp, problem: string, advice: st
 ];
 
 /**
- * Finds out why a connection has failed. A broker just closes the connection of a client that lacks TLS or a login, so this function asks the
- * configured brokers what they require. It sends no password or token. Returns undefined if the brokers cannot be reached, or if the settings meet
- * their requirements.
+ * Finds out why a connection has failed. A broker just closes the connection of a client that lacks TLS or a login, so
+ * this function asks the configured brokers what they require. It sends no password or token. Returns undefined if the
+ * brokers cannot be reached, or if the settings meet their requirements.
  */
 export async function diagnose(connection: KafkaConnection, clock: Clock): Promise<Diagnosis | undefined> {
   const found = connection.brokers.slice(0, brokersMax).map(async (broker) => {
@@ -72,8 +78,9 @@ async function examine(broker: string, { clientId, tls, sasl }: KafkaConnection,
   const other = await open(tls === undefined ? {} : undefined);
   const isOpen = other instanceof BrokerConnection;
   if (isOpen) other.close();
-  if (tls === undefined)
+  if (tls === undefined) {
     return isOpen || tlsFinding(other) ? ['requires TLS', `set KAFKA_SSL=true, ${orFile}`] : undefined;
+  }
   if (isOpen) return ['does not speak TLS', "unset the KAFKA_SSL options, or use the broker's port for TLS"];
   if (opened.kind !== 'closed' || !opened.message.endsWith(afterHandshakeHint)) return undefined;
   const advice = `check that it runs; if it requires a client certificate, ${clientCertificate}`;
@@ -89,14 +96,15 @@ function tlsFinding(error: WireClientError): Finding {
 }
 
 /**
- * Checks whether the broker supports the configured SASL mechanism, and closes the connection. It asks for the unknown mechanism NONE, which makes
- * the broker list the supported ones.
+ * Checks whether the broker supports the configured SASL mechanism, and closes the connection. It asks for the unknown
+ * mechanism NONE, which makes the broker list the supported ones.
  */
 async function loginFinding(connection: BrokerConnection, mechanism: string | undefined): Promise<Finding> {
   const answer = await connection.request(apis.saslHandshake, { mechanism: 'NONE' }).catch(() => undefined);
   connection.close();
-  if (answer?.errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code && mechanism !== undefined)
+  if (answer?.errorCode === kafkaErrors.ILLEGAL_SASL_STATE.code && mechanism !== undefined) {
     return ['takes no login at this port', "unset the KAFKA_SASL options, or use the broker's port for logins"];
+  }
   if (answer?.errorCode !== kafkaErrors.UNSUPPORTED_SASL_MECHANISM.code) return undefined;
   const { mechanisms } = answer;
   if (mechanisms.length === 0 || (mechanism !== undefined && mechanisms.includes(mechanism))) return undefined;

@@ -6,9 +6,10 @@ import type { Api } from '../protocol/schema.ts';
 import { apis } from './apis.ts';
 
 /**
- * The kinds of request that Kafka throttles separately. `quota` names the quotas that can delay the kind. Log lines and errors list them all, because
- * Kafka does not say which one was exceeded. `request_percentage` applies to all kinds, and delays by a second at most. The client waits no longer than
- * `waitMsMax`, even if the broker asks it to, so that it soon notices if the quota is raised.
+ * The kinds of request that Kafka throttles separately. `quota` names the quotas that can delay the kind. Log lines and
+ * errors list them all, because Kafka does not say which one was exceeded. `request_percentage` applies to all kinds,
+ * and delays by a second at most. The client waits no longer than `waitMsMax`, even if the broker asks it to, so that
+ * it soon notices if the quota is raised.
  */
 const kinds = {
   writes: { quota: 'producer_byte_rate or request_percentage', waitMsMax: 300_000 },
@@ -19,7 +20,10 @@ const kinds = {
 export type ThrottleKind = keyof typeof kinds;
 
 const allKinds = Object.keys(kinds) as readonly ThrottleKind[];
-/** A throttle still counts as current for this long after its end, because a client at its quota is throttled repeatedly, with short breaks. */
+/**
+ * A throttle still counts as current for this long after its end, because a client at its quota is throttled
+ * repeatedly, with short breaks.
+ */
 const breakMsMax = 2_000;
 /** A throttle is logged only if the previous throttle of the same kind ended more than this long ago. */
 const logAgainAfterMs = 600_000;
@@ -39,7 +43,10 @@ export class Throttled extends BitacoraError {
   }
 }
 
-/** Logs, counts and explains the throttles that brokers impose on this client (KIP-219). Each connection does its own waiting. */
+/**
+ * Logs, counts and explains the throttles that brokers impose on this client (KIP-219). Each connection does its own
+ * waiting.
+ */
 export class Throttles {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -50,7 +57,10 @@ export class Throttles {
     this.#logger = logger;
   }
 
-  /** Counts and logs that a broker has throttled a request of `api` for `throttleTimeMs`. Returns how long the connection must wait, which may be less. */
+  /**
+   * Counts and logs that a broker has throttled a request of `api` for `throttleTimeMs`. Returns how long the
+   * connection must wait, which may be less.
+   */
   note(api: Api, throttleTimeMs: number): number {
     const kind = api === apis.produce ? 'writes' : api === apis.fetch ? 'reads' : 'requests';
     const seen = this.#seen[kind];
@@ -65,7 +75,10 @@ export class Throttles {
     return waitMs;
   }
 
-  /** Returns a `Throttled` error if one of the kinds in `among` is being throttled, and otherwise undefined. Callers use it to explain a long delay. */
+  /**
+   * Returns a `Throttled` error if one of the kinds in `among` is being throttled, and otherwise undefined. Callers use
+   * it to explain a long delay.
+   */
   current(among: readonly ThrottleKind[] = allKinds): Throttled | undefined {
     const nowMs = this.#clock.monotonicMs();
     const kind = among.find((each) => nowMs < this.#seen[each].untilMs + breakMsMax);

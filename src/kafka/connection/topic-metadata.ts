@@ -11,7 +11,10 @@ export interface TopicMetadata {
   readonly clusterId: string | undefined;
   /** How many brokers the cluster has. */
   readonly brokers: number;
-  /** The node id of the broker that accepts changes to topics. It is the controller, or a broker that forwards the changes to the controller. */
+  /**
+   * The node id of the broker that accepts changes to topics. It is the controller, or a broker that forwards the
+   * changes to the controller.
+   */
   readonly controller: number;
   /** The partitions, ordered by their number. */
   readonly partitions: readonly PartitionMetadata[];
@@ -21,7 +24,9 @@ export interface PartitionMetadata {
   readonly partition: number;
   /** The leader's node id, or -1 if the partition has no leader. */
   readonly leader: number;
-  /** The leader epoch rises with every election. It is -1 if the broker is older than Kafka 2.1 and does not report it. */
+  /**
+   * The leader epoch rises with every election. It is -1 if the broker is older than Kafka 2.1 and does not report it.
+   */
   readonly leaderEpoch: number;
   /** The node ids of the replicas. */
   readonly replicas: readonly number[];
@@ -53,12 +58,16 @@ export function topicMetadata(topic: string, response: MessageValue<typeof metad
 }
 
 /**
- * A metadata response with older leader epochs than the cache has is normally stale, and those epochs are ignored. But if no up-to-date response has come for
- * this long, the client assumes that Kafka was restored from a backup, and accepts the older epochs.
+ * A metadata response with older leader epochs than the cache has is normally stale, and those epochs are ignored. But
+ * if no up-to-date response has come for this long, the client assumes that Kafka was restored from a backup, and
+ * accepts the older epochs.
  */
 const newerForgottenMs = 10_000;
 
-/** Caches the newest metadata of one topic. A stale response from a lagging broker neither brings back a former leader nor hides added partitions. */
+/**
+ * Caches the newest metadata of one topic. A stale response from a lagging broker neither brings back a former leader
+ * nor hides added partitions.
+ */
 export class KnownTopic {
   metadata: TopicMetadata;
   #acceptedAtMs: number;

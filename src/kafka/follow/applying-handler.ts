@@ -10,7 +10,10 @@ interface Following {
   readonly signal: AbortSignal;
   /** Maps a partition to the reason why its next batch cannot be read. The handler keeps the map up to date. */
   readonly unreadable: Map<number, string>;
-  /** Whether this handler's records are still wanted. It is false once the follower has given up, or has begun to read the topic again from its beginning. */
+  /**
+   * Whether this handler's records are still wanted. It is false once the follower has given up, or has begun to read
+   * the topic again from its beginning.
+   */
   isFollowed(): boolean;
   caughtUp(): void;
   /** Makes the follower check the ends of the topic immediately. */
@@ -19,12 +22,14 @@ interface Following {
   inspect(): void;
 }
 
-/** After a batch of this many records, the handler yields to the event loop, so that a replay does not starve requests. */
+/**
+ * After a batch of this many records, the handler yields to the event loop, so that a replay does not starve requests.
+ */
 const yieldRecords = 1_000;
 
 /**
- * Returns the callbacks for a topic's reader. They apply each delivered record to memory exactly once, and record the progress in `lineage`, which tracks how
- * far each partition has been read.
+ * Returns the callbacks for a topic's reader. They apply each delivered record to memory exactly once, and record the
+ * progress in `lineage`, which tracks how far each partition has been read.
  */
 export function applyingHandler(
   lineage: Lineage,
@@ -33,7 +38,8 @@ export function applyingHandler(
 ): ReadHandler {
   const { signal, unreadable, isFollowed } = following;
   const advance = (partition: number, position: number, leaderEpoch: number): void => {
-    // Ignore a stale call: a reader that is being stopped may deliver one more batch of a topic that is no longer followed.
+    // Ignore a stale call: a reader that is being stopped may deliver one more batch of a topic that is no longer
+    // followed.
     if (!isFollowed()) return;
     const wasCaughtUp = lineage.hasCaughtUp;
     if (!lineage.advance(partition, position, leaderEpoch)) return;
@@ -53,7 +59,8 @@ export function applyingHandler(
     lineage.lose(reason);
     following.look();
   };
-  // When the follower stops, `memory.prepare` may return before it has loaded what the records need. So no more records are applied from then on.
+  // When the follower stops, `memory.prepare` may return before it has loaded what the records need. So no more records
+  // are applied from then on.
   const isCutShort = (): boolean => memory.prepare !== undefined && signal.aborted;
   const ahead = new AppliedAhead();
   const isNew = (partition: number, nextOffset: number, leaderEpoch: number, records?: RecordSlices): boolean => {

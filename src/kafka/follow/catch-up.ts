@@ -20,8 +20,8 @@ export function progressText(progress: CatchUpProgress): string {
 }
 
 /**
- * Tracks which partitions have caught up. A partition has caught up once it has been read to the end that it had when reading started. It then stays
- * caught up.
+ * Tracks which partitions have caught up. A partition has caught up once it has been read to the end that it had when
+ * reading started. It then stays caught up.
  */
 export class CatchUp {
   readonly #starts: number[];

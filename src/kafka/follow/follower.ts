@@ -12,16 +12,23 @@ import { TopicFinder, type TopicFinderOptions } from './topic-finder.ts';
 import { deleted, inspectTopic, reasonOf, type TopicNeeds, topicFaults, unfit, type Verdict } from './topic-guard.ts';
 
 export interface FollowerOptions extends TopicFinderOptions {
-  /** Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without harm. */
+  /**
+   * Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without
+   * harm.
+   */
   readonly recreates?: boolean;
   /** Whether the table takes no writes. The follower then warns only of topic settings that affect reads. */
   readonly readOnly?: boolean;
   /**
-   * Says whether the follower accepts a topic from which Kafka deletes old records. If this option is absent, the follower accepts only a compacted topic or a
-   * journal, and rebuilds its memory if a compacted topic loses its oldest records anyway.
+   * Says whether the follower accepts a topic from which Kafka deletes old records. If this option is absent, the
+   * follower accepts only a compacted topic or a journal, and rebuilds its memory if a compacted topic loses its oldest
+   * records anyway.
    */
   readonly retention?: RetentionRule;
-  /** Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the topic. */
+  /**
+   * Called if the topic is unusable from the start. Without this callback, the follower waits until somebody fixes the
+   * topic.
+   */
   readonly onFatal?: (error: FatalError) => void;
 }
 
@@ -33,8 +40,8 @@ export interface PartitionStatus {
   readonly end: number;
   readonly lag: number;
   /**
-   * The number of offsets that cannot be read yet because a transaction is still open. They lie between `end` and the high watermark. It is absent if no
-   * transaction has been open for long.
+   * The number of offsets that cannot be read yet because a transaction is still open. They lie between `end` and the
+   * high watermark. It is absent if no transaction has been open for long.
    */
   readonly blocked?: number;
 }
@@ -56,7 +63,10 @@ export interface FollowerStatus {
   readonly progress: CatchUpProgress | undefined;
   /** The topic's retention limits, beyond which Kafka deletes old values. It is absent if no limit is known. */
   readonly retention?: Retention;
-  /** How many offsets open transactions hide, including transactions that have only just begun. It is absent if they hide none. */
+  /**
+   * How many offsets open transactions hide, including transactions that have only just begun. It is absent if they
+   * hide none.
+   */
   readonly hiddenOffsets?: number;
 }
 
@@ -67,8 +77,8 @@ const inspectEveryMs = 60_000;
 const retryRefusedMs = 30_000;
 
 /**
- * Keeps memory equal to a topic. It finds or creates the topic and reads every partition. It also checks that the topic is still the one that was
- * read, and starts over if it is not.
+ * Keeps memory equal to a topic. It finds or creates the topic and reads every partition. It also checks that the topic
+ * is still the one that was read, and starts over if it is not.
  */
 export class Follower implements Service {
   readonly name = 'topic follower';
@@ -86,15 +96,19 @@ export class Follower implements Service {
   #accepted: TopicDescription | undefined;
   #isResuming = false;
   /**
-   * If Kafka is unavailable at the start, the node tries once to serve reads from its snapshot. This field is `untried` before that, and `resumed` while the
-   * node serves the snapshot. It is `over` if there was no usable snapshot, or once Kafka has answered.
+   * If Kafka is unavailable at the start, the node tries once to serve reads from its snapshot. This field is `untried`
+   * before that, and `resumed` while the node serves the snapshot. It is `over` if there was no usable snapshot, or
+   * once Kafka has answered.
    */
   #early: 'untried' | 'resumed' | 'over' = 'untried';
   /** Whether the topic is being read again after memory was dropped. */
   #isRereading = false;
   /** Aborting this controller makes the follower check the topic immediately. */
   #alarm = new AbortController();
-  /** When the follower's periodic check will next fetch the topic's id and settings. Until then, it usually asks only for the partitions' ends. */
+  /**
+   * When the follower's periodic check will next fetch the topic's id and settings. Until then, it usually asks only
+   * for the partitions' ends.
+   */
   #inspectAtMs = 0;
   #done: Promise<void> = Promise.resolve();
 
@@ -124,12 +138,18 @@ export class Follower implements Service {
     this.#alarm.abort();
   }
 
-  /** Checks the topic immediately. Call this when the topic seems to have new partitions that this node does not read yet. */
+  /**
+   * Checks the topic immediately. Call this when the topic seems to have new partitions that this node does not read
+   * yet.
+   */
   look(): void {
     this.#alarm.abort();
   }
 
-  /** The state of the topic that is being read. It is undefined until Kafka has answered, and while the follower starts over. */
+  /**
+   * The state of the topic that is being read. It is undefined until Kafka has answered, and while the follower starts
+   * over.
+   */
   get lineage(): Lineage | undefined {
     return this.#lineage;
   }
@@ -141,7 +161,8 @@ export class Follower implements Service {
 
   /** Why the topic cannot be used, as text for users. It is undefined if the topic can be used. */
   get refusal(): string | undefined {
-    // Refuse writes if an unreadable batch keeps the node from catching up. Otherwise, the node would acknowledge writes that its reads never show.
+    // Refuse writes if an unreadable batch keeps the node from catching up. Otherwise, the node would acknowledge
+    // writes that its reads never show.
     return this.#refusal ?? (this.#lineage?.hasCaughtUp === false ? this.#whyUnreadable : undefined);
   }
 
@@ -176,8 +197,9 @@ export class Follower implements Service {
       const why = lacksTopic ?? 'Kafka has not answered since the start';
       return { ...common, state: 'degraded', reason: `${why}; reads show what was kept of the topic` };
     }
-    if (lineage.hasCaughtUp)
+    if (lineage.hasCaughtUp) {
       return { ...common, state: 'serving', reason: this.#whyUnreadable ?? this.#openTransactions.reason };
+    }
     return { ...common, state: 'catching-up', reason: 'the node is reading the topic', progress: lineage.progress };
   }
 
@@ -185,9 +207,11 @@ export class Follower implements Service {
   get troubles(): Trouble[] {
     const { logAnswers, lacksKafka, lacksTopic, whyNoTopic, brokerError } = this.#finder;
     if (this.#refusal !== undefined) return [trouble(lacksTopic ? 'topic_missing' : 'topic_unusable', this.#refusal)];
-    if (logAnswers && whyNoTopic !== undefined)
+    if (logAnswers && whyNoTopic !== undefined) {
       return [trouble('topic_missing', `the topic is not available: ${whyNoTopic}`)];
-    const [unreadable, hidden] = [this.#whyUnreadable, this.#openTransactions.reason];
+    }
+    const unreadable = this.#whyUnreadable;
+    const hidden = this.#openTransactions.reason;
     // Nothing has failed yet while the first request about the topic is under way.
     const hasFailed = !logAnswers && (lacksKafka || this.#lineage !== undefined);
     const failure =
@@ -239,7 +263,10 @@ export class Follower implements Service {
     }
   }
 
-  /** Finds or creates the topic. Returns undefined once the follower has stopped. Rejects if the topic cannot be used as it is. */
+  /**
+   * Finds or creates the topic. Returns undefined once the follower has stopped. Rejects if the topic cannot be used as
+   * it is.
+   */
   async #open(mayCreate: boolean, mayResume: boolean): Promise<Lineage | undefined> {
     const { settings, readOnly, narrow, memory, clock, logger } = this.#options;
     const { signal } = this.#stopping;
@@ -265,10 +292,14 @@ export class Follower implements Service {
     return signal.aborted ? undefined : new Lineage(opening, resumed, clock);
   }
 
-  /** Remembers the topic's settings. Logs a warning if Kafka deletes old values, and logs again whenever the retention changes. */
+  /**
+   * Remembers the topic's settings. Logs a warning if Kafka deletes old values, and logs again whenever the retention
+   * changes.
+   */
   #accept(topic: TopicDescription): void {
     const { logger } = this.#options;
-    const [before, notice] = [this.#accepted && retentionNotice(this.#accepted), retentionNotice(topic)];
+    const before = this.#accepted && retentionNotice(this.#accepted);
+    const notice = retentionNotice(topic);
     this.#accepted = topic;
     if (notice === before || this.#options.narrow) return;
     if (notice === undefined) logger.info(`values of topic "${topic.topic}" no longer vanish`);
@@ -309,7 +340,10 @@ export class Follower implements Service {
     memory.caughtUp?.();
   }
 
-  /** Checks the topic every two seconds. Returns the reason once the topic has to be read again, or undefined once the follower has stopped. */
+  /**
+   * Checks the topic every two seconds. Returns the reason once the topic has to be read again, or undefined once the
+   * follower has stopped.
+   */
   async #watch(lineage: Lineage): Promise<string | undefined> {
     const { clock, logger } = this.#options;
     const { signal } = this.#stopping;
@@ -336,19 +370,21 @@ export class Follower implements Service {
     const { log, clock, settings, recreates = false } = this.#options;
     const { isJournal } = settings;
     try {
-      // Copy the positions before asking for the ends. Reading goes on meanwhile, so later positions could exceed the ends and suggest that records were lost.
+      // Copy the positions before asking for the ends. Reading goes on meanwhile, so later positions could exceed the
+      // ends and suggest that records were lost.
       const positions = [...lineage.positions];
       const at = momentNow(clock);
       const ends = await this.#finder.ends();
       this.#finder.logAnswers = true;
       this.#finder.available();
-      // Check the retention again: if somebody has shortened it while the node was behind, Kafka may have removed unread tombstones.
+      // Check the retention again: if somebody has shortened it while the node was behind, Kafka may have removed
+      // unread tombstones.
       if (lineage.isOutOfTouch) {
         const { deleteRetentionMs = Number.POSITIVE_INFINITY } = (await log.describe()) ?? {};
         lineage.setRetention(Math.min(lineage.deleteRetentionMs, deleteRetentionMs));
       }
-      // `cutOff` returns a reason to rebuild if the node was behind for so long that Kafka may have removed tombstones that it has not read. Skip that check
-      // for a journal, from which Kafka removes nothing.
+      // `cutOff` returns a reason to rebuild if the node was behind for so long that Kafka may have removed tombstones
+      // that it has not read. Skip that check for a journal, from which Kafka removes nothing.
       const cutOff = isJournal ? undefined : lineage.cutOff(ends.map(({ end }) => end));
       if (cutOff !== undefined) return cutOff;
       lineage.sight(ends, at);
@@ -362,7 +398,8 @@ export class Follower implements Service {
       const verdict = await this.#inspect(lineage, positions, ends);
       if (verdict.kind === 'rebuild') return verdict.reason;
       if (verdict.kind === 'refuse') this.#refuse(verdict.reason);
-      // The topic was unusable until now, and may have lost records meanwhile. Returning a reason makes the caller rebuild memory from the topic's beginning.
+      // The topic was unusable until now, and may have lost records meanwhile. Returning a reason makes the caller
+      // rebuild memory from the topic's beginning.
       else if (this.#refusal !== undefined) return 'the topic can be used again';
       else {
         if (ends.length > positions.length) this.#readNewPartitions(lineage, ends);
@@ -381,8 +418,8 @@ export class Follower implements Service {
   }
 
   /**
-   * Frees the memory of records that Kafka's retention has deleted. If Kafka has deleted records that this node had not read yet, the reader skips to the first
-   * offset that still exists.
+   * Frees the memory of records that Kafka's retention has deleted. If Kafka has deleted records that this node had not
+   * read yet, the reader skips to the first offset that still exists.
    */
   async #dropDeleted(lineage: Lineage, ends: readonly PartitionEnds[]): Promise<void> {
     const { log, memory, logger } = this.#options;
@@ -401,8 +438,9 @@ export class Follower implements Service {
     for (const [partition, { offset }] of from.entries()) {
       if (offset === positions[partition]) continue;
       const offsets = `offsets ${positions[partition]} to ${offset - 1} of partition ${partition}`;
-      if (!this.#options.narrow)
+      if (!this.#options.narrow) {
         logger.warn(`Kafka deleted ${offsets} before this node read them; continuing after them`);
+      }
       handler.onGap(partition, offset, -1);
     }
     this.#reader = log.read(this.#onlyReadPartitions(from), handler);
@@ -416,7 +454,10 @@ export class Follower implements Service {
     this.#reader?.add(this.#onlyReadPartitions(lineage.add(ends), partitions));
   }
 
-  /** Returns `from` with undefined for each partition that this node does not read. `from[0]` belongs to the partition `first`. */
+  /**
+   * Returns `from` with undefined for each partition that this node does not read. `from[0]` belongs to the partition
+   * `first`.
+   */
   #onlyReadPartitions(from: readonly ReadFrom[], first = 0): readonly (ReadFrom | undefined)[] {
     const { reads } = this.#options;
     return reads === undefined ? from : from.map((each, i) => (reads(first + i) ? each : undefined));

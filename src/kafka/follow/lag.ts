@@ -4,8 +4,8 @@ interface Sighting {
 }
 
 /**
- * The end offsets of one partition that the node has not reached yet, each with the time at which Kafka reported it. They are ordered oldest first, and
- * their times are at least `gapMs` apart.
+ * The end offsets of one partition that the node has not reached yet, each with the time at which Kafka reported it.
+ * They are ordered oldest first, and their times are at least `gapMs` apart.
  */
 interface Ahead {
   sightings: Sighting[];
@@ -15,8 +15,8 @@ interface Ahead {
 const sightingsMax = 256;
 
 /**
- * Measures the lag of each partition in time: how long ago the node saw an end that it has not reached yet. While Kafka is down, the node sees no
- * new ends. So a node that had caught up has no lag, and stays ready for reads.
+ * Measures the lag of each partition in time: how long ago the node saw an end that it has not reached yet. While Kafka
+ * is down, the node sees no new ends. So a node that had caught up has no lag, and stays ready for reads.
  */
 export class Lag {
   readonly #ahead: Ahead[] = [];
@@ -31,14 +31,15 @@ export class Lag {
     if (newest !== undefined && (end <= newest.end || atMs - newest.atMs < ahead.gapMs)) return;
     ahead.sightings.push({ atMs, end });
     if (ahead.sightings.length <= sightingsMax) return;
-    // Drop every other entry to limit memory. With so many entries the lag is long, so the remaining ones measure it precisely enough.
+    // Drop every other entry to limit memory. With so many entries the lag is long, so the remaining ones measure it
+    // precisely enough.
     ahead.sightings = ahead.sightings.filter((_, i) => i % 2 === 0);
     ahead.gapMs = (2 * (atMs - ahead.sightings[0]!.atMs)) / sightingsMax;
   }
 
   /**
-   * Records that the node has read `partition` up to `position`. The lag is the age of the oldest reported end offset that the node has not reached, so this
-   * method drops the end offsets that it has now reached.
+   * Records that the node has read `partition` up to `position`. The lag is the age of the oldest reported end offset
+   * that the node has not reached, so this method drops the end offsets that it has now reached.
    */
   advance(partition: number, position: number): void {
     const ahead = this.#ahead[partition];

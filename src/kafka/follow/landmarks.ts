@@ -13,9 +13,10 @@ interface Stored {
 }
 
 /**
- * Lets a restarted node check that its snapshot belongs to the current topic, if Kafka has no topic ids. For that, it remembers a few records, the
- * landmarks. The latest record of each partition is not enough, because it may come from a topic that has just been recreated. So the class also keeps
- * *trusted* landmarks, which were read before the last check that found the topic unchanged. See docs/adr/0014-snapshots.md.
+ * Lets a restarted node check that its snapshot belongs to the current topic, if Kafka has no topic ids. For that, it
+ * remembers a few records, the landmarks. The latest record of each partition is not enough, because it may come from a
+ * topic that has just been recreated. So the class also keeps *trusted* landmarks, which were read before the last
+ * check that found the topic unchanged. See docs/adr/0014-snapshots.md.
  */
 export class Landmarks {
   #trusted: readonly Landmark[];
@@ -41,15 +42,20 @@ export class Landmarks {
     const i = count - 1;
     const slice = (starts: Float64Array, lengths: Int32Array): Buffer | null =>
       lengths[i]! < 0 ? null : buffer.subarray(starts[i]!, starts[i]! + lengths[i]!);
-    const [key, value] = [slice(at.keyStarts, at.keyLengths), slice(at.valueStarts, at.valueLengths)];
+    const key = slice(at.keyStarts, at.keyLengths);
+    const value = slice(at.valueStarts, at.valueLengths);
     const fingerprint = fingerprintOf({ key, value, timestampMs: timestampsMs[i]!, producerId });
     this.#latest.set(partition, [partition, offsets[i]!, fingerprint]);
-    // A landmark is normally *trusted*, that is, known to match the rows in memory, only after a check that the topic was not recreated. The very first
-    // landmark is trusted at once, because memory cannot hold rows of an earlier topic yet.
+    // A landmark is normally *trusted*, that is, known to match the rows in memory, only after a check that the topic
+    // was not recreated. The very first landmark is trusted at once, because memory cannot hold rows of an earlier
+    // topic yet.
     if (this.#trusted.length === 0) this.#trusted = this.latest;
   }
 
-  /** Marks landmarks as trusted. Call this after a check has found the topic unchanged. The landmarks must have been read before that check began. */
+  /**
+   * Marks landmarks as trusted. Call this after a check has found the topic unchanged. The landmarks must have been
+   * read before that check began.
+   */
   trust(landmarks: readonly Landmark[]): void {
     if (landmarks.length > 0) this.#trusted = landmarks;
   }
@@ -60,11 +66,12 @@ export class Landmarks {
 }
 
 /**
- * Checks whether the topic is still the one from which a snapshot was made. `text` has the snapshot's landmarks. Returns `other` if the topic has a different
- * record at a landmark's offset.
+ * Checks whether the topic is still the one from which a snapshot was made. `text` has the snapshot's landmarks.
+ * Returns `other` if the topic has a different record at a landmark's offset.
  *
- * Otherwise, it returns `same` if a *trusted* landmark still exists. A landmark is trusted if it is known to come from the same topic as the snapshot's rows,
- * and not from a recreated one. Returns `unknown` if Kafka has removed all trusted landmarks, or does not answer.
+ * Otherwise, it returns `same` if a *trusted* landmark still exists. A landmark is trusted if it is known to come from
+ * the same topic as the snapshot's rows, and not from a recreated one. Returns `unknown` if Kafka has removed all
+ * trusted landmarks, or does not answer.
  */
 export async function recognize(
   text: string | undefined,

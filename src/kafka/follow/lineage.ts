@@ -6,20 +6,23 @@ import { Landmarks } from './landmarks.ts';
 import type { KnownTopic, Witness } from './topic-guard.ts';
 
 /**
- * One point in time, read from both clocks. Neither is reliable alone: the wall clock can be set, and the monotonic clock may stop while the machine
- * sleeps.
+ * One point in time, read from both clocks. Neither is reliable alone: the wall clock can be set, and the monotonic
+ * clock may stop while the machine sleeps.
  */
-export interface Moment {
+export interface ClockReading {
   readonly wallMs: number;
   readonly monotonicMs: number;
 }
 
-export function momentNow(clock: Clock): Moment {
+export function momentNow(clock: Clock): ClockReading {
   return { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
 }
 
-/** Returns the time since a moment. It takes the larger result of the two clocks, because the machine may have slept or its wall clock may have been set. */
-export function ageMsOf({ wallMs, monotonicMs }: Moment, clock: Clock): number {
+/**
+ * Returns the time since a moment. It takes the larger result of the two clocks, because the machine may have slept or
+ * its wall clock may have been set.
+ */
+export function ageMsOf({ wallMs, monotonicMs }: ClockReading, clock: Clock): number {
   return Math.max(clock.monotonicMs() - monotonicMs, Math.abs(clock.nowMs() - wallMs));
 }
 
@@ -36,28 +39,32 @@ export interface Opening {
   readonly topic: TopicDescription;
   readonly ends: readonly PartitionEnds[];
   /** When Kafka was asked for `ends`. */
-  readonly at: Moment;
+  readonly at: ClockReading;
 }
 
 /**
- * A node rereads a topic if it was behind for longer than delete.retention.ms, because it may have missed tombstones. It must also have been behind for longer
- * than this minimum. Otherwise, a very short delete.retention.ms would cause constant rereading.
+ * A node rereads a topic if it was behind for longer than delete.retention.ms, because it may have missed tombstones.
+ * It must also have been behind for longer than this minimum. Otherwise, a very short delete.retention.ms would cause
+ * constant rereading.
  */
 const retentionFloorMs = 60_000;
 
 /**
- * The state of one pass over a topic: how far it has been read, how current memory is, and how to recognize the topic. When the topic has to be
- * read from its beginning again, a new lineage replaces this one.
+ * The state of one pass over a topic: how far it has been read, how current memory is, and how to recognize the topic.
+ * When the topic has to be read from its beginning again, a new lineage replaces this one.
  */
 export class Lineage {
   readonly topic: TopicDescription;
   #logStarts: readonly number[];
   /** Where reading begins in each partition. */
   readonly from: readonly ReadFrom[];
-  /** The records by which a snapshot recognizes the topic. It is undefined if the topic has an id, which serves that purpose. */
+  /**
+   * The records by which a snapshot recognizes the topic. It is undefined if the topic has an id, which serves that
+   * purpose.
+   */
   readonly landmarks: Landmarks | undefined;
   readonly #clock: Clock;
-  readonly #openedAt: Moment;
+  readonly #openedAt: ClockReading;
   readonly #positions: number[];
   readonly #leaderEpochs: number[];
   /** The highest record timestamp of each partition, or -1 before its first record. */
@@ -67,9 +74,9 @@ export class Lineage {
   #deleteRetentionMs: number;
   #loss: string | undefined;
   #witnesses: readonly (Witness | undefined)[] = [];
-  #sightedAt: Moment | undefined;
+  #sightedAt: ClockReading | undefined;
   /** When memory was last known to hold all records of the topic, and the positions at that time. */
-  #caughtUp: (Moment & { readonly positions: readonly number[] }) | undefined;
+  #caughtUp: (ClockReading & { readonly positions: readonly number[] }) | undefined;
 
   constructor({ topic, ends, at }: Opening, resumed: ResumePoint | undefined, clock: Clock) {
     this.topic = topic;
@@ -92,17 +99,26 @@ export class Lineage {
     this.sight(ends, at);
   }
 
-  /** The first offset of each partition. Memory holds no records from before these offsets. A change replaces the array instead of modifying it. */
+  /**
+   * The first offset of each partition. Memory holds no records from before these offsets. A change replaces the array
+   * instead of modifying it.
+   */
   get logStarts(): readonly number[] {
     return this.#logStarts;
   }
 
-  /** Sets each partition's first offset to `starts`. Call it after the records before those offsets have been dropped from memory. */
+  /**
+   * Sets each partition's first offset to `starts`. Call it after the records before those offsets have been dropped
+   * from memory.
+   */
   droppedBefore(starts: readonly number[]): void {
     this.#logStarts = starts;
   }
 
-  /** Where a new reader must start in each partition: at the current position, or at the partition's first offset if Kafka has deleted unread records. */
+  /**
+   * Where a new reader must start in each partition: at the current position, or at the partition's first offset if
+   * Kafka has deleted unread records.
+   */
   get unread(): readonly ReadFrom[] {
     return this.#positions.map((position, partition) => {
       const start = this.#logStarts[partition]!;
@@ -129,7 +145,9 @@ export class Lineage {
     return this.#positions;
   }
 
-  /** The leader epoch of each partition's last record, or -1 if it is unknown. The array changes as records are applied. */
+  /**
+   * The leader epoch of each partition's last record, or -1 if it is unknown. The array changes as records are applied.
+   */
   get leaderEpochs(): readonly number[] {
     return this.#leaderEpochs;
   }
@@ -163,8 +181,8 @@ export class Lineage {
   }
 
   /**
-   * When memory last held all records of the topic, in milliseconds since the epoch. If the wall clock has been set back since then, the result moves back with
-   * it, so that memory never seems more recent than it is.
+   * When memory last held all records of the topic, in milliseconds since the epoch. If the wall clock has been set
+   * back since then, the result moves back with it, so that memory never seems more recent than it is.
    */
   get caughtUpAtMs(): number {
     const caughtUp = this.#caughtUp;
@@ -181,8 +199,9 @@ export class Lineage {
 
   /** Moves the partition's position forward to `position`. Returns false if it was there or further already. */
   advance(partition: number, position: number, leaderEpoch: number): boolean {
-    // Update the leader epoch even if the position does not move. The node applies its own writes as soon as Kafka acknowledges them, without knowing their
-    // leader epoch. It learns the epoch only later, when it fetches the same records.
+    // Update the leader epoch even if the position does not move. The node applies its own writes as soon as Kafka
+    // acknowledges them, without knowing their leader epoch. It learns the epoch only later, when it fetches the same
+    // records.
     this.#leaderEpochs[partition] = Math.max(leaderEpoch, this.#leaderEpochs[partition] ?? -1);
     if (position <= (this.#positions[partition] ?? 0)) return false;
     this.#positions[partition] = position;
@@ -192,14 +211,15 @@ export class Lineage {
   }
 
   /** Records the ends of the partitions. `at` is when Kafka was asked for them. */
-  sight(ends: readonly PartitionEnds[], at: Moment): void {
+  sight(ends: readonly PartitionEnds[], at: ClockReading): void {
     for (const { partition, end } of ends) {
       this.#lag.sighted(partition, end, at.monotonicMs);
       this.#lag.advance(partition, this.#positions[partition] ?? 0);
     }
     if (this.#catchUp.done && this.#lag.ms(at.monotonicMs) === 0) {
-      // Find the latest time at which the node is known to have had every record of the topic. That is `at` if the node has reached the `ends` that Kafka has
-      // just reported. Otherwise it is the time of the previous report, whose ends the node has reached.
+      // Find the latest time at which the node is known to have had every record of the topic. That is `at` if the node
+      // has reached the `ends` that Kafka has just reported. Otherwise it is the time of the previous report, whose
+      // ends the node has reached.
       const isAtEnd = ends.every(({ partition, end }) => end <= (this.#positions[partition] ?? 0));
       const completeAt = isAtEnd ? at : this.#sightedAt;
       if (completeAt !== undefined) this.#caughtUp = { ...completeAt, positions: [...this.#positions] };
@@ -208,16 +228,17 @@ export class Lineage {
   }
 
   /**
-   * Whether the node was last known to have every record of the topic more than a minute ago. If so, the caller must check whether Kafka may have removed
-   * tombstones that the node has not read.
+   * Whether the node was last known to have every record of the topic more than a minute ago. If so, the caller must
+   * check whether Kafka may have removed tombstones that the node has not read.
    */
   get isOutOfTouch(): boolean {
     return this.#caughtUp !== undefined && this.#msSince(this.#caughtUp) > retentionFloorMs;
   }
 
   /**
-   * Checks whether the node may have missed deletions. Returns the reason to read the topic again, or undefined. A node that was behind for longer than
-   * the topic keeps tombstones may have missed some, even if it has caught up since. `ends` has the end of each partition.
+   * Checks whether the node may have missed deletions. Returns the reason to read the topic again, or undefined. A node
+   * that was behind for longer than the topic keeps tombstones may have missed some, even if it has caught up since.
+   * `ends` has the end of each partition.
    */
   cutOff(ends: readonly number[]): string | undefined {
     if (this.#caughtUp === undefined || !this.isOutOfTouch) return undefined;
@@ -241,19 +262,26 @@ export class Lineage {
   }
 
   /**
-   * Returns what this node knows of the topic, for comparison with Kafka's current state to detect a recreated or truncated topic. `positions` must be a copy
-   * from before Kafka was asked for the partitions' ends. Later positions could exceed those ends, which would look like a truncation.
+   * Returns what this node knows of the topic, for comparison with Kafka's current state to detect a recreated or
+   * truncated topic. `positions` must be a copy from before Kafka was asked for the partitions' ends. Later positions
+   * could exceed those ends, which would look like a truncation.
    */
   known(positions: readonly number[]): KnownTopic {
     return { topic: this.topic, positions, logStarts: this.#logStarts, witnesses: this.#witnesses };
   }
 
-  /** The landmarks as text, which a snapshot stores so that `recognize` can identify the topic later. It is undefined if the topic has an id. */
+  /**
+   * The landmarks as text, which a snapshot stores so that `recognize` can identify the topic later. It is undefined if
+   * the topic has an id.
+   */
   get landmarksText(): string | undefined {
     return this.landmarks?.toText(this.#newestMs);
   }
 
-  /** Whether to collect `Witness` values, which detect that the topic was recreated. It is true once a topic without an id has been read to its end. */
+  /**
+   * Whether to collect `Witness` values, which detect that the topic was recreated. It is true once a topic without an
+   * id has been read to its end.
+   */
   get takesWitnesses(): boolean {
     return this.topic.topicId === undefined && this.#catchUp.done;
   }
@@ -263,16 +291,17 @@ export class Lineage {
   }
 
   /**
-   * For each partition, the time to use for a new witness: one millisecond after the newest record read, or undefined if there is none. Kafka's first offset at
-   * that time then lies after all records that have been read. In a recreated topic, the same time gives a lower offset, which reveals the change.
+   * For each partition, the time to use for a new witness: one millisecond after the newest record read, or undefined
+   * if there is none. Kafka's first offset at that time then lies after all records that have been read. In a recreated
+   * topic, the same time gives a lower offset, which reveals the change.
    */
   get witnessTimesMs(): (number | undefined)[] {
     return this.#newestMs.map((newestMs) => (newestMs < 0 ? undefined : newestMs + 1));
   }
 
   /**
-   * Stores a `Witness` for each partition, to detect later that the topic was recreated. `offsets` has the first offset at
-   * or after each time in `timesMs`.
+   * Stores a `Witness` for each partition, to detect later that the topic was recreated. `offsets` has the first offset
+   * at or after each time in `timesMs`.
    */
   witness(timesMs: readonly (number | undefined)[], offsets: readonly (number | undefined)[]): void {
     this.#witnesses = timesMs.map((timestampMs, partition) =>
@@ -280,8 +309,10 @@ export class Lineage {
     );
   }
 
-  /** Returns the time since a moment, measured by both the wall clock and the monotonic clock. The larger result counts. */
-  #msSince({ wallMs, monotonicMs }: Moment): number {
+  /**
+   * Returns the time since a moment, measured by both the wall clock and the monotonic clock. The larger result counts.
+   */
+  #msSince({ wallMs, monotonicMs }: ClockReading): number {
     return Math.max(this.#clock.monotonicMs() - monotonicMs, this.#clock.nowMs() - wallMs);
   }
 }

@@ -9,7 +9,10 @@ export interface OpenTransactionsOptions {
 }
 
 interface Blocked {
-  /** The offset at which readers of the partition are stuck: the first offset of its oldest open transaction. Kafka calls it the last stable offset. */
+  /**
+   * The offset at which readers of the partition are stuck: the first offset of its oldest open transaction. Kafka
+   * calls it the last stable offset.
+   */
   readonly end: number;
   /** How many offsets the transaction hides. */
   readonly offsets: number;
@@ -22,8 +25,8 @@ interface Blocked {
 const longMs = 5_000;
 
 /**
- * Detects transactions that stay open. Readers of committed records get nothing after the first record of an open transaction. So a producer that
- * has died hides the writes of all others until its transaction is aborted.
+ * Detects transactions that stay open. Readers of committed records get nothing after the first record of an open
+ * transaction. So a producer that has died hides the writes of all others until its transaction is aborted.
  */
 export class OpenTransactions {
   readonly #options: OpenTransactionsOptions;
@@ -33,7 +36,10 @@ export class OpenTransactions {
     this.#options = options;
   }
 
-  /** Updates the list of partitions that an open transaction blocks, and warns once a transaction has been open for `longMs`. Never rejects. */
+  /**
+   * Updates the list of partitions that an open transaction blocks, and warns once a transaction has been open for
+   * `longMs`. Never rejects.
+   */
   async look(ends: readonly PartitionEnds[]): Promise<void> {
     const { clock, log, logger } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -65,24 +71,36 @@ export class OpenTransactions {
     }
   }
 
-  /** Returns how many offsets of the partition a transaction hides. Returns 0 unless the transaction has been open for `longMs`. */
+  /**
+   * Returns how many offsets of the partition a transaction hides. Returns 0 unless the transaction has been open for
+   * `longMs`.
+   */
   offsets(partition: number): number {
     const blocked = this.#blocked.get(partition);
     return blocked?.holder === undefined ? 0 : blocked.offsets;
   }
 
-  /** How many offsets in all partitions were hidden at the last check. It includes transactions that have only just begun. */
+  /**
+   * How many offsets in all partitions were hidden at the last check. It includes transactions that have only just
+   * begun.
+   */
   get hiddenOffsets(): number {
     return [...this.#blocked.values()].reduce((sum, { offsets }) => sum + offsets, 0);
   }
 
-  /** Explains to users which writes a stuck transaction hides from reads. It is undefined if no transaction has been open for `longMs`. */
+  /**
+   * Explains to users which writes a stuck transaction hides from reads. It is undefined if no transaction has been
+   * open for `longMs`.
+   */
   get reason(): string | undefined {
     for (const [partition, { holder }] of this.#blocked) if (holder !== undefined) return this.reasonFor(partition);
     return undefined;
   }
 
-  /** Explains to users which writes to the partition a stuck transaction hides. Returns undefined if no transaction there has been open for `longMs`. */
+  /**
+   * Explains to users which writes to the partition a stuck transaction hides. Returns undefined if no transaction
+   * there has been open for `longMs`.
+   */
   reasonFor(partition: number): string | undefined {
     const { end, holder } = this.#blocked.get(partition) ?? {};
     if (holder === undefined) return undefined;

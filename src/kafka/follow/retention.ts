@@ -1,17 +1,22 @@
 import type { TopicDescription } from '../log.ts';
 
-/** The limits of age and size beyond which Kafka deletes the oldest records of a partition. At least one limit is set. */
+/**
+ * The limits of age and size beyond which Kafka deletes the oldest records of a partition. At least one limit is set.
+ */
 export interface Retention {
   readonly ms?: number;
   readonly bytes?: number;
 }
 
-/** The rule for topics whose retention deletes old records: whether a table may use such a topic, and by which setting a user can allow it. */
+/**
+ * The rule for topics whose retention deletes old records: whether a table may use such a topic, and by which setting a
+ * user can allow it.
+ */
 export interface RetentionRule {
   readonly isAllowed: boolean;
   /**
-   * The name of the setting by which a user can allow a topic whose retention deletes old records. Error messages suggest it. It is absent if there is no such
-   * setting.
+   * The name of the setting by which a user can allow a topic whose retention deletes old records. Error messages
+   * suggest it. It is absent if there is no such setting.
    */
   readonly option?: string;
 }
@@ -64,7 +69,10 @@ export function retentionEffect({ ms, bytes }: Retention): string {
   return `a value vanishes once ${limits.join(', or once ')}`;
 }
 
-/** Returns a sentence for users that says when the topic's values vanish. Returns undefined if the topic has no retention limit. */
+/**
+ * Returns a sentence for users that says when the topic's values vanish. Returns undefined if the topic has no
+ * retention limit.
+ */
 export function retentionNotice(description: TopicDescription): string | undefined {
   const retention = retentionOf(description);
   if (retention === undefined) return undefined;
@@ -72,8 +80,8 @@ export function retentionNotice(description: TopicDescription): string | undefin
 }
 
 /**
- * Formats an amount, such as "7 days". It uses the largest unit that divides the amount evenly or fits into it at least ten times. It rounds down, so
- * that a value lasts at least as long as the text says.
+ * Formats an amount, such as "7 days". It uses the largest unit that divides the amount evenly or fits into it at least
+ * ten times. It rounds down, so that a value lasts at least as long as the text says.
  */
 function inUnits(amount: number, units: Units): string {
   const [size, one, many] =

@@ -10,19 +10,23 @@ export interface TopicFinderOptions {
   readonly log: Log;
   /** How the topic is created if it does not exist. */
   readonly settings: TopicSettings;
-  /** Returns why a missing topic must not be created, as text for users. Returns undefined if the topic may be created, which is the default. */
+  /**
+   * Returns why a missing topic must not be created, as text for users. Returns undefined if the topic may be created,
+   * which is the default.
+   */
   readonly whyNotCreate?: (() => Promise<string | undefined>) | undefined;
   /**
-   * A callback that can postpone the first opening or creation of the topic. It returns the reason to wait, or undefined to go ahead. It is called
-   * each time that Kafka has said whether the topic exists, and may reject with `log_unavailable`.
+   * A callback that can postpone the first opening or creation of the topic. It returns the reason to wait, or
+   * undefined to go ahead. It is called each time that Kafka has said whether the topic exists, and may reject with
+   * `log_unavailable`.
    */
   readonly whyWait?: ((exists: boolean) => Promise<string | undefined>) | undefined;
   /** Selects the partitions to read. The others count as empty. By default, all are read. */
   readonly reads?: ((partition: number) => boolean) | undefined;
   /**
-   * A callback for tables of records, which keep only a topic's newest records. It returns `ends` with higher `earliest` offsets, so that the follower skips
-   * the start of each partition. Such a table does not need a compacted topic or all of its records, so setting this also turns off the warnings about the
-   * topic's settings.
+   * A callback for tables of records, which keep only a topic's newest records. It returns `ends` with higher
+   * `earliest` offsets, so that the follower skips the start of each partition. Such a table does not need a compacted
+   * topic or all of its records, so setting this also turns off the warnings about the topic's settings.
    */
   readonly narrow?: ((ends: readonly PartitionEnds[]) => Promise<readonly PartitionEnds[]>) | undefined;
   readonly memory: TopicMemory;
@@ -50,7 +54,10 @@ export class TopicFinder {
     this.#signal = signal;
   }
 
-  /** The reason why the topic is missing although Kafka answers. It is undefined if the topic exists or Kafka is unavailable. */
+  /**
+   * The reason why the topic is missing although Kafka answers. It is undefined if the topic exists or Kafka is
+   * unavailable.
+   */
   get whyNoTopic(): string | undefined {
     return this.#missing?.what === 'the topic' ? this.#missing.why : undefined;
   }
@@ -61,8 +68,8 @@ export class TopicFinder {
   }
 
   /**
-   * Finds or creates the topic, and retries with growing pauses. Returns undefined once stopped. It calls `meanwhile` between attempts in two cases: Kafka
-   * is unavailable, or the topic is missing and only a snapshot has its data.
+   * Finds or creates the topic, and retries with growing pauses. Returns undefined once stopped. It calls `meanwhile`
+   * between attempts in two cases: Kafka is unavailable, or the topic is missing and only a snapshot has its data.
    */
   async find(mayCreate: boolean, isFirst: boolean, meanwhile: () => Promise<void>): Promise<Opening | undefined> {
     const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
@@ -80,7 +87,8 @@ export class TopicFinder {
           await pause(clock, waitMs, signal);
           continue;
         }
-        // Ask for the ends only after `whyWait` has allowed the start, so that they include all records that were written during the wait.
+        // Ask for the ends only after `whyWait` has allowed the start, so that they include all records that were
+        // written during the wait.
         const found = await unlessAborted(this.#describeWithEnds(), signal);
         if (signal.aborted) break;
         this.logAnswers = true;
@@ -125,8 +133,9 @@ export class TopicFinder {
   }
 
   /**
-   * Returns `ends`, after asking again for each end that lies below this node's position. Such an end suggests that Kafka has lost records. But it may also
-   * come from a leader that was replaced without knowing it, so the second request has the replicas confirm the leader.
+   * Returns `ends`, after asking again for each end that lies below this node's position. Such an end suggests that
+   * Kafka has lost records. But it may also come from a leader that was replaced without knowing it, so the second
+   * request has the replicas confirm the leader.
    */
   async confirmed(ends: readonly PartitionEnds[], positions: readonly number[]): Promise<readonly PartitionEnds[]> {
     const isShort = ({ partition, end }: PartitionEnds): boolean => end < (positions[partition] ?? 0);
@@ -143,7 +152,10 @@ export class TopicFinder {
     this.brokerError = cause instanceof KafkaError ? cause.error : undefined;
   }
 
-  /** Logs that Kafka or the topic is unavailable. Only the first call of an outage logs a warning, and later calls log at the debug level. */
+  /**
+   * Logs that Kafka or the topic is unavailable. Only the first call of an outage logs a warning, and later calls log
+   * at the debug level.
+   */
   unavailable(what: 'Kafka' | 'the topic', why: string): void {
     const { log, logger } = this.#options;
     const line = `${what} is not available: ${why}`;

@@ -3,9 +3,9 @@ import type { PartitionEnds, TopicDescription } from '../log.ts';
 import { policiesOf, type RetentionRule, retentionEffect, retentionOf, retentionSettings } from './retention.ts';
 
 /**
- * A timestamp and the partition's first offset at or after it. It detects a recreated topic if the brokers are too old for topic ids. In the same topic,
- * that offset never decreases, because records are only appended or removed. In a recreated topic, newer records start at offset 0, so the offset drops
- * (ADR 2).
+ * A timestamp and the partition's first offset at or after it. It detects a recreated topic if the brokers are too old
+ * for topic ids. In the same topic, that offset never decreases, because records are only appended or removed. In a
+ * recreated topic, newer records start at offset 0, so the offset drops (ADR 2).
  */
 export interface Witness {
   readonly timestampMs: number;
@@ -25,7 +25,9 @@ export interface KnownTopic {
 export interface FoundTopic {
   readonly description: TopicDescription | undefined;
   readonly ends: readonly PartitionEnds[];
-  /** Kafka's current answer for each stored `Witness`: the partition's first offset at or after the witness's timestamp. */
+  /**
+   * Kafka's current answer for each stored `Witness`: the partition's first offset at or after the witness's timestamp.
+   */
   readonly witnessOffsets: readonly (number | undefined)[];
 }
 
@@ -36,11 +38,17 @@ export type Verdict =
   /** Only a person can fix the topic. */
   | { readonly kind: 'refuse'; readonly reason: string };
 
-/** A reader's requirements for its topic. By default, the topic must be compacted, and Kafka must not delete its oldest records. */
+/**
+ * A reader's requirements for its topic. By default, the topic must be compacted, and Kafka must not delete its oldest
+ * records.
+ */
 export interface TopicNeeds {
   /** Whether the topic must be a journal, which keeps all its records. */
   readonly isJournal?: boolean | undefined;
-  /** Says whether Kafka may delete the topic's old records. It is set only for a table that can drop those records from memory too. */
+  /**
+   * Says whether Kafka may delete the topic's old records. It is set only for a table that can drop those records from
+   * memory too.
+   */
   readonly retention?: RetentionRule | undefined;
 }
 
@@ -87,8 +95,8 @@ export function unfit(
 }
 
 /**
- * Lists the topic's settings that put data or writes at risk, or make nodes slow to start. With `readOnly`, it lists only those that affect reads,
- * because the other settings are for the topic's writers to choose.
+ * Lists the topic's settings that put data or writes at risk, or make nodes slow to start. With `readOnly`, it lists
+ * only those that affect reads, because the other settings are for the topic's writers to choose.
  */
 export function topicFaults(
   description: TopicDescription,
@@ -166,7 +174,10 @@ function alter(topic: string, setting: string): string {
   return `"bitacora topics alter ${topic} --config ${setting}"`;
 }
 
-/** Compares the topic that was read into memory with what Kafka reports now. The verdict says whether to go on, to rebuild, or to refuse the topic. */
+/**
+ * Compares the topic that was read into memory with what Kafka reports now. The verdict says whether to go on, to
+ * rebuild, or to refuse the topic.
+ */
 export function inspectTopic(
   { topic: known, positions, logStarts, witnesses }: KnownTopic,
   found: FoundTopic,
@@ -185,8 +196,9 @@ export function inspectTopic(
   }
   const reason = unfit(description, needs);
   if (reason !== undefined) return { kind: 'refuse', reason };
-  // A topic never loses partitions, so fewer partitions mean that it was recreated. Use this test only if Kafka reports no topic id. A changed id was already
-  // detected above, and with an unchanged id, the broker has merely not heard of new partitions yet.
+  // A topic never loses partitions, so fewer partitions mean that it was recreated. Use this test only if Kafka reports
+  // no topic id. A changed id was already detected above, and with an unchanged id, the broker has merely not heard of
+  // new partitions yet.
   if (description.partitions < positions.length && topicId === undefined) {
     return rebuild(`${name} was recreated: it has ${description.partitions} partitions and had ${positions.length}`);
   }
@@ -195,7 +207,8 @@ export function inspectTopic(
     if (end < position) return rebuild(`partition ${partition} ends at offset ${end} and was read up to ${position}`);
     if (needs.retention !== undefined) continue;
     if (earliest > position) return rebuild(`partition ${partition} begins at offset ${earliest}, after ${position}`);
-    // Deleting a journal's old records needs no rebuild, because the node has applied them already and keeps their effect.
+    // Deleting a journal's old records needs no rebuild, because the node has applied them already and keeps their
+    // effect.
     if (!needs.isJournal && earliest > (logStarts[partition] ?? earliest)) {
       return rebuild(`the records of partition ${partition} before offset ${earliest} were deleted`);
     }

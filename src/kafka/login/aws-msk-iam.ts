@@ -12,7 +12,10 @@ interface Signed {
   readonly expiryTime: number;
 }
 
-/** The functions of the AWS signer package. They are declared here because the package is optional, so the build cannot use its types. */
+/**
+ * The functions of the AWS signer package. They are declared here because the package is optional, so the build cannot
+ * use its types.
+ */
 interface Signer {
   generateAuthToken(options: { region: string }): Promise<Signed>;
   generateAuthTokenFromCredentialsProvider(options: {

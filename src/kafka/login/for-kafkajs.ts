@@ -4,7 +4,9 @@ import { TokenError } from '../../runtime/token-source.ts';
 import { WireClientError } from '../connection/client-error.ts';
 import { lifetimeUsed, type SaslMechanism } from './mechanism.ts';
 
-/** A private class of kafkajs. It logs one connection in when the connection opens, and again before each session ends. */
+/**
+ * A private class of kafkajs. It logs one connection in when the connection opens, and again before each session ends.
+ */
 interface Authenticator {
   readonly connection: {
     readonly sasl: Mechanism;
@@ -20,7 +22,10 @@ interface Authenticator {
 /** The size of the length prefix that kafkajs puts before each SASL message. */
 const lengthBytes = 4;
 
-/** The mechanisms that this module has made. The patch below leaves other kafkajs clients of the embedding program unchanged. */
+/**
+ * The mechanisms that this module has made. The patch below leaves other kafkajs clients of the embedding program
+ * unchanged.
+ */
 const ours = new WeakSet<Mechanism>();
 
 const { prototype } = createRequire(import.meta.url)('kafkajs/src/broker/saslAuthenticator') as {
@@ -34,12 +39,13 @@ prototype.authenticate = async function (this: Authenticator) {
   try {
     await authenticate.call(this);
   } catch (error) {
-    // Disconnect, because kafkajs would keep the half-authenticated connection, on which the broker refuses every request.
+    // Disconnect, because kafkajs would keep the half-authenticated connection, on which the broker refuses every
+    // request.
     await connection.disconnect();
     throw asKafkajsError(error as Error, isRepeat);
   }
-  // Make kafkajs log in again after the fraction `lifetimeUsed` of the session. By default, it logs in again for each request in the last 10 s of a session,
-  // but a broker allows only one login a second.
+  // Make kafkajs log in again after the fraction `lifetimeUsed` of the session. By default, it logs in again for each
+  // request in the last 10 s of a session, but a broker allows only one login a second.
   connection.reauthenticationThreshold = Math.ceil(Number(this.sessionLifetime) * (1 - lifetimeUsed));
 };
 
@@ -67,8 +73,8 @@ export function forKafkajs(mechanism: SaslMechanism): Mechanism {
 }
 
 /**
- * Converts a login error into one with a kafkajs name, because kafkajs and its callers decide by the name whether to retry. A failed re-login is
- * retriable, because it may work on a new connection.
+ * Converts a login error into one with a kafkajs name, because kafkajs and its callers decide by the name whether to
+ * retry. A failed re-login is retriable, because it may work on a new connection.
  */
 function asKafkajsError(error: Error, isRepeat: boolean): Error {
   const isOwn = error instanceof WireClientError;

@@ -7,11 +7,17 @@ export type SaslSend = (message: Buffer) => Promise<Buffer>;
 export interface SaslMechanism {
   /** The mechanism's name in Kafka's SaslHandshake request. */
   readonly name: string;
-  /** Logs one connection in at `broker` (`host:port`). Rejects with what `send` rejects with, or with a `WireClientError`. */
+  /**
+   * Logs one connection in at `broker` (`host:port`). Rejects with what `send` rejects with, or with a
+   * `WireClientError`.
+   */
   authenticate(send: SaslSend, broker: string): Promise<void>;
   /** Renews credentials that expire, until the returned function is called. */
   keepFresh?(logger: Logger): () => void;
 }
 
-/** A client logs in again after this fraction of a login's lifetime, because the broker closes the connection at its end (KIP-368). */
+/**
+ * A client logs in again after this fraction of a login's lifetime, because the broker closes the connection at its end
+ * (KIP-368).
+ */
 export const lifetimeUsed = 0.85;

@@ -8,7 +8,10 @@ import { scram } from './scram.ts';
 
 const made = new WeakMap<SaslSettings, SaslMechanism>();
 
-/** Returns the SASL mechanism for `settings`. It is cached, so all clients with the same `settings` object share one mechanism and one token. */
+/**
+ * Returns the SASL mechanism for `settings`. It is cached, so all clients with the same `settings` object share one
+ * mechanism and one token.
+ */
 export function mechanismOf(settings: SaslSettings, clock: Clock): SaslMechanism {
   const mechanism = made.get(settings) ?? make(settings, clock);
   made.set(settings, mechanism);

@@ -18,7 +18,8 @@ export function oauthBearer(login: OAuthLogin, clock: Clock): SaslMechanism {
 export function bearerMechanism(tokens: TokenSource, extensions: SaslExtensions = {}): SaslMechanism {
   const pairs = Object.entries(extensions).map(([name, value]) => `${name}=${value}`);
   let hasLoggedIn = false;
-  // Once a login has worked, the settings are right. A later refusal counts as temporary, because the next token may be accepted.
+  // Once a login has worked, the settings are right. A later refusal counts as temporary, because the next token may be
+  // accepted.
   const refusalKind = () => (hasLoggedIn ? 'unreachable' : 'login-refused');
   return {
     name: 'OAUTHBEARER',
@@ -45,7 +46,8 @@ async function refusalOf(message: Buffer, send: SaslSend): Promise<string | unde
   try {
     const answer = await send(message);
     if (answer.length === 0) return undefined;
-    // A non-empty answer is a refusal. RFC 7628 requires the client to acknowledge it, after which the broker fails the login.
+    // A non-empty answer is a refusal. RFC 7628 requires the client to acknowledge it, after which the broker fails the
+    // login.
     await send(Buffer.from(separator)).catch(() => undefined);
     return answer.toString('utf8');
   } catch (error) {

@@ -14,7 +14,10 @@ import {
 } from '../protocol/scram.ts';
 import type { SaslMechanism, SaslSend } from './mechanism.ts';
 
-/** The most SCRAM iterations that a broker may ask for. Many more would keep this process busy. OWASP recommends 600,000. */
+/**
+ * The most SCRAM iterations that a broker may ask for. Many more would keep this process busy. OWASP recommends
+ * 600,000.
+ */
 const iterationsMax = 1_000_000;
 
 /** Returns the SCRAM mechanism of RFC 5802. The broker has to prove that it knows the password too. */

@@ -15,7 +15,9 @@ export interface EncodableRecord {
   readonly timestampMs: number;
 }
 
-/** The producer's id, epoch and sequence number in a batch. The broker uses them to detect a duplicate batch (KIP-98). */
+/**
+ * The producer's id, epoch and sequence number in a batch. The broker uses them to detect a duplicate batch (KIP-98).
+ */
 export interface BatchProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -24,7 +26,10 @@ export interface BatchProducer {
 }
 
 const firstBytes = 64 * 1024;
-/** The most bytes that a record's lengths, deltas and attributes can take: six varints of 5 bytes, one of 10, and one byte. */
+/**
+ * The most bytes that a record's lengths, deltas and attributes can take: six varints of 5 bytes, one of 10, and one
+ * byte.
+ */
 const recordOverheadBytes = 41;
 const headerOverheadBytes = 10;
 
@@ -47,7 +52,10 @@ export class BatchEncoder {
     this.#usedBytes = 0;
   }
 
-  /** Encodes a batch of at least one record without overwriting earlier batches. The result is valid until `clear` or `encode` is called. */
+  /**
+   * Encodes a batch of at least one record without overwriting earlier batches. The result is valid until `clear` or
+   * `encode` is called.
+   */
   add(records: readonly EncodableRecord[], producer: BatchProducer): Buffer {
     const bytesMax = batchHeaderBytes + recordsBytesMax(records);
     if (this.#buffer.length - this.#usedBytes < bytesMax) {
@@ -95,8 +103,9 @@ export function recordsBytesMax(records: readonly EncodableRecord[]): number {
 export function recordBytesMax({ key, value, headers }: EncodableRecord): number {
   let bytes = recordOverheadBytes + (key === null ? 0 : key.length) + (value === null ? 0 : value.length);
   if (headers !== undefined) {
-    for (const [name, content] of headers)
+    for (const [name, content] of headers) {
       bytes += headerOverheadBytes + Buffer.byteLength(name) + (content?.length ?? 0);
+    }
   }
   return bytes;
 }
@@ -148,7 +157,10 @@ function writeNullable(buffer: Buffer, value: Buffer | null, start: number): num
   return at + value.length;
 }
 
-/** Returns the zigzag encoding of a value. It is exact below 2^52, which even the largest input, a difference of timestamps, never reaches. */
+/**
+ * Returns the zigzag encoding of a value. It is exact below 2^52, which even the largest input, a difference of
+ * timestamps, never reaches.
+ */
 function zigzag(value: number): number {
   return value >= 0 ? value * 2 : -value * 2 - 1;
 }

@@ -5,8 +5,8 @@ const pooledBytesMin = 64 * 1024;
 const idleMs = 10_000;
 
 /**
- * A pool of large buffers. Reusing them avoids page faults and makes garbage collections rarer. A buffer that is never given back is
- * garbage-collected like any other.
+ * A pool of large buffers. Reusing them avoids page faults and makes garbage collections rarer. A buffer that is never
+ * given back is garbage-collected like any other.
  */
 export class BufferPool {
   readonly #idleBytesMax: number;
@@ -14,11 +14,17 @@ export class BufferPool {
   /** The idle buffers, oldest first. Their sizes are powers of two. */
   #idle: Buffer[] = [];
   #idleBytes = 0;
-  /** The memory blocks that this pool has allocated. Other buffers are never pooled, because Node.js cuts small buffers from a block that they share. */
+  /**
+   * The memory blocks that this pool has allocated. Other buffers are never pooled, because Node.js cuts small buffers
+   * from a block that they share.
+   */
   readonly #own = new WeakSet<ArrayBufferLike>();
   #cancelClear: () => void = () => undefined;
 
-  /** The pool keeps up to `idleBytesMax` bytes of idle buffers. It drops them all once no buffer has been given back for `idleMs`. */
+  /**
+   * The pool keeps up to `idleBytesMax` bytes of idle buffers. It drops them all once no buffer has been given back for
+   * `idleMs`.
+   */
   constructor(idleBytesMax: number, clock: Clock) {
     this.#idleBytesMax = idleBytesMax;
     this.#clock = clock;
@@ -29,8 +35,8 @@ export class BufferPool {
   }
 
   /**
-   * Returns a buffer with arbitrary content. Its length is `bytes` if the pool has an idle buffer of a suitable size. Otherwise, this method allocates a buffer
-   * of length `newBytes`, which may be less than `bytes`.
+   * Returns a buffer with arbitrary content. Its length is `bytes` if the pool has an idle buffer of a suitable size.
+   * Otherwise, this method allocates a buffer of length `newBytes`, which may be less than `bytes`.
    */
   take(bytes: number, newBytes = bytes): Buffer {
     const size = sizeFor(bytes);

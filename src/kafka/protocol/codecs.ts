@@ -50,7 +50,8 @@ const gzipSyncBytesMax = 4 * 1024;
 async function decompressGzip(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   // Zlib accepts neither 0 nor Infinity.
   const maxOutputLength = Math.min(Math.max(maxBytes, 1), constants.MAX_LENGTH);
-  // Ask for the whole result in one chunk. zlib would join several chunks in another buffer, which takes twice the memory.
+  // Ask for the whole result in one chunk. zlib would join several chunks in another buffer, which takes twice the
+  // memory.
   const declared =
     compressed.length < gzipTrailerBytes ? 0 : compressed.readUInt32LE(compressed.length - gzipTrailerBytes);
   const chunkSize = Math.max(
@@ -122,7 +123,10 @@ const skippableMagics = { first: 0x184d2a50, last: 0x184d2a5f };
 
 const lz4Magic = 0x184d2204;
 const lz4WindowBytes = 64 * 1024;
-/** An LZ4 block decompresses to at most this many times its size, because each byte of input can add at most 255 bytes of output. */
+/**
+ * An LZ4 block decompresses to at most this many times its size, because each byte of input can add at most 255 bytes
+ * of output.
+ */
 const lz4MaxGrowth = 255;
 
 function decompressLz4(compressed: Buffer, maxBytes: number): Buffer {
@@ -137,7 +141,10 @@ function decompressLz4(compressed: Buffer, maxBytes: number): Buffer {
   return output.toBuffer();
 }
 
-/** Decompresses one frame. The library cannot limit the output of a whole frame, so this function parses the frame and passes it single blocks. */
+/**
+ * Decompresses one frame. The library cannot limit the output of a whole frame, so this function parses the frame and
+ * passes it single blocks.
+ */
 function decompressLz4Frame(input: Cursor, output: BoundedOutput): void {
   const flags = input.take(1).readUInt8();
   const version = flags >> 6;
@@ -190,7 +197,10 @@ function decompressLz4Block(block: Buffer, maxBlockBytes: number, window: Buffer
 
 const zstdMagic = 0xfd2fb528;
 const zstdMaxBlockBytes = 128 * 1024;
-/** The size limit for the zstd decoder's input and output together. Both are kept in WebAssembly memory, which is limited to 2 GiB and never shrinks. */
+/**
+ * The size limit for the zstd decoder's input and output together. Both are kept in WebAssembly memory, which is
+ * limited to 2 GiB and never shrinks.
+ */
 const zstdMemoryBytes = 2 ** 29;
 
 const zstdDecoder = new ZSTDDecoder();
@@ -198,9 +208,9 @@ const zstdDecoder = new ZSTDDecoder();
 async function decompressZstd(compressed: Buffer, maxBytes: number): Promise<Buffer> {
   const possibleBytes = possibleZstdBytes(compressed, maxBytes);
   if (possibleBytes === 0) return Buffer.alloc(0);
-  // The decoder gives no reason when it fails. So a failure counts as "too large" if the decoder had less room than `possibleBytes`, the upper bound of the
-  // output, and otherwise as damage. That bound counts even a short last block as a full one. Allow one block beyond `maxBytes`, or damaged data just below the
-  // limit would count as too large.
+  // The decoder gives no reason when it fails. So a failure counts as "too large" if the decoder had less room than
+  // `possibleBytes`, the upper bound of the output, and otherwise as damage. That bound counts even a short last block
+  // as a full one. Allow one block beyond `maxBytes`, or damaged data just below the limit would count as too large.
   const roomBytes = Math.min(possibleBytes, maxBytes + zstdMaxBlockBytes);
   if (compressed.length + roomBytes > zstdMemoryBytes) throw tooLarge('zstd', zstdMemoryBytes);
 
@@ -212,7 +222,10 @@ async function decompressZstd(compressed: Buffer, maxBytes: number): Promise<Buf
   throw possibleBytes > roomBytes ? tooLarge('zstd', maxBytes) : corrupt('zstd: a frame is damaged');
 }
 
-/** Returns an upper limit for the size of the output, computed from the block headers. No content of the frames can exceed it. */
+/**
+ * Returns an upper limit for the size of the output, computed from the block headers. No content of the frames can
+ * exceed it.
+ */
 function possibleZstdBytes(compressed: Buffer, maxBytes: number): number {
   const input = new Cursor('zstd', compressed);
   let bytes = 0;
@@ -249,11 +262,15 @@ function possibleZstdFrameBytes(input: Cursor, maxBytes: number): number {
     bytes += type === 2 ? zstdMaxBlockBytes : size;
   }
   input.take(checksumBytes);
-  // Ignore a declared size of 0. If it were returned, the caller would take the frame as empty without decoding or verifying it.
+  // Ignore a declared size of 0. If it were returned, the caller would take the frame as empty without decoding or
+  // verifying it.
   return declaredBytes === 0 ? bytes : Math.min(bytes, declaredBytes);
 }
 
-/** Parses a zstd frame's content size field. Returns 0 if the field is absent, as it is in frames written by Kafka's clients. */
+/**
+ * Parses a zstd frame's content size field. Returns 0 if the field is absent, as it is in frames written by Kafka's
+ * clients.
+ */
 function declaredZstdBytes(field: Buffer): number {
   switch (field.length) {
     case 1:

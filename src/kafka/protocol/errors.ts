@@ -151,7 +151,10 @@ export function kafkaErrorName(code: number): KafkaErrorName | undefined {
   return namesByCode.get(code);
 }
 
-/** An error with a code of Kafka's protocol, either received from a broker or to be sent to a client. Only some responses can carry `message`. */
+/**
+ * An error with a code of Kafka's protocol, either received from a broker or to be sent to a client. Only some
+ * responses can carry `message`.
+ */
 export class KafkaError extends Error {
   readonly error: KafkaErrorName;
 

@@ -9,8 +9,9 @@ export interface FingerprintedRecord {
 }
 
 /**
- * Returns a fingerprint of a record's timestamp, producer id, key and value. It tells the record from a different one at the same offset, as in a recreated
- * topic. Because it includes the producer id, it differs even if another producer has written the same data again. Compaction does not change it.
+ * Returns a fingerprint of a record's timestamp, producer id, key and value. It tells the record from a different one
+ * at the same offset, as in a recreated topic. Because it includes the producer id, it differs even if another producer
+ * has written the same data again. Compaction does not change it.
  */
 export function fingerprintOf({ key, value, timestampMs, producerId }: FingerprintedRecord): string {
   const sumOf = (bytes: Buffer | null): string => (bytes === null ? '-' : crc32c(bytes).toString(16));

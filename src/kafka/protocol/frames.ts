@@ -4,15 +4,21 @@ import { includesVersion, type Message, type MessageInput, type MessageValue } f
 import { TooLargeError, WireError, WireReader, WireWriter } from './wire.ts';
 
 const lengthBytes = 4;
-/** The buffer grows by at least this many bytes before a read from the socket. Smaller steps would mean a system call for every few bytes. */
+/**
+ * The buffer grows by at least this many bytes before a read from the socket. Smaller steps would mean a system call
+ * for every few bytes.
+ */
 const roomBytesMin = 64 * 1024;
-/** Printable text, such as an HTTP request, gives at least this number if it is misread as a frame's length. Such a length indicates another protocol. */
+/**
+ * Printable text, such as an HTTP request, gives at least this number if it is misread as a frame's length. Such a
+ * length indicates another protocol.
+ */
 const textLengthMin = 0x2000_0000;
 const noBytes = Buffer.alloc(0);
 
 /**
- * Splits a connection's byte stream into frames. A frame is an int32 length, followed by that many bytes. The buffer grows only as bytes arrive,
- * because a peer may announce far more than it ever sends.
+ * Splits a connection's byte stream into frames. A frame is an int32 length, followed by that many bytes. The buffer
+ * grows only as bytes arrive, because a peer may announce far more than it ever sends.
  */
 export class FrameReader {
   readonly #frameBytesMax: () => number;
@@ -24,10 +30,11 @@ export class FrameReader {
   #neededBytes = lengthBytes;
 
   /**
-   * `frameBytesMax` returns the size limit of a frame. It is called for each frame, since the limit may change with a login.
+   * `frameBytesMax` returns the size limit of a frame. It is called for each frame, since the limit may change with a
+   * login.
    *
-   * Do not share `pool` with other connections. The reader takes a pooled buffer for the whole frame as soon as the frame's length arrives, so a slow
-   * peer could hold the buffers that other connections need.
+   * Do not share `pool` with other connections. The reader takes a pooled buffer for the whole frame as soon as the
+   * frame's length arrives, so a slow peer could hold the buffers that other connections need.
    */
   constructor(frameBytesMax: () => number, pool?: BufferPool) {
     this.#frameBytesMax = frameBytesMax;
@@ -50,8 +57,8 @@ export class FrameReader {
   }
 
   /**
-   * Takes the next bytes and returns the frames that they complete, which may share the memory of `chunk`. Throws a `WireError` for a
-   * length that is not allowed; nothing after it can be read.
+   * Takes the next bytes and returns the frames that they complete, which may share the memory of `chunk`. Throws a
+   * `WireError` for a length that is not allowed; nothing after it can be read.
    */
   push(chunk: Buffer): Buffer[] {
     const frames: Buffer[] = [];
@@ -75,14 +82,20 @@ export class FrameReader {
     return frames;
   }
 
-  /** Returns the memory into which to read the rest of the incomplete frame, which saves a copy. Returns undefined if no frame's length is known yet. */
+  /**
+   * Returns the memory into which to read the rest of the incomplete frame, which saves a copy. Returns undefined if no
+   * frame's length is known yet.
+   */
   room(): Buffer | undefined {
     if (this.#heldBytes < lengthBytes) return undefined;
     if (this.#heldBytes === this.#held.length) this.#grow(this.#heldBytes + roomBytesMin);
     return this.#held.subarray(this.#heldBytes);
   }
 
-  /** Records that `bytes` bytes were read into the buffer from `room()`. Returns the frame if it is now complete, or else an empty list. */
+  /**
+   * Records that `bytes` bytes were read into the buffer from `room()`. Returns the frame if it is now complete, or
+   * else an empty list.
+   */
   filled(bytes: number): Buffer[] {
     this.#heldBytes += bytes;
     if (this.#heldBytes === lengthBytes) this.#neededBytes = this.#frameEnd(this.#held);
@@ -95,8 +108,9 @@ export class FrameReader {
   }
 
   #grow(bytesMin: number): void {
-    // The frame's buffer doubles as bytes arrive, and each step leaves the old buffer as garbage. Once the buffer must hold an eighth of the frame, go straight
-    // to the full size. The unused part costs nothing yet, because the operating system provides memory only when it is written to.
+    // The frame's buffer doubles as bytes arrive, and each step leaves the old buffer as garbage. Once the buffer must
+    // hold an eighth of the frame, go straight to the full size. The unused part costs nothing yet, because the
+    // operating system provides memory only when it is written to.
     const isLast = bytesMin * 8 >= this.#neededBytes;
     const bytes = isLast ? this.#neededBytes : Math.max(bytesMin, this.#held.length * 2);
     const larger = this.#pool?.take(this.#neededBytes, bytes) ?? Buffer.allocUnsafe(bytes);
@@ -136,8 +150,9 @@ export function readRequestHeader(frame: Buffer, requestOf: (apiKey: number) => 
   const length = reader.int16();
   if (length < -1) throw new WireError(`a client id has a length of ${length}`);
   const clientId = length === -1 ? '' : reader.text(length);
-  // Skip the header's tagged fields only if the version is known, because other versions may have a different header. `bodyStart` may then be wrong. That is
-  // harmless: only ApiVersions is answered in an unknown version, and its body is not needed.
+  // Skip the header's tagged fields only if the version is known, because other versions may have a different header.
+  // `bodyStart` may then be wrong. That is harmless: only ApiVersions is answered in an unknown version, and its body
+  // is not needed.
   if (includesVersion(message.versions, version) && includesVersion(message.flexible, version)) skipTags(reader);
   return { apiKey, version, correlationId, clientId, bodyStart: reader.at };
 }
@@ -161,8 +176,8 @@ export function writeRequest<M extends Message>(
 }
 
 /**
- * Encodes a response with its length, in pieces that are to be sent one after the other. `expectedBytes` estimates the response's size without
- * records. A good estimate saves copying.
+ * Encodes a response with its length, in pieces that are to be sent one after the other. `expectedBytes` estimates the
+ * response's size without records. A good estimate saves copying.
  */
 export function writeResponse(
   message: Message,
@@ -192,7 +207,10 @@ function finish(writer: WireWriter, message: Message, value: unknown, version: n
   return writer.finishParts();
 }
 
-/** Whether the response header has tagged fields. The header of an ApiVersions response never has them, so that any client can read it (KIP-511). */
+/**
+ * Whether the response header has tagged fields. The header of an ApiVersions response never has them, so that any
+ * client can read it (KIP-511).
+ */
 function hasTags(response: Message, version: number): boolean {
   return response.apiKey !== apiVersionsKey && includesVersion(response.flexible, version);
 }

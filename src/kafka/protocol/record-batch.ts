@@ -11,11 +11,13 @@ import { WireError, WireReader, WireWriter, writeInt64 } from './wire.ts';
  *     23 lastOffsetDelta 4 | 27 baseTimestamp 8 | 35 maxTimestamp 8 | 43 producerId 8 | 51 producerEpoch 2 |
  *     53 baseSequence 4 | 57 count 4 | 61 records
  *
- * batchLength counts from byte 12. The CRC-32C covers everything from byte 21, so a broker can set the base offset and the leader epoch
- * without computing it again.
+ * batchLength counts from byte 12. The CRC-32C covers everything from byte 21, so a broker can set the base offset and
+ * the leader epoch without computing it again.
  */
 export const batchHeaderBytes = 61;
-/** The size of a batch's first two fields, baseOffset and batchLength. The value of batchLength does not include them. */
+/**
+ * The size of a batch's first two fields, baseOffset and batchLength. The value of batchLength does not include them.
+ */
 export const batchPrefixBytes = 12;
 
 const at = {
@@ -65,7 +67,10 @@ export interface BatchHeader {
   readonly count: number;
 }
 
-/** Returns the size of the batch at `offset` according to its unchecked length field, or undefined if that field is cut short. */
+/**
+ * Returns the size of the batch at `offset` according to its unchecked length field, or undefined if that field is cut
+ * short.
+ */
 export function announcedBytes(buffer: Buffer, offset: number): number | undefined {
   if (buffer.length - offset < batchPrefixBytes) return undefined;
   return buffer.readInt32BE(offset + at.batchLength) + batchPrefixBytes;
@@ -77,8 +82,9 @@ export function announcedBytes(buffer: Buffer, offset: number): number | undefin
  */
 export function readHeader(buffer: Buffer, offset = 0): BatchHeader {
   const there = buffer.length - offset;
-  if (there < batchHeaderBytes)
+  if (there < batchHeaderBytes) {
     throw new WireError(`a batch header has ${batchHeaderBytes} bytes, but only ${there} are there`);
+  }
   const bytes = announcedBytes(buffer, offset)!;
   if (bytes < batchHeaderBytes || bytes > there) {
     throw new WireError(`a batch announces ${bytes} bytes, but ${there} are there`);
@@ -121,8 +127,8 @@ export function readHeader(buffer: Buffer, offset = 0): BatchHeader {
 }
 
 /**
- * Returns the last offset of the batch at `offset`, or undefined if `readHeader` would throw. It allocates nothing, since a replay calls it for
- * tens of thousands of batches in each response.
+ * Returns the last offset of the batch at `offset`, or undefined if `readHeader` would throw. It allocates nothing,
+ * since a replay calls it for tens of thousands of batches in each response.
  */
 export function lastOffsetAt(buffer: Buffer, offset: number): number | undefined {
   const bytes = announcedBytes(buffer, offset);
@@ -178,8 +184,8 @@ export async function recordBytes(
 }
 
 /**
- * The size limit for the headers of one record. Larger headers are neither parsed nor checked. A compressed record of 61 KB may have 30 million
- * headers, and parsing them would take seconds.
+ * The size limit for the headers of one record. Larger headers are neither parsed nor checked. A compressed record of
+ * 61 KB may have 30 million headers, and parsing them would take seconds.
  */
 export const headerBytesMax = 256 * 1024;
 
@@ -238,7 +244,9 @@ export function walkRecords(bytes: Buffer, count: number, visit: (record: Record
   if (reader.remaining > 0) throw new WireError(`${reader.remaining} bytes follow the last record of a batch`);
 }
 
-/** Skips a length-prefixed field. Returns its length, or -1 for null. Like Kafka, it treats any negative length as null. */
+/**
+ * Skips a length-prefixed field. Returns its length, or -1 for null. Like Kafka, it treats any negative length as null.
+ */
 function skipNullable(reader: WireReader): number {
   const length = reader.varint();
   if (length < 0) return -1;
@@ -246,7 +254,10 @@ function skipNullable(reader: WireReader): number {
   return length;
 }
 
-/** Checks and skips the headers of a record. They must be checked, because consumers stop at headers that they cannot read. */
+/**
+ * Checks and skips the headers of a record. They must be checked, because consumers stop at headers that they cannot
+ * read.
+ */
 function skipHeaders(reader: WireReader): void {
   const count = reader.varint();
   if (count < 0) throw new WireError(`a record has ${count} headers`);

@@ -17,7 +17,9 @@ export interface Field<T> {
   readonly nullable: Versions;
   /** The number of a tagged field (KIP-482), or undefined if the field has a fixed place. */
   readonly tag: number | undefined;
-  /** The field's default value. It is used if the message's version lacks the field, or the sender left the field out. */
+  /**
+   * The field's default value. It is used if the message's version lacks the field, or the sender left the field out.
+   */
   readonly default: T;
   /** The fields of a structure, or of an array of structures. */
   readonly fields: Fields | undefined;
@@ -45,7 +47,10 @@ export interface Message<F extends Fields = Fields> {
   /** Versions with compact lengths and tagged fields. */
   readonly flexible: Versions;
   readonly fields: F;
-  /** Decodes a message's body, or throws a `WireError`. As in Kafka, bytes after the last field are an error in a response, and are ignored in a request. */
+  /**
+   * Decodes a message's body, or throws a `WireError`. As in Kafka, bytes after the last field are an error in a
+   * response, and are ignored in a request.
+   */
   decode(body: Buffer, version: number): Decoded<F>;
   encode(writer: WireWriter, value: Encodable<Decoded<F>>, version: number): void;
 }
@@ -128,7 +133,10 @@ export const uuid = primitive('uuid', noUuid, {
   encode: (writer, value) => writer.uuid(value),
 });
 
-/** One encoding of a length prefix. A length of -1 means null. The compact form stores the length plus 1, so it writes null as 0. */
+/**
+ * One encoding of a length prefix. A length of -1 means null. The compact form stores the length plus 1, so it writes
+ * null as 0.
+ */
 interface LengthForm {
   read(reader: WireReader): number;
   write(writer: WireWriter, length: number): void;
@@ -179,7 +187,10 @@ function withNull<T>(
   return field;
 }
 
-/** Writes null. Throws if the message's version does not allow null in this field, because the receiver could not read it. */
+/**
+ * Writes null. Throws if the message's version does not allow null in this field, because the receiver could not read
+ * it.
+ */
 function writeNull(writer: WireWriter, form: LengthForm, isNullable: boolean, what: string): void {
   if (!isNullable) throw new TypeError(`${what} must not be null in this version`);
   form.write(writer, -1);
@@ -194,15 +205,17 @@ export const string = withNull<string>('string', '', (_version, flexible, isNull
     decode: (reader) => {
       const length = form.read(reader);
       if (nullLength(length, isNullable, 'a string')) return null;
-      if (length > stringBytesMax)
+      if (length > stringBytesMax) {
         throw new WireError(`a string of ${length} bytes exceeds the limit of ${stringBytesMax}`);
+      }
       return reader.text(length);
     },
     encode: (writer, value) => {
       if (value === null) return writeNull(writer, form, isNullable, 'a string');
       const length = Buffer.byteLength(value);
-      if (length > stringBytesMax)
+      if (length > stringBytesMax) {
         throw new RangeError(`a string of ${length} bytes exceeds the limit of ${stringBytesMax}`);
+      }
       form.write(writer, length);
       writer.text(value, length);
     },
@@ -370,7 +383,8 @@ function defaultsOf<F extends Fields>(fields: F): Decoded<F> {
   const value: Record<string, unknown> = {};
   for (const name in fields) {
     const preset = fields[name]!.default;
-    // Create a new array for each value, since callers may add to it. Default structures are frozen, so they can be shared.
+    // Create a new array for each value, since callers may add to it. Default structures are frozen, so they can be
+    // shared.
     value[name] = Array.isArray(preset) ? [] : preset;
   }
   return value as Decoded<F>;
@@ -379,7 +393,10 @@ function defaultsOf<F extends Fields>(fields: F): Decoded<F> {
 export interface MessageOptions {
   readonly versions: Versions;
   readonly flexible: Versions;
-  /** The most array elements and tagged fields that a decoded message may have. It overrides the default limit of `WireReader`. */
+  /**
+   * The most array elements and tagged fields that a decoded message may have. It overrides the default limit of
+   * `WireReader`.
+   */
   readonly elementsMax?: number;
   /** Whether to ignore bytes after the last field. Some clients send them, such as librdkafka in MetadataRequest 12. */
   readonly ignoresRest?: boolean;
@@ -399,8 +416,9 @@ interface ApiOptions {
 }
 
 /**
- * The most array elements that a response may have in total. It must allow for the largest real responses. Metadata takes seven elements for each partition
- * with three replicas, so 570,000 partitions fit. So do the 670,000 aborted transactions that a Fetch response of 50 MiB can list.
+ * The most array elements that a response may have in total. It must allow for the largest real responses. Metadata
+ * takes seven elements for each partition with three replicas, so 570,000 partitions fit. So do the 670,000 aborted
+ * transactions that a Fetch response of 50 MiB can list.
  */
 export const responseElementsMax = 4_000_000;
 

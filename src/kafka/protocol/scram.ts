@@ -2,15 +2,18 @@ import { createHash, createHmac, pbkdf2, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 
 /**
- * The hashes for SCRAM (RFC 5802; RFC 7677 for SHA-256). This file has the computations that client and server share. As in Kafka, names and
- * passwords are used as UTF-8 without SASLprep.
+ * The hashes for SCRAM (RFC 5802; RFC 7677 for SHA-256). This file has the computations that client and server share.
+ * As in Kafka, names and passwords are used as UTF-8 without SASLprep.
  */
 export type ScramHash = 'sha256' | 'sha512';
 
 /** The minimum of RFC 7677, and Kafka's default. */
 export const scramIterationsMin = 4096;
 export const scramNonceBytes = 24;
-/** The prefix of a client's first SCRAM message. It declares that there is no channel binding and no authorization identity. */
+/**
+ * The prefix of a client's first SCRAM message. It declares that there is no channel binding and no authorization
+ * identity.
+ */
 export const gs2Header = 'n,,';
 
 const hashBytes = { sha256: 32, sha512: 64 } as const;

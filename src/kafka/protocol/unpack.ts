@@ -13,8 +13,8 @@ export type UnpackedRecords =
   | { readonly reason: CodecError['reason']; readonly message: string };
 
 /**
- * A batch is decompressed on the main thread if both its compressed and its decompressed size are within these two limits. That takes only a few milliseconds,
- * so handing it to a worker thread would gain nothing.
+ * A batch is decompressed on the main thread if both its compressed and its decompressed size are within these two
+ * limits. That takes only a few milliseconds, so handing it to a worker thread would gain nothing.
  */
 const packedSyncBytesMax = 128 * 1024;
 const unpackedSyncBytesMax = 1024 * 1024;
@@ -24,8 +24,8 @@ let thread: Worker | undefined;
 let turn: Promise<unknown> = Promise.resolve();
 
 /**
- * Decompresses a batch's records to at most `bytesMax` bytes. Large batches go to another thread, so that they do not block the event loop. For gzip,
- * Node.js provides that thread.
+ * Decompresses a batch's records to at most `bytesMax` bytes. Large batches go to another thread, so that they do not
+ * block the event loop. For gzip, Node.js provides that thread.
  */
 export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Promise<Buffer> {
   if (codec === 'gzip') return decompress(codec, packed, bytesMax);
@@ -46,9 +46,12 @@ export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Pr
   throw new CodecError(answer.reason, answer.message);
 }
 
-/** Decompresses records in the worker thread. Rejects if the thread fails, in which case the next call starts a new one. */
+/**
+ * Decompresses records in the worker thread. Rejects if the thread fails, in which case the next call starts a new one.
+ */
 async function unpackInThread(request: PackedRecords): Promise<UnpackedRecords> {
-  // Start the thread if it is not running. Give it an empty `execArgv`, because it needs neither the loader nor the debugger of this process.
+  // Start the thread if it is not running. Give it an empty `execArgv`, because it needs neither the loader nor the
+  // debugger of this process.
   const hasEnded = thread === undefined || thread.threadId < 0;
   if (hasEnded) thread = new Worker(packageFile('dist/kafka/protocol/unpacking-thread.js'), { execArgv: [] });
   const worker = thread!;

@@ -2,7 +2,9 @@ import { parentPort } from 'node:worker_threads';
 import { CodecError, decompress } from './codecs.ts';
 import type { PackedRecords, UnpackedRecords } from './unpack.ts';
 
-/** This file runs in the worker thread that decompresses large record batches. `port` is its channel to the main thread. */
+/**
+ * This file runs in the worker thread that decompresses large record batches. `port` is its channel to the main thread.
+ */
 const port = parentPort!;
 
 port.on('message', async ({ codec, packed, bytesMax }: PackedRecords) => {

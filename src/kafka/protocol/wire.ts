@@ -123,8 +123,8 @@ export class WireReader {
   }
 
   /**
-   * Checks an element count. Call this before reading `count` array elements or tagged fields. It throws if fewer than `count` bytes remain, or if
-   * the message exceeds its limit of elements.
+   * Checks an element count. Call this before reading `count` array elements or tagged fields. It throws if fewer than
+   * `count` bytes remain, or if the message exceeds its limit of elements.
    */
   expectElements(count: number): void {
     if (count > this.remaining) throw new WireError(`${count} elements do not fit into ${this.remaining} bytes`);
@@ -184,8 +184,8 @@ const sharedBytesMin = 4_096;
 const int64Limit = 2 ** 63;
 
 /**
- * Writes a 64-bit integer. Throws a `RangeError` for fractions and numbers out of range. The value 2^63 is written as 2^63 - 1, the largest 64-bit
- * integer, because `WireReader.int64` rounds that integer up to 2^63 when it reads it.
+ * Writes a 64-bit integer. Throws a `RangeError` for fractions and numbers out of range. The value 2^63 is written as
+ * 2^63 - 1, the largest 64-bit integer, because `WireReader.int64` rounds that integer up to 2^63 when it reads it.
  */
 export function writeInt64(buffer: Buffer, value: number, at: number): void {
   if (!Number.isInteger(value) || value > int64Limit || value < -int64Limit) {
@@ -204,10 +204,16 @@ export function writeInt64(buffer: Buffer, value: number, at: number): void {
 /** Writes Kafka's primitive types into a growing buffer. */
 export class WireWriter {
   #buffer: Buffer;
-  /** `#at` is where the next byte is written in `#buffer`. The bytes from `#partStart` up to `#at` have not been added to `#parts` yet. */
+  /**
+   * `#at` is where the next byte is written in `#buffer`. The bytes from `#partStart` up to `#at` have not been added
+   * to `#parts` yet.
+   */
   #at = 0;
   #partStart = 0;
-  /** The finished pieces of the output, in order. A large buffer from `sharedBytes` becomes a piece of its own, so that it need not be copied. */
+  /**
+   * The finished pieces of the output, in order. A large buffer from `sharedBytes` becomes a piece of its own, so that
+   * it need not be copied.
+   */
   readonly #parts: Buffer[] = [];
   #partBytes = 0;
 
@@ -293,7 +299,9 @@ export class WireWriter {
     this.#buffer.set(value, at);
   }
 
-  /** Writes a buffer. A large one is referenced instead of copied, so it must not change until the parts have been sent. */
+  /**
+   * Writes a buffer. A large one is referenced instead of copied, so it must not change until the parts have been sent.
+   */
   sharedBytes(value: Buffer): void {
     if (value.length < sharedBytesMin) {
       this.bytes(value);
@@ -311,8 +319,8 @@ export class WireWriter {
   }
 
   /**
-   * Overwrites an int32 that was written earlier at byte `at`, such as a length prefix. This works only in the first piece of the output, which ends where
-   * `sharedBytes` first added a buffer without copying it.
+   * Overwrites an int32 that was written earlier at byte `at`, such as a length prefix. This works only in the first
+   * piece of the output, which ends where `sharedBytes` first added a buffer without copying it.
    */
   int32At(at: number, value: number): void {
     (this.#parts[0] ?? this.#buffer).writeInt32BE(value, at);
@@ -341,7 +349,10 @@ export class WireWriter {
     this.#buffer[at] = value;
   }
 
-  /** Reserves `bytes` bytes and returns where to write them. It may replace `#buffer`, so call it before reading that field. */
+  /**
+   * Reserves `bytes` bytes and returns where to write them. It may replace `#buffer`, so call it before reading that
+   * field.
+   */
   #grow(bytes: number): number {
     const at = this.#at;
     if (at + bytes > this.#buffer.length) return this.#replace(bytes);
@@ -349,7 +360,10 @@ export class WireWriter {
     return at;
   }
 
-  /** Switches to a larger buffer with room for `bytes` more bytes, and returns where to write them. It copies only the bytes that are not in `#parts` yet. */
+  /**
+   * Switches to a larger buffer with room for `bytes` more bytes, and returns where to write them. It copies only the
+   * bytes that are not in `#parts` yet.
+   */
   #replace(bytes: number): number {
     const unfinished = this.#at - this.#partStart;
     const larger = Buffer.allocUnsafe(Math.max(unfinished + bytes, this.#buffer.length * 2));

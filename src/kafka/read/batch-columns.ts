@@ -2,17 +2,22 @@ import { excessiveHeaders, type RecordHeaders, type RecordSlices, wholeBatch } f
 import { type BatchHeader, headerBytesMax } from '../protocol/record-batch.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
 
-/** The most records in one `RecordSlices`. Larger batches are split. Arrays of this length stay in a processor's cache. */
+/**
+ * The most records in one `RecordSlices`. Larger batches are split. Arrays of this length stay in a processor's cache.
+ */
 export const { recordsMax: sliceRecordsMax } = wholeBatch;
-/** A batch is also split once the headers of a `RecordSlices` add up to this size, because headers take much longer to parse than other bytes. */
+/**
+ * A batch is also split once the headers of a `RecordSlices` add up to this size, because headers take much longer to
+ * parse than other bytes.
+ */
 const { headerBytesMax: sliceHeaderBytesMax } = wholeBatch;
 
 const noBytes = Buffer.alloc(0);
 
 /**
- * Fills the columns of `RecordSlices` from the records of one batch, without copying them. It accepts exactly what `walkRecords` in
- * record-batch.ts accepts. A replay spends its time in this loop, so the code is written out here: no objects, closures or calls for a
- * record whose numbers have one or two bytes, as nearly all have.
+ * Fills the columns of `RecordSlices` from the records of one batch, without copying them. It accepts exactly what
+ * `walkRecords` in record-batch.ts accepts. A replay spends its time in this loop, so the code is written out here: no
+ * objects, closures or calls for a record whose numbers have one or two bytes, as nearly all have.
  *
  * Unlike `walkRecords`, it
  * - skips records below the position, because a Fetch from the middle of a batch returns the whole batch;
@@ -75,7 +80,10 @@ export class BatchColumns {
     this.#at = 0;
   }
 
-  /** Returns the next records, or undefined if there are no more. Throws a `WireError` if they do not match the batch's header. */
+  /**
+   * Returns the next records, or undefined if there are no more. Throws a `WireError` if they do not match the batch's
+   * header.
+   */
   next(): RecordSlices | undefined {
     this.#headers = undefined;
     const count = this.#fill();
@@ -94,7 +102,8 @@ export class BatchColumns {
       valueStarts: this.#valueStarts,
       valueLengths: this.#valueLengths,
       headers: this.#headers,
-      // After the last record, continue at the batch's end, because compaction may have removed the batch's final records.
+      // After the last record, continue at the batch's end, because compaction may have removed the batch's final
+      // records.
       nextOffset: this.#left === 0 ? Math.max(this.#lastOffset + 1, this.#position) : this.#position,
       leaderEpoch: this.#leaderEpoch,
       producerId: this.#producerId,
@@ -124,7 +133,8 @@ export class BatchColumns {
     let headerBytes = 0;
     while (left > 0 && count < sliceRecordsMax && headerBytes < sliceHeaderBytesMax) {
       left -= 1;
-      // Read the record's length, a zigzag varint: `2n` stands for `n`, and `2n + 1` for `-n - 1`. Check the bounds first, because a read beyond them is slow.
+      // Read the record's length, a zigzag varint: `2n` stands for `n`, and `2n + 1` for `-n - 1`. Check the bounds
+      // first, because a read beyond them is slow.
       let raw = at < bytesEnd ? bytes[at]! : 0x80;
       if (raw < 0x80) at += 1;
       else if (at + 1 < bytesEnd && bytes[at + 1]! < 0x80) {
@@ -219,8 +229,9 @@ export class BatchColumns {
         at = reader.at;
       }
       if (at !== end) throw new WireError('a record is not as long as it announces');
-      if (offset > lastOffset)
+      if (offset > lastOffset) {
         throw new WireError(`a record has offset ${offset}, and its batch ends at ${lastOffset}`);
+      }
       if (offset < position) continue;
       position = offset + 1;
       offsets[count] = offset;
@@ -241,7 +252,10 @@ export class BatchColumns {
     return count;
   }
 
-  /** Reads a record's headers, and reuses the previous object if the bytes are equal. Producers such as Debezium give all records the same headers. */
+  /**
+   * Reads a record's headers, and reuses the previous object if the bytes are equal. Producers such as Debezium give
+   * all records the same headers.
+   */
   #headersAt(reader: WireReader): RecordHeaders | undefined {
     const { at, end } = reader;
     const bytes = this.#bytes;
@@ -262,8 +276,9 @@ export class BatchColumns {
 }
 
 /**
- * Parses a record's headers into a map from name to value. For a repeated name, the last value counts, as in Kafka's `lastHeader`. If that value is null, the
- * map omits the name. If any name is repeated or any value is null, the map gets a property `list` with all headers in their order.
+ * Parses a record's headers into a map from name to value. For a repeated name, the last value counts, as in Kafka's
+ * `lastHeader`. If that value is null, the map omits the name. If any name is repeated or any value is null, the map
+ * gets a property `list` with all headers in their order.
  */
 function headersAt(reader: WireReader): RecordHeaders | undefined {
   const count = reader.varint();

@@ -37,7 +37,10 @@ export interface DeliveryOptions {
   readonly signal: AbortSignal;
 }
 
-/** Passes fetched batches to the handler, one at a time even if several brokers answer at once. It unpacks the next batch while the handler works. */
+/**
+ * Passes fetched batches to the handler, one at a time even if several brokers answer at once. It unpacks the next
+ * batch while the handler works.
+ */
 export class Delivery {
   readonly #options: DeliveryOptions;
   readonly #columns = new BatchColumns();
@@ -48,7 +51,10 @@ export class Delivery {
     this.#options = options;
   }
 
-  /** Delivers the batches of one partition. Rejects with an `UnreadableBatchError` if a batch cannot be read, and leaves the cursor before that batch. */
+  /**
+   * Delivers the batches of one partition. Rejects with an `UnreadableBatchError` if a batch cannot be read, and leaves
+   * the cursor before that batch.
+   */
   async deliver(fetched: FetchedPartition): Promise<void> {
     const { cursor, fromOffset, found } = fetched;
     const { signal } = this.#options;
@@ -74,8 +80,9 @@ export class Delivery {
   }
 
   /**
-   * Moves the partition's cursor from offset `from` to `to`, across offsets that hold no records. It does nothing if the cursor has moved meanwhile, or if the
-   * check for log truncation after a leader election (KIP-320) is still pending.
+   * Moves the partition's cursor from offset `from` to `to`, across offsets that hold no records. It does nothing if
+   * the cursor has moved meanwhile, or if the check for log truncation after a leader election (KIP-320) is still
+   * pending.
    */
   skip(cursor: PartitionCursor, from: number, to: number): Promise<void> {
     const { handler, signal } = this.#options;

@@ -9,13 +9,17 @@ export interface EpochFindings {
   readonly failed: readonly { readonly cursor: PartitionCursor; readonly errorCode: number }[];
 }
 
-/** The first version of OffsetForLeaderEpoch that consumers may send. If the broker supports only older versions, truncation goes undetected. */
+/**
+ * The first version of OffsetForLeaderEpoch that consumers may send. If the broker supports only older versions,
+ * truncation goes undetected.
+ */
 const versionMin = 3;
 const consumerReplicaId = -1;
 
 /**
- * Detects truncation (KIP-320). For each partition, it asks the leader where the epoch of the last read record ends. If that is below the position,
- * or the leader does not know the epoch, records were cut off after they were read, and others may have taken their offsets.
+ * Detects truncation (KIP-320). For each partition, it asks the leader where the epoch of the last read record ends. If
+ * that is below the position, or the leader does not know the epoch, records were cut off after they were read, and
+ * others may have taken their offsets.
  */
 export async function checkEpochs(
   connection: BrokerConnection,

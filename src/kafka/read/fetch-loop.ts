@@ -70,10 +70,15 @@ const nothing = selectionOf([]);
 const mebibyte = 1024 * 1024;
 /** The size limit of one answer. It is below the broker's own limit (`fetch.max.bytes`, 55 MiB). */
 const fetchBytesMax = 50 * mebibyte;
-/** The size limit for one partition in an answer. A higher limit is not faster: see docs/adr/0013-direct-log-reader.md. */
+/**
+ * The size limit for one partition in an answer. A higher limit is not faster: see docs/adr/0013-direct-log-reader.md.
+ */
 const partitionBytesMax = 4 * mebibyte;
 const fetchWaitMs = 500;
-/** A Fetch fails after this long without a byte of the answer. The limit is generous, because the broker's disk may be busy. */
+/**
+ * A Fetch fails after this long without a byte of the answer. The limit is generous, because the broker's disk may be
+ * busy.
+ */
 const fetchTimeoutMs = 30_000;
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
 const byNameVersionMax = 12;
@@ -81,13 +86,20 @@ const throttleMsMax = 30_000;
 /** The least time between empty Fetches, in case a broker answers immediately instead of waiting for records. */
 const idlePauseMs = 50;
 /**
- * How long to pause after a Fetch that returned only batches that this process wrote. Such batches are normally applied as soon as Kafka acknowledges them, so
- * fetching them is not urgent. The pause lets one Fetch return many of them. One Fetch for each batch would double the cost of a write.
+ * How long to pause after a Fetch that returned only batches that this process wrote. Such batches are normally applied
+ * as soon as Kafka acknowledges them, so fetching them is not urgent. The pause lets one Fetch return many of them. One
+ * Fetch for each batch would double the cost of a write.
  */
 const ownPauseMs = 5;
-/** An outage is logged only after this many attempts in a row have failed to reach the partition's leader, because leader changes are routine. */
+/**
+ * An outage is logged only after this many attempts in a row have failed to reach the partition's leader, because
+ * leader changes are routine.
+ */
 const missesMin = 3;
-/** After a follower has left a Fetch unanswered for this long, the loop abandons the Fetch as soon as one of its partitions is moved to another broker. */
+/**
+ * After a follower has left a Fetch unanswered for this long, the loop abandons the Fetch as soon as one of its
+ * partitions is moved to another broker.
+ */
 const followerPatienceMs = 1_500;
 const lookAgainMs = 100;
 const consumerReplicaId = -1;
@@ -115,21 +127,24 @@ const leaderErrors = new Set<number>([
 ]);
 
 /**
- * Fetches partitions from one broker, which is their leader or their nearest follower. The next Fetch is sent while the previous response is being
- * delivered, so at most two responses are in memory.
+ * Fetches partitions from one broker, which is their leader or their nearest follower. The next Fetch is sent while the
+ * previous response is being delivered, so at most two responses are in memory.
  */
 export class FetchLoop {
   readonly #context: FetchContext;
   readonly #nodeId: number;
   /**
-   * The partitions' cursors, in the order in which the next Fetch lists them. A broker returns a batch that exceeds the size limits only for the first
-   * partition that has records. So partitions that got records move to the end, and every partition gets its turn at the front. In a fetch session, the broker
-   * chooses the order.
+   * The partitions' cursors, in the order in which the next Fetch lists them. A broker returns a batch that exceeds the
+   * size limits only for the first partition that has records. So partitions that got records move to the end, and
+   * every partition gets its turn at the front. In a fetch session, the broker chooses the order.
    */
   #cursors: readonly PartitionCursor[];
   readonly #backoff = new Backoff(250, 2_000);
   readonly #session = new FetchSession();
-  /** The last reported end of each partition that has more to fetch. The loop must remember it, because a fetch session does not repeat an unchanged end. */
+  /**
+   * The last reported end of each partition that has more to fetch. The loop must remember it, because a fetch session
+   * does not repeat an unchanged end.
+   */
   readonly #ends = new Map<PartitionCursor, number>();
   /** The connection of the last Fetch. */
   #connection: BrokerConnection | undefined;
@@ -142,8 +157,8 @@ export class FetchLoop {
   #wakes = 0;
   #isOver = false;
   /**
-   * Whether the latest Fetch failed. Delivering records to the handler normally reports that an outage is over. That report is suppressed while this flag is
-   * set, because the records then come from a Fetch before the failure.
+   * Whether the latest Fetch failed. Delivering records to the handler normally reports that an outage is over. That
+   * report is suppressed while this flag is set, because the records then come from a Fetch before the failure.
    */
   #isFailing = false;
   /** No request is sent before this time, by the monotonic clock. */
@@ -203,7 +218,10 @@ export class FetchLoop {
     this.#notBeforeMs = Math.max(this.#notBeforeMs, clock.monotonicMs() + ownPauseMs);
   }
 
-  /** Retries until there is an answer. Returns undefined if the broker has no partition left to serve, or the reader stops. */
+  /**
+   * Retries until there is an answer. Returns undefined if the broker has no partition left to serve, or the reader
+   * stops.
+   */
   async #fetch(): Promise<Fetched | undefined> {
     const { signal } = this.#context;
     while (!signal.aborted && !this.#isOver && this.#cursors.some((cursor) => this.#concerns(cursor))) {
@@ -227,8 +245,8 @@ export class FetchLoop {
   }
 
   /**
-   * Pauses for `durationMs`, or until `wake` is called. `wakes` is the value of `#wakes` that the caller read earlier. If `wake` has been called
-   * since then, there is no pause.
+   * Pauses for `durationMs`, or until `wake` is called. `wakes` is the value of `#wakes` that the caller read earlier.
+   * If `wake` has been called since then, there is no pause.
    */
   async #pause(durationMs: number, wakes: number): Promise<void> {
     if (wakes !== this.#wakes) return;
@@ -252,8 +270,9 @@ export class FetchLoop {
   }
 
   /**
-   * Whether this loop is responsible for the partition. That is so if the partition is to be fetched from this loop's broker. It stays so after the partition
-   * has moved to another broker, until this loop has finished fetching and delivering its records.
+   * Whether this loop is responsible for the partition. That is so if the partition is to be fetched from this loop's
+   * broker. It stays so after the partition has moved to another broker, until this loop has finished fetching and
+   * delivering its records.
    */
   #concerns(cursor: PartitionCursor): boolean {
     return cursor.source === this.#nodeId || cursor.holder === this;
@@ -263,7 +282,10 @@ export class FetchLoop {
     return this.#cursors.filter((cursor) => this.#concerns(cursor));
   }
 
-  /** Sends one Fetch. Returns undefined if there is nothing to fetch at the moment. Rejects if the broker does not answer. */
+  /**
+   * Sends one Fetch. Returns undefined if there is nothing to fetch at the moment. Rejects if the broker does not
+   * answer.
+   */
   async #fetchOnce(): Promise<Fetched | undefined> {
     const { clock, signal, brokers, topic, connection: purpose, topicId, isolation, near, fetched } = this.#context;
     const quietMs = this.#notBeforeMs - clock.monotonicMs();
@@ -329,7 +351,10 @@ export class FetchLoop {
     throw kafkaErrorOf(errorCode, `broker ${this.#nodeId} answered ${nameOf(errorCode)}`);
   }
 
-  /** Waits for this broker's `answer`. Rejects if the answer is overdue and one of the requested partitions is now to be read from another broker. */
+  /**
+   * Waits for this broker's `answer`. Rejects if the answer is overdue and one of the requested partitions is now to be
+   * read from another broker.
+   */
   #fromSource<T>(answer: Promise<T>, { cursors, partitions }: Selection = selectionOf(this.#concerned())): Promise<T> {
     const { brokers, topic, clock } = this.#context;
     const nodeId = this.#nodeId;
@@ -354,7 +379,10 @@ export class FetchLoop {
     return source === this.#nodeId && (holder === undefined || holder === this) && readyAtMs <= nowMs;
   }
 
-  /** Returns the partitions to fetch now, or undefined if `#checkEpochs` must run first. It reuses its last result if the partitions are the same. */
+  /**
+   * Returns the partitions to fetch now, or undefined if `#checkEpochs` must run first. It reuses its last result if
+   * the partitions are the same.
+   */
   #select({ skipsUnchecked = false } = {}): Selection | undefined {
     const nowMs = this.#context.clock.monotonicMs();
     const { cursors } = this.#selected;
@@ -389,15 +417,19 @@ export class FetchLoop {
     if (lostBecause !== undefined) lost(lostBecause);
   }
 
-  /** Reads the batch headers of an answer to find the batches to deliver, and where the next Fetch of each partition begins. */
+  /**
+   * Reads the batch headers of an answer to find the batches to deliver, and where the next Fetch of each partition
+   * begins.
+   */
   async #readAnswer({ held, selection, isIncremental }: Fetched): Promise<FetchedPartition[]> {
     const fetched: FetchedPartition[] = [];
     const { topic, topicId, clock, outages, stalls } = this.#context;
     let turnSinceMs = clock.monotonicMs();
     const responses = held.answer.responses.filter((each) => each.topic === topic || each.topicId === topicId());
     const answers = responses.length === 1 ? responses[0]!.partitions : responses.flatMap((each) => each.partitions);
-    // Find the partition to which the broker owed a whole batch, because a cut batch is an error only there. Kafka guarantees a whole batch only to the first
-    // partition of a Fetch. In a fetch session, the broker chooses the order, so that is the first partition in the response that has records.
+    // Find the partition to which the broker owed a whole batch, because a cut batch is an error only there. Kafka
+    // guarantees a whole batch only to the first partition of a Fetch. In a fetch session, the broker chooses the
+    // order, so that is the first partition in the response that has records.
     const first = isIncremental
       ? answers.find(({ records }) => records?.length)?.partitionIndex
       : selection.partitions[0];
@@ -436,8 +468,9 @@ export class FetchLoop {
 
   #redirected({ cursor, leaderEpoch }: Asked, follower: number): void {
     this.#recovered(cursor);
-    // The broker has told the reader to fetch from a follower. Ignore that if a leader was elected since the request was sent. The reader must first ask the
-    // new leader whether the log was truncated (KIP-320). The new leader will then name a follower itself.
+    // The broker has told the reader to fetch from a follower. Ignore that if a leader was elected since the request
+    // was sent. The reader must first ask the new leader whether the log was truncated (KIP-320). The new leader will
+    // then name a follower itself.
     const isCurrent = cursor.leader === this.#nodeId && cursor.leaderEpoch === leaderEpoch;
     if (isCurrent && follower !== this.#nodeId) this.#context.near.follow(cursor, follower);
   }
@@ -456,8 +489,9 @@ export class FetchLoop {
     let found = fetchedBatches(bytes, fromOffset);
     const brings = found.count > 0 || found.fault !== undefined;
     if (!brings && bytes.length > 0 && (isFirst || !found.isCut)) {
-      // The response has bytes, but no usable batch, so the broker has broken the protocol. Either all its batches lie before the requested offset, or it has
-      // cut off the batch of the first partition, which must come whole (KIP-74). Report the batch at this offset as unreadable.
+      // The response has bytes, but no usable batch, so the broker has broken the protocol. Either all its batches lie
+      // before the requested offset, or it has cut off the batch of the first partition, which must come whole
+      // (KIP-74). Report the batch at this offset as unreadable.
       const detail = found.isCut ? 'the broker sent only a part of it' : 'the broker sent only records before it';
       found = { ...found, fault: { reason: 'format', offset: fromOffset, detail } };
     }
@@ -501,8 +535,8 @@ export class FetchLoop {
     const { clock, outages, seekLeaders, outOfRange, unreadable, near, topic } = this.#context;
     const { partition, fetchOffset: offset } = cursor;
     const reason = `broker ${this.#nodeId} answered ${nameOf(errorCode)} for partition ${partition}`;
-    // If a follower returned the error, go back to the leader without reporting it, because a follower may lack offsets that the leader has. An error
-    // that an election caused is not held against the follower.
+    // If a follower returned the error, go back to the leader without reporting it, because a follower may lack offsets
+    // that the leader has. An error that an election caused is not held against the follower.
     const isElection = errorCode === kafkaErrors.FENCED_LEADER_EPOCH.code;
     if (cursor.follower === this.#nodeId && !isElection) near.leave(cursor, `it answered ${nameOf(errorCode)}`);
     if (near.hasLeft(cursor, this.#nodeId) && !isElection) {
@@ -536,10 +570,13 @@ export class FetchLoop {
     return Math.min(fetchWaitMs, ...waits);
   }
 
-  /** Releases the partitions that this loop neither fetches nor delivers any more, so that other loops can fetch them. */
+  /**
+   * Releases the partitions that this loop neither fetches nor delivers any more, so that other loops can fetch them.
+   */
   #release(selection: Selection): void {
     if (selection === this.#fetching || selection === this.#delivering) return;
-    const [fetching, delivering] = [this.#fetching.members, this.#delivering.members];
+    const fetching = this.#fetching.members;
+    const delivering = this.#delivering.members;
     let any = false;
     for (const cursor of selection.cursors) {
       if (cursor.holder !== this || fetching.has(cursor) || delivering.has(cursor)) continue;

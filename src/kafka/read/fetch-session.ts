@@ -15,15 +15,19 @@ export interface SessionRequest {
   readonly forgotten: number[];
 }
 
-/** A session is only opened for at least this many partitions. With fewer it saves nothing, and a broker has room for a limited number of sessions. */
+/**
+ * A session is only opened for at least this many partitions. With fewer it saves nothing, and a broker has room for a
+ * limited number of sessions.
+ */
 const partitionsMin = 8;
 const opening = 0;
 const sessionless = -1;
 const epochMax = 0x7fff_ffff;
 
 /**
- * The client's side of a fetch session (KIP-227). The broker remembers the partitions. So a request names only those whose offset or epoch has
- * changed, and a response names only those with new data. If the broker grants no session, every request names all partitions.
+ * The client's side of a fetch session (KIP-227). The broker remembers the partitions. So a request names only those
+ * whose offset or epoch has changed, and a response names only those with new data. If the broker grants no session,
+ * every request names all partitions.
  */
 export class FetchSession {
   #id = 0;
@@ -42,8 +46,8 @@ export class FetchSession {
   }
 
   /**
-   * Returns the session fields of the next Fetch for these partitions. Pass the same array object while the partitions stay the same, which saves a
-   * comparison.
+   * Returns the session fields of the next Fetch for these partitions. Pass the same array object while the partitions
+   * stay the same, which saves a comparison.
    */
   request(cursors: readonly PartitionCursor[]): SessionRequest {
     const { isOpen } = this;
@@ -73,7 +77,10 @@ export class FetchSession {
     this.#epoch = sessionId === 0 ? opening : (this.#epoch % epochMax) + 1;
   }
 
-  /** Restarts the session. The next request names all partitions, and replaces the old session if the broker still has it. */
+  /**
+   * Restarts the session. The next request names all partitions, and replaces the old session if the broker still has
+   * it.
+   */
   reset(): void {
     this.#epoch = opening;
   }

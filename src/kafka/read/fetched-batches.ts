@@ -11,7 +11,10 @@ export interface FetchedBatch {
 /** A summary of one partition's part of an answer, made from its batch headers alone. */
 export interface FetchedBatches {
   readonly count: number;
-  /** The batches, parsed lazily. An answer may have several hundred thousand batches, and their parsed headers would take more memory than the answer. */
+  /**
+   * The batches, parsed lazily. An answer may have several hundred thousand batches, and their parsed headers would
+   * take more memory than the answer.
+   */
   readonly batches: Iterable<FetchedBatch>;
   /** Where the next Fetch begins. */
   readonly nextOffset: number;
@@ -31,8 +34,8 @@ export interface BatchFault {
 const magicAt = 16;
 
 /**
- * Scans a partition's fetched bytes for the batches at or after `position`. It ignores an incomplete last batch, which the broker's size limit has
- * cut off.
+ * Scans a partition's fetched bytes for the batches at or after `position`. It ignores an incomplete last batch, which
+ * the broker's size limit has cut off.
  */
 export function fetchedBatches(records: Buffer, position: number): FetchedBatches {
   let count = 0;

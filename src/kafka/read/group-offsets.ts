@@ -22,15 +22,18 @@ export interface CommittedPosition {
 }
 
 const commitEveryMs = 5_000;
-/** Unchanged offsets are committed again this often, because brokers forget them after `offsets.retention.minutes`, by default a week. */
+/**
+ * Unchanged offsets are committed again this often, because brokers forget them after `offsets.retention.minutes`, by
+ * default a week.
+ */
 const commitAgainMs = 30 * 60_000;
 const commitWithinMs = 10_000;
 /** This generation id tells Kafka that the node is not a member of the group. */
 const noGeneration = -1;
 
 /**
- * Commits the node's positions so that Kafka's tools show its lag. They are never read back. The node chooses its partitions itself, so it does
- * not join the group, and no start waits for a rebalance.
+ * Commits the node's positions so that Kafka's tools show its lag. They are never read back. The node chooses its
+ * partitions itself, so it does not join the group, and no start waits for a rebalance.
  */
 export class GroupOffsets {
   readonly #options: GroupOffsetsOptions;

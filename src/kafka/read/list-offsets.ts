@@ -5,7 +5,10 @@ import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 
 /** The special timestamps that ask ListOffsets for a place in the log instead of a time (KIP-79, KIP-734, KIP-405). */
 export const places = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const;
-/** The isolation level that reads only committed records. With it, a partition ends at its last stable offset: see docs/adr/0003-read-committed-ends.md. */
+/**
+ * The isolation level that reads only committed records. With it, a partition ends at its last stable offset: see
+ * docs/adr/0003-read-committed-ends.md.
+ */
 export const readCommitted = 1;
 export const readUncommitted = 0;
 const consumerReplicaId = -1;
@@ -14,14 +17,17 @@ export interface OffsetsQuestion {
   readonly topic: string;
   readonly partitions: readonly PartitionMetadata[];
   /**
-   * The timestamp to look up, or a special negative value such as -1 for the latest offset and -2 for the earliest. A function gives a separate value for each
-   * partition.
+   * The timestamp to look up, or a special negative value such as -1 for the latest offset and -2 for the earliest. A
+   * function gives a separate value for each partition.
    */
   readonly timestamp: number | ((partition: number) => number);
   readonly isolationLevel?: number;
 }
 
-/** Returns each partition's first offset at or after the question's timestamp, or -1 if it has no such record. It sends one request to each leader. */
+/**
+ * Returns each partition's first offset at or after the question's timestamp, or -1 if it has no such record. It sends
+ * one request to each leader.
+ */
 export async function listOffsets(brokers: Brokers, question: OffsetsQuestion): Promise<ReadonlyMap<number, number>> {
   const offsets = await Promise.all(
     [...byLeader(question.partitions)].map(([leader, partitions]) =>

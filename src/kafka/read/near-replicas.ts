@@ -11,8 +11,9 @@ export interface NearReplicasOptions {
   readonly topic: string;
   readonly rack: string | undefined;
   /**
-   * The label (`Purpose`) of the reader's connections to brokers. This class labels its own connections by appending " checks". `Brokers.end` closes
-   * connections by the prefix of their label, so closing the reader's connections closes these too.
+   * The label (`Purpose`) of the reader's connections to brokers. This class labels its own connections by appending "
+   * checks". `Brokers.end` closes connections by the prefix of their label, so closing the reader's connections closes
+   * these too.
    */
   readonly connection: `fetch ${string}`;
   readonly cursors: readonly PartitionCursor[];
@@ -25,8 +26,8 @@ export interface NearReplicasOptions {
 }
 
 /**
- * A target that a follower replica must reach by the next health check. `end` is the partition's end as its leader reported it. `position` is how far the
- * partition had been read when that report arrived.
+ * A target that a follower replica must reach by the next health check. `end` is the partition's end as its leader
+ * reported it. `position` is how far the partition had been read when that report arrived.
  */
 interface Mark {
   readonly cursor: PartitionCursor;
@@ -41,13 +42,16 @@ interface Failure {
   readonly retryAtMs: number;
 }
 
-/** How often followers are checked. A healthy one learns the leader's high watermark within `replica.fetch.wait.max.ms`, 500 ms by default. */
+/**
+ * How often followers are checked. A healthy one learns the leader's high watermark within `replica.fetch.wait.max.ms`,
+ * 500 ms by default.
+ */
 const checkEveryMs = 1_000;
 const answerWithinMs = 1_500;
 const avoidMs = 10_000;
 /**
- * If the client's rack is configured, leaders should redirect its Fetches to a replica in that rack (KIP-392). If no redirect has come after this long, the
- * node logs advice about the rack's configuration.
+ * If the client's rack is configured, leaders should redirect its Fetches to a replica in that rack (KIP-392). If no
+ * redirect has come after this long, the node logs advice about the rack's configuration.
  */
 const adviseAfterMs = 10_000;
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
@@ -56,9 +60,10 @@ const latest = -1;
 const consumerReplicaId = -1;
 
 /**
- * Decides which partitions are read from a follower (KIP-392). The leader names the follower. A follower that has lost its connection to the leader
- * keeps answering that there are no new records. To detect that, this class compares the follower's high watermark with the leader's. After any
- * fault, the partition is read from its leader until the follower passes that comparison again.
+ * Decides which partitions are read from a follower (KIP-392). The leader names the follower. A follower that has lost
+ * its connection to the leader keeps answering that there are no new records. To detect that, this class compares the
+ * follower's high watermark with the leader's. After any fault, the partition is read from its leader until the
+ * follower passes that comparison again.
  */
 export class NearReplicas {
   readonly #options: NearReplicasOptions;
@@ -71,26 +76,32 @@ export class NearReplicas {
   }
 
   /**
-   * Returns the rack to send in a Fetch of these partitions. Returns "" if one of them has a failed follower, because a leader that is told the rack would
-   * redirect the reader to that follower again instead of sending records.
+   * Returns the rack to send in a Fetch of these partitions. Returns "" if one of them has a failed follower, because a
+   * leader that is told the rack would redirect the reader to that follower again instead of sending records.
    */
   rackFor(cursors: readonly PartitionCursor[]): string {
     const avoids = this.#failures.size > 0 && cursors.some((cursor) => this.#failures.has(cursor));
     return avoids ? '' : (this.#options.rack ?? '');
   }
 
-  /** Switches the partition to the follower `nodeId`. Call this when the leader has answered a Fetch with a redirect. */
+  /**
+   * Switches the partition to the follower `nodeId`. Call this when the leader has answered a Fetch with a redirect.
+   */
   follow(cursor: PartitionCursor, nodeId: number): void {
     const { topic, logger, moved } = this.#options;
-    if (!this.#wasRedirected)
+    if (!this.#wasRedirected) {
       logger.info(`reading topic "${topic}" from the nearest replicas, first from broker ${nodeId}`);
+    }
     this.#wasRedirected = true;
     this.#onRedirect();
     cursor.follower = nodeId;
     moved();
   }
 
-  /** Whether the reader has given up on this follower for the partition because of a fault. If so, the fault has been logged already. */
+  /**
+   * Whether the reader has given up on this follower for the partition because of a fault. If so, the fault has been
+   * logged already.
+   */
   hasLeft(cursor: PartitionCursor, nodeId: number): boolean {
     return cursor.leader !== nodeId && this.#failures.get(cursor)?.nodeId === nodeId;
   }
@@ -110,8 +121,8 @@ export class NearReplicas {
   }
 
   /**
-   * Checks every second that the follower replicas from which partitions are read keep up with their leaders, and whether failed ones have recovered. Runs
-   * until `signal` is aborted. Never rejects.
+   * Checks every second that the follower replicas from which partitions are read keep up with their leaders, and
+   * whether failed ones have recovered. Runs until `signal` is aborted. Never rejects.
    */
   async run(): Promise<void> {
     const { clock, signal, rack } = this.#options;
@@ -137,23 +148,24 @@ export class NearReplicas {
   }
 
   /**
-   * The reader may fetch a partition from a nearby follower, which could have fallen behind its leader. Returns the id of the broker to check for such a lag,
-   * or undefined if no check is needed. That is the current follower if the reader has not reached `end`, the leader's last known end. Otherwise it is a
-   * follower that was given up after a fault and is due for another try.
+   * The reader may fetch a partition from a nearby follower, which could have fallen behind its leader. Returns the id
+   * of the broker to check for such a lag, or undefined if no check is needed. That is the current follower if the
+   * reader has not reached `end`, the leader's last known end. Otherwise it is a follower that was given up after a
+   * fault and is due for another try.
    */
   #followerToCheck({ cursor, leaderEpoch, end }: Mark): number | undefined {
     if (leaderEpoch !== cursor.leaderEpoch) return undefined;
     if (cursor.follower !== undefined && cursor.position < end) return cursor.follower;
     const failure = this.#failures.get(cursor);
-    // Do not go back to a failed follower while the leader returns an unreadable batch for this partition. The follower probably has the same batch, so the
-    // reader would only alternate between the two brokers.
+    // Do not go back to a failed follower while the leader returns an unreadable batch for this partition. The follower
+    // probably has the same batch, so the reader would only alternate between the two brokers.
     if (failure === undefined || cursor.unreadable !== undefined) return undefined;
     return failure.retryAtMs <= this.#options.clock.monotonicMs() ? failure.nodeId : undefined;
   }
 
   /**
-   * Removes brokers from the list of followers to avoid if they have become the partition's leader, or are no longer one of its replicas. The leader will not
-   * redirect Fetches to those brokers again.
+   * Removes brokers from the list of followers to avoid if they have become the partition's leader, or are no longer
+   * one of its replicas. The leader will not redirect Fetches to those brokers again.
    */
   #forgetRemoved(): void {
     const { brokers, topic } = this.#options;
@@ -170,16 +182,18 @@ export class NearReplicas {
   }
 
   /**
-   * Asks the leaders for the partitions' current ends, and returns them as targets that the followers must reach by the next health check. It asks only for
-   * partitions that are read from a follower, or that went back to their leader after a fault of the follower.
+   * Asks the leaders for the partitions' current ends, and returns them as targets that the followers must reach by the
+   * next health check. It asks only for partitions that are read from a follower, or that went back to their leader
+   * after a fault of the follower.
    */
   async #mark(): Promise<Mark[]> {
     const { cursors, clock, seekLeaders } = this.#options;
     const watched = cursors.filter((cursor) => cursor.follower !== undefined || this.#failures.has(cursor));
     const asked = [...byBroker(watched, ({ leader }) => leader)].map(async ([leader, led]) => {
       const marks = await withDeadline(this.#marksAt(leader, led), answerWithinMs, clock).catch(() => undefined);
-      // If the leader did not return an end for each of its partitions, it may have been replaced, so look up the leaders again. The node would not notice an
-      // election otherwise: it fetches from a follower, which may be cut off from the cluster and know nothing of the election.
+      // If the leader did not return an end for each of its partitions, it may have been replaced, so look up the
+      // leaders again. The node would not notice an election otherwise: it fetches from a follower, which may be cut
+      // off from the cluster and know nothing of the election.
       if (marks?.length !== led.length) seekLeaders();
       return marks ?? [];
     });
@@ -211,8 +225,9 @@ export class NearReplicas {
       if (answered === undefined) throw new Error(`it did not answer within ${answerWithinMs} ms`);
       faults = answered;
     } catch (error) {
-      // The request for the follower's high watermark failed or timed out. Ignore that while Kafka throttles reads, because reading from the leader would be
-      // just as slow. Otherwise, blame the follower only for the partitions in which reading has made no progress.
+      // The request for the follower's high watermark failed or timed out. Ignore that while Kafka throttles reads,
+      // because reading from the leader would be just as slow. Otherwise, blame the follower only for the partitions in
+      // which reading has made no progress.
       if (this.#options.brokers.throttles.current(['reads']) !== undefined) return;
       const stalled = marks.filter(({ cursor, position }) => cursor.position === position);
       faults = new Map(stalled.map((mark) => [mark, (error as Error).message]));
@@ -225,8 +240,9 @@ export class NearReplicas {
   }
 
   /**
-   * Checks whether a follower has caught up with the leader. Each of `marks` holds the leader's end of one partition. The result maps each mark to the
-   * follower's fault, or to undefined if there is none. It omits the marks that a throttle or a leader election left unchecked.
+   * Checks whether a follower has caught up with the leader. Each of `marks` holds the leader's end of one partition.
+   * The result maps each mark to the follower's fault, or to undefined if there is none. It omits the marks that a
+   * throttle or a leader election left unchecked.
    *
    * The check uses a Fetch, because no other request tells consumers a follower's high watermark.
    */
@@ -246,8 +262,8 @@ export class NearReplicas {
     const faults = new Map<Mark, string | undefined>();
     for (const mark of marks) {
       const answer = answers.get(mark.cursor.partition);
-      // Draw no conclusion about the follower's health if the response omits the partition, as a throttled response does, or if FENCED_LEADER_EPOCH shows that
-      // a new leader was elected. Neither is the follower's fault.
+      // Draw no conclusion about the follower's health if the response omits the partition, as a throttled response
+      // does, or if FENCED_LEADER_EPOCH shows that a new leader was elected. Neither is the follower's fault.
       if (answer === undefined || answer.errorCode === kafkaErrors.FENCED_LEADER_EPOCH.code) continue;
       faults.set(mark, faultOf(answer, mark.end));
     }
@@ -255,8 +271,9 @@ export class NearReplicas {
   }
 
   /**
-   * Warns if the configured rack has no effect. The rack should make the node fetch from replicas in its own zone, which saves the fees for traffic between
-   * zones. Kafka silently ignores a rack that it cannot use, so nothing else would tell the user.
+   * Warns if the configured rack has no effect. The rack should make the node fetch from replicas in its own zone,
+   * which saves the fees for traffic between zones. Kafka silently ignores a rack that it cannot use, so nothing else
+   * would tell the user.
    */
   async #advise(rack: string): Promise<void> {
     const { brokers, topic, cursors, logger, signal } = this.#options;

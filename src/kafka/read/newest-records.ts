@@ -36,14 +36,23 @@ export type SampleOptions = Pick<TopicReaderOptions, 'brokers' | 'topic' | 'logg
 };
 
 const partitionsMax = 8;
-/** The number of values that a sample aims for, divided among its partitions. A sample may have the same number of tombstones in addition. */
+/**
+ * The number of values that a sample aims for, divided among its partitions. A sample may have the same number of
+ * tombstones in addition.
+ */
 const valuesMax = 200;
 const bytesMax = 16 * 1024 * 1024;
 const readWithinMs = 15_000;
-/** If the first read finds only tombstones and aborted records, a second read goes back further from the end, by this factor. */
+/**
+ * If the first read finds only tombstones and aborted records, a second read goes back further from the end, by this
+ * factor.
+ */
 const widening = 50;
 
-/** Reads a few of the newest records of the largest partitions, without a consumer group. Returns undefined if the topic does not exist. */
+/**
+ * Reads a few of the newest records of the largest partitions, without a consumer group. Returns undefined if the topic
+ * does not exist.
+ */
 export async function newestRecords(options: SampleOptions): Promise<TopicSample | undefined> {
   const admin = new TopicAdmin(options);
   const description = await admin.describe();
@@ -62,16 +71,18 @@ export async function newestRecords(options: SampleOptions): Promise<TopicSample
     if (newest.records.some(({ value }) => value !== null)) tails = newest;
   }
   const hasMore = chosen.some(({ earliest, end }) => end - earliest > share);
-  if (hasMore && tails.problem === undefined && tails.records.every(({ value }) => value === null))
+  if (hasMore && tails.problem === undefined && tails.records.every(({ value }) => value === null)) {
     tails = await readTails(options, description, chosen, share, share * widening);
-  if (tails.records.length === 0 && tails.problem !== undefined)
+  }
+  if (tails.records.length === 0 && tails.problem !== undefined) {
     throw new BitacoraError('log_unavailable', `Cannot read topic "${options.topic}": ${tails.problem}`);
+  }
   return { description, records: tails.records, problem: tails.problem };
 }
 
 /**
- * Reads the end of each partition, starting `offsets` offsets before it. For each partition, it keeps the last `share` values and the last `share`
- * tombstones.
+ * Reads the end of each partition, starting `offsets` offsets before it. For each partition, it keeps the last `share`
+ * values and the last `share` tombstones.
  */
 async function readTails(
   { brokers, topic, clock, logger, signal }: SampleOptions,
@@ -81,8 +92,9 @@ async function readTails(
   offsets: number,
 ): Promise<Omit<TopicSample, 'description'> & { readonly isCut: boolean }> {
   const from: (ReadFrom | undefined)[] = [];
-  for (const { partition, earliest, end } of partitions)
+  for (const { partition, earliest, end } of partitions) {
     from[partition] = { offset: Math.max(earliest, end - offsets), leaderEpoch: -1 };
+  }
   const unread = new Map(partitions.map(({ partition, end }) => [partition, end]));
   const kept = new Map<string, SampledRecord[]>();
   const done = new AbortController();

@@ -1,6 +1,9 @@
 import type { Logger } from '../../runtime/logger.ts';
 
-/** Logs one line when reading a topic is interrupted and one when it continues, however many partitions and retries there are. */
+/**
+ * Logs one line when reading a topic is interrupted and one when it continues, however many partitions and retries
+ * there are.
+ */
 export class OutageLog {
   readonly #logger: Logger;
   readonly #topic: string;

@@ -5,7 +5,10 @@ import { BatchColumns } from './batch-columns.ts';
 /** The parser for batches. All topics can share it, because it is only used within one synchronous call. */
 let columns: BatchColumns | undefined;
 
-/** Passes this process's own writes to a reader's handler as soon as Kafka acknowledges them, so that they can be applied before a Fetch returns them. */
+/**
+ * Passes this process's own writes to a reader's handler as soon as Kafka acknowledges them, so that they can be
+ * applied before a Fetch returns them.
+ */
 export class OwnBatches {
   readonly #handler: ReadHandler;
   /** The producer of the last batch that this process wrote, by partition. */

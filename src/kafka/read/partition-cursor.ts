@@ -7,11 +7,14 @@ export class PartitionCursor {
   /** The next offset to deliver. */
   position: number;
   /**
-   * The offset up to which memory may already hold records. It can be beyond `position` after a start from a snapshot that was
-   * written while reading went on.
+   * The offset up to which memory may already hold records. It can be beyond `position` after a start from a snapshot
+   * that was written while reading went on.
    */
   knownTo: number;
-  /** The leader epoch of the newest record that has been read, or -1 if it is unknown. After an election, it is used to detect that the log was truncated. */
+  /**
+   * The leader epoch of the newest record that has been read, or -1 if it is unknown. After an election, it is used to
+   * detect that the log was truncated.
+   */
   readEpoch: number;
   /** The next offset to fetch. It is ahead of the position while an answer is being delivered. */
   fetchOffset: number;
@@ -23,7 +26,10 @@ export class PartitionCursor {
   leaderEpoch = -1;
   /** Whether the leader has yet to confirm that it has the records that were read before (KIP-320). */
   isUnchecked = false;
-  /** The fetch loop that has requested or is delivering records of this partition. No other loop fetches the partition meanwhile. */
+  /**
+   * The fetch loop that has requested or is delivering records of this partition. No other loop fetches the partition
+   * meanwhile.
+   */
   holder: object | undefined;
   /** Nothing is fetched before this time, by the monotonic clock. */
   readyAtMs = Number.NEGATIVE_INFINITY;
@@ -47,7 +53,8 @@ export class PartitionCursor {
   }
 
   ledBy(leader: number, leaderEpoch: number): void {
-    // After an election, read from the leader again, because only it can confirm that the records that were read so far still exist.
+    // After an election, read from the leader again, because only it can confirm that the records that were read so far
+    // still exist.
     if (leaderEpoch !== this.leaderEpoch || leader !== this.leader) this.follower = undefined;
     if (leaderEpoch !== this.leaderEpoch && this.readEpoch >= 0) this.isUnchecked = true;
     this.leader = leader;
@@ -56,8 +63,8 @@ export class PartitionCursor {
 
   moved(position: number, readEpoch: number): void {
     this.position = position;
-    // After a start from a snapshot, the records up to `knownTo` are read a second time. They must not update `readEpoch`, the leader epoch of the newest
-    // record ever read, because their epoch may be older.
+    // After a start from a snapshot, the records up to `knownTo` are read a second time. They must not update
+    // `readEpoch`, the leader epoch of the newest record ever read, because their epoch may be older.
     if (position < this.knownTo) return;
     this.knownTo = position;
     if (readEpoch >= 0) this.readEpoch = readEpoch;

@@ -29,7 +29,10 @@ export interface TopicReaderOptions {
   readonly ownBatches?: OwnBatches;
   /** The client's rack. The reader uses a replica in this rack if the leader names one. */
   readonly rack?: string | undefined;
-  /** Returns a text that names a partition's damaged file and how to repair it. It is only set if this process runs the broker. */
+  /**
+   * Returns a text that names a partition's damaged file and how to repair it. It is only set if this process runs the
+   * broker.
+   */
   readonly damageOf?: ((topic: string, partition: number) => string | undefined) | undefined;
   readonly isolation: IsolationLevel;
   readonly clock: Clock;
@@ -49,17 +52,24 @@ export class ReaderStats {
   readonly unreadable: Record<UnreadableReason, number> = zeros();
 }
 
-/** The size limit for one batch after decompression. It is well above the 50 MiB limit of a whole answer, so no ordinary batch reaches it. */
+/**
+ * The size limit for one batch after decompression. It is well above the 50 MiB limit of a whole answer, so no ordinary
+ * batch reaches it.
+ */
 const unpackedBytesMax = 128 * 1024 * 1024;
-/** How often to look up the leaders when nothing is wrong. The look-up also detects a topic that was deleted and created again. */
+/**
+ * How often to look up the leaders when nothing is wrong. The look-up also detects a topic that was deleted and created
+ * again.
+ */
 const leadersEveryMs = 180_000;
 const missesMin = 3;
 const commitWithinMs = 2_000;
 const restartPauseMs = 1_000;
 
 /**
- * Reads every partition of a topic, starting at the given positions. It runs one loop of Fetch requests for each broker that it reads from. It never
- * skips a batch that it cannot read (see `UnreadableBatchError`), and retries after all other errors until it is stopped.
+ * Reads every partition of a topic, starting at the given positions. It runs one loop of Fetch requests for each broker
+ * that it reads from. It never skips a batch that it cannot read (see `UnreadableBatchError`), and retries after all
+ * other errors until it is stopped.
  */
 export class TopicReader implements LogReader {
   static #readers = 0;
@@ -155,7 +165,10 @@ export class TopicReader implements LogReader {
     this.#search.abort();
   }
 
-  /** Creates the cursors for additional partitions, which are numbered from `#partitions` on. An undefined entry in `from` gets a number but no cursor. */
+  /**
+   * Creates the cursors for additional partitions, which are numbered from `#partitions` on. An undefined entry in
+   * `from` gets a number but no cursor.
+   */
   #cursorsFor(from: readonly (ReadFrom | undefined)[]): PartitionCursor[] {
     const first = this.#partitions;
     this.#partitions += from.length;
@@ -251,7 +264,10 @@ export class TopicReader implements LogReader {
     return this.#cursors.every(({ leader }) => leader !== undefined);
   }
 
-  /** Schedules a call of `#startLoops`, unless one is scheduled already. This batches the calls, because one response may move a thousand partitions. */
+  /**
+   * Schedules a call of `#startLoops`, unless one is scheduled already. This batches the calls, because one response
+   * may move a thousand partitions.
+   */
   #startLoopsSoon(): void {
     if (this.#isStartDue) return;
     this.#isStartDue = true;
@@ -278,7 +294,8 @@ export class TopicReader implements LogReader {
     try {
       await loop.run();
     } catch (error) {
-      // The loop handles all errors of brokers itself, so this error is a bug. Reading continues from the same position.
+      // The loop handles all errors of brokers itself, so this error is a bug. Reading continues from the same
+      // position.
       logger.error({ err: error }, `reading from broker ${nodeId} failed`);
       this.#stats.restarts += 1;
       await pause(clock, restartPauseMs, signal);

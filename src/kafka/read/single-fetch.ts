@@ -45,12 +45,15 @@ const byNameVersionMax = 12;
 export const unpackedBytesMax = 128 * 1024 * 1024;
 const sentWithinMs = 8_000;
 /**
- * How long the broker may wait for records when an empty Fetch is retried. With tiered storage, some versions of Kafka give up on the remote store after
- * the time that the Fetch allows.
+ * How long the broker may wait for records when an empty Fetch is retried. With tiered storage, some versions of Kafka
+ * give up on the remote store after the time that the Fetch allows.
  */
 const remoteWaitMs = 2_000;
 
-/** Returns the partition's end from a Fetch response: the last stable offset for `read_committed` if the broker reports one, or else the high watermark. */
+/**
+ * Returns the partition's end from a Fetch response: the last stable offset for `read_committed` if the broker reports
+ * one, or else the high watermark.
+ */
 export function endOf(
   { highWatermark, lastStableOffset }: { readonly highWatermark: number; readonly lastStableOffset: number },
   isolation: IsolationLevel,
@@ -59,8 +62,8 @@ export function endOf(
 }
 
 /**
- * Sends one Fetch and returns its batches. An empty result may mean that there are no records, or that the broker has not sent them yet, as happens with tiered
- * storage. Use `nextBatches` if the difference matters.
+ * Sends one Fetch and returns its batches. An empty result may mean that there are no records, or that the broker has
+ * not sent them yet, as happens with tiered storage. Use `nextBatches` if the difference matters.
  */
 export async function batchesAt(
   brokers: Brokers,
@@ -68,14 +71,16 @@ export async function batchesAt(
   { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0 }: FetchOptions = {},
 ): Promise<Fetched> {
   const isolationLevel = Number(isolation === 'read_committed');
-  // Slow Fetches get a connection of their own, so that they do not delay the quick ones by which writes look up a record's headers.
+  // Slow Fetches get a connection of their own, so that they do not delay the quick ones by which writes look up a
+  // record's headers.
   const purpose = isolation === 'read_committed' || waitMs > 0 ? 'fetch old records' : 'fetch single records';
   const metadata = brokers.known(topic) ?? (await brokers.metadata(topic));
   try {
     if (metadata.errorCode !== 0) throw kafkaErrorOf(metadata.errorCode, `topic ${topic}`);
     const led = metadata.partitions.find((each) => each.partition === partition);
-    if (led === undefined || led.leader < 0)
+    if (led === undefined || led.leader < 0) {
       throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${partition} has no leader`);
+    }
     const { leader, leaderEpoch } = led;
     const wanted = { partition, currentLeaderEpoch: leaderEpoch, fetchOffset: offset, partitionMaxBytes: bytesMax };
     const request = {
@@ -92,7 +97,8 @@ export async function batchesAt(
         .then((connection) => connection.request(apis.fetch, { ...request, topics }, { versionMax: byNameVersionMax })),
       { topic, partitions: [partition], leader },
     );
-    // A throttled Fetch gets an empty answer. Throw a retriable error; the connection delays the retry until the throttle ends.
+    // A throttled Fetch gets an empty answer. Throw a retriable error; the connection delays the retry until the
+    // throttle ends.
     if (answer.throttleTimeMs > 0 && answer.responses.length === 0) {
       throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'consumer_byte_rate');
     }
@@ -114,16 +120,20 @@ export async function batchesAt(
   }
 }
 
-/** Returns the base offset of the first batch that a Fetch of uncommitted records at `place` brings, or undefined if it brings none. */
+/**
+ * Returns the base offset of the first batch that a Fetch of uncommitted records at `place` brings, or undefined if it
+ * brings none.
+ */
 export async function nextBatchOffset(brokers: Brokers, place: Place): Promise<number | undefined> {
   const [batch] = (await batchesAt(brokers, place, { bytesMax: 1 })).found.batches;
   return batch?.header.baseOffset;
 }
 
 /**
- * Fetches the batches from the offset on. With tiered storage, a Fetch may be empty although records exist. This function then retries for a while, and finally
- * rejects with `log_unavailable`. So a result without batches means that the partition really has none between the offset and the result's `end`. Returns
- * undefined if the offset is outside the partition.
+ * Fetches the batches from the offset on. With tiered storage, a Fetch may be empty although records exist. This
+ * function then retries for a while, and finally rejects with `log_unavailable`. So a result without batches means that
+ * the partition really has none between the offset and the result's `end`. Returns undefined if the offset is outside
+ * the partition.
  */
 export async function nextBatches(
   brokers: Brokers,
@@ -153,7 +163,10 @@ export async function nextBatches(
   }
 }
 
-/** Returns the batch that has the offset, or the next batch, with its records unpacked. Returns undefined if there is none. */
+/**
+ * Returns the batch that has the offset, or the next batch, with its records unpacked. Returns undefined if there is
+ * none.
+ */
 async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchHeader; bytes: Buffer } | undefined> {
   const { topic, partition, offset } = place;
   const fetched = await nextBatches(brokers, place, { bytesMax: 1 });
@@ -161,7 +174,8 @@ async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchH
   const [batch] = fetched.found.batches;
   if (batch === undefined) {
     if (offset < fetched.end) return undefined;
-    // Double-check the end, because a new leader may briefly report an old one in a Fetch. ListOffsets returns an error in that case (KIP-207).
+    // Double-check the end, because a new leader may briefly report an old one in a Fetch. ListOffsets returns an error
+    // in that case (KIP-207).
     const question = { topic, partitions: [fetched.led], timestamp: places.latest, isolationLevel: readUncommitted };
     if ((await listOffsets(brokers, question)).get(partition)! <= offset) return undefined;
     throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
@@ -181,15 +195,16 @@ export async function fingerprintAt(brokers: Brokers, place: Place): Promise<str
   walkRecords(bytes, header.count, ({ offsetDelta, timestampDelta, keyStart, keyLength, valueStart, valueLength }) => {
     if (header.baseOffset + offsetDelta !== place.offset) return;
     const timestampMs = header.isLogAppendTime ? header.maxTimestampMs : header.baseTimestampMs + timestampDelta;
-    const [key, value] = [slice(keyStart, keyLength), slice(valueStart, valueLength)];
+    const key = slice(keyStart, keyLength);
+    const value = slice(valueStart, valueLength);
     fingerprint = fingerprintOf({ key, value, timestampMs, producerId: header.producerId });
   });
   return fingerprint;
 }
 
 /**
- * Returns all headers of one record, in their order. Duplicate names and null values are preserved. Returns undefined if the offset has no record, or if `key`
- * is given and the record has a different key.
+ * Returns all headers of one record, in their order. Duplicate names and null values are preserved. Returns undefined
+ * if the offset has no record, or if `key` is given and the record has a different key.
  */
 export async function headersAt(brokers: Brokers, place: Place, key?: Buffer): Promise<HeaderList | undefined> {
   const batch = await batchAt(brokers, place);
@@ -218,8 +233,9 @@ export async function keyAt(brokers: Brokers, place: Place): Promise<Buffer | un
   const { header, bytes } = batch;
   let key: Buffer | undefined;
   walkRecords(bytes, header.count, ({ offsetDelta, keyStart, keyLength }) => {
-    if (header.baseOffset + offsetDelta === place.offset && keyLength >= 0)
+    if (header.baseOffset + offsetDelta === place.offset && keyLength >= 0) {
       key = Buffer.from(bytes.subarray(keyStart, keyStart + keyLength));
+    }
   });
   return key;
 }

@@ -28,12 +28,16 @@ const lookEveryMs = 1_000;
 const reportAfterMs = 30_000;
 
 /**
- * Watches for stalled partitions, for which Fetches bring nothing although the reader has not reached the end. If the cause is a gap in the offsets,
- * it moves the reader across the gap. If Kafka withholds records for `reportAfterMs`, it logs an error. The reader goes on fetching meanwhile.
+ * Watches for stalled partitions, for which Fetches bring nothing although the reader has not reached the end. If the
+ * cause is a gap in the offsets, it moves the reader across the gap. If Kafka withholds records for `reportAfterMs`, it
+ * logs an error. The reader goes on fetching meanwhile.
  */
 export class Stalls {
   readonly #options: StallsOptions;
-  /** The stalled partitions, in the order in which they will be checked for a gap. A partition moves to the end when it is checked. */
+  /**
+   * The stalled partitions, in the order in which they will be checked for a gap. A partition moves to the end when it
+   * is checked.
+   */
   readonly #stalls = new Map<PartitionCursor, Stall>();
   #isWatching = false;
   #hasReported = false;
@@ -66,19 +70,20 @@ export class Stalls {
           logger.debug(`could not find out why partition ${cursor.partition} sends nothing: ${rootMessage(error)}`);
           return undefined;
         });
-        // This loop probes the stalled partitions for gaps, that is, offsets without records. If this partition has no gap, postpone the other partitions by a
-        // second. Each probe costs a request, and would probably find nothing too: in a long replay, many partitions stall only because others fill the Fetch
-        // responses.
+        // This loop probes the stalled partitions for gaps, that is, offsets without records. If this partition has no
+        // gap, postpone the other partitions by a second. Each probe costs a request, and would probably find nothing
+        // too: in a long replay, many partitions stall only because others fill the Fetch responses.
         if (end === undefined) break;
         await this.#options.delivery.skip(cursor, stall.offset, end);
       }
     }
-    [this.#isWatching, this.#hasReported] = [false, false];
+    this.#isWatching = false;
+    this.#hasReported = false;
   }
 
   /**
-   * Checks whether the partition is stalled because the offsets from `offset` on hold no records, as can happen after compaction. Returns the offset at which
-   * to continue reading, or undefined if nothing may be skipped.
+   * Checks whether the partition is stalled because the offsets from `offset` on hold no records, as can happen after
+   * compaction. Returns the offset at which to continue reading, or undefined if nothing may be skipped.
    */
   async #endOfGap(cursor: PartitionCursor, { offset, sinceMs }: Stall): Promise<number | undefined> {
     const { brokers, topic, isolation, clock, logger } = this.#options;

@@ -9,12 +9,16 @@ import { type FetchOptions, nextBatches, unpackedBytesMax } from './single-fetch
 import { TransactionFilter } from './transaction-filter.ts';
 
 const fetchBytesMax = 1024 * 1024;
-/** The limit for the decompressed bytes that one call of `readStretch` reads. Compressed batches may unpack to far more than was fetched. */
+/**
+ * The limit for the decompressed bytes that one call of `readStretch` reads. Compressed batches may unpack to far more
+ * than was fetched.
+ */
 const readBytesMax = 4 * fetchBytesMax;
 
 /**
- * Implements `Log.readStretch`: fetches some records from the offset `from` towards `to`, and passes them to `onRecords`. A retriable error can occur only
- * before any record is delivered, so a retry never delivers a record twice.
+ * Implements `Log.readStretch`: fetches some records from the offset `from` towards `to`, and passes them to
+ * `onRecords`. A retriable error can occur only before any record is delivered, so a retry never delivers a record
+ * twice.
  */
 export async function readStretch(
   brokers: Brokers,
@@ -29,18 +33,17 @@ export async function readStretch(
     if (fetched.end < to) throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
     return { first: from, next: to, bytes: 0, hasHoles: true };
   }
-  const [filter, columns, pace] = [
-    new TransactionFilter(isolation === 'read_committed' ? fetched.aborted : null),
-    new BatchColumns(),
-    paced(),
-  ];
+  const filter = new TransactionFilter(isolation === 'read_committed' ? fetched.aborted : null);
+  const columns = new BatchColumns();
+  const pace = paced();
   const stretch = { first: from, next: from, bytes: 0, hasHoles: false };
   for (const { at, header } of batches) {
     const { baseOffset, lastOffset } = header;
     if (baseOffset > stretch.next) stretch.hasHoles = true;
     if (baseOffset >= to) return { ...stretch, next: to };
-    if (!hasSoundCrc(fetched.bytes, at, header.bytes))
+    if (!hasSoundCrc(fetched.bytes, at, header.bytes)) {
       throw new WireError(`the batch at offset ${baseOffset} of partition ${partition} has a wrong CRC`);
+    }
     if (header.count <= lastOffset - baseOffset) stretch.hasHoles = true;
     stretch.first = Math.min(stretch.first, baseOffset);
     stretch.next = lastOffset + 1;

@@ -6,8 +6,9 @@ export interface AbortedTransaction {
 }
 
 /**
- * Filters out the batches of aborted transactions (KIP-98). A Fetch of committed records lists these transactions. Call `drops` for every batch, in
- * order. A producer has one transaction at a time, so its next control batch ends the aborted one.
+ * Filters out the batches of aborted transactions (KIP-98). A Fetch of committed records lists these transactions. Call
+ * `drops` for every batch, in order. A producer has one transaction at a time, so its next control batch ends the
+ * aborted one.
  */
 export class TransactionFilter {
   /** The aborted transactions whose first offset the filter has not reached yet. The earliest one is last. */

@@ -20,7 +20,9 @@ const advice: Record<UnreadableReason, string> = {
     'runs the broker, once with ACCEPT_DATA_LOSS=true',
 };
 
-/** A batch cannot be read. The reader fetches it again and never skips it, because it may hold the last value of a key. */
+/**
+ * A batch cannot be read. The reader fetches it again and never skips it, because it may hold the last value of a key.
+ */
 export class UnreadableBatchError extends Error {
   readonly reason: UnreadableReason;
   readonly topic: string;

@@ -13,15 +13,22 @@ import { type Property, parseProperties } from './properties.ts';
 import { type Password, TlsFile } from './stores/tls-file.ts';
 
 /*
- * Translates a client.properties into the variables of options. Messages name settings and lines, but never show a value.
+ * Translates a client.properties into the variables of options. Messages name settings and lines, but never show a
+ * value.
  */
 
-/** Maps each environment variable to the names of the properties that can supply its value. The first name that the file has is used. */
+/**
+ * Maps each environment variable to the names of the properties that can supply its value. The first name that the file
+ * has is used.
+ */
 type Names = Readonly<Record<string, readonly string[]>>;
 
 const env = 'KAFKA_CONFIG_FILE';
 const bytesMax = 1024 * 1024;
-/** Each option inside `sasl.jaas.config` is treated as a separate setting with this prefix, such as `sasl.jaas.config/username`. */
+/**
+ * Each option inside `sasl.jaas.config` is treated as a separate setting with this prefix, such as
+ * `sasl.jaas.config/username`.
+ */
 const jaas = 'sasl.jaas.config/';
 
 const general: Names = {
@@ -48,12 +55,16 @@ const passwordLogin: Names = {
 const oauthClient: Names = {
   KAFKA_SASL_TOKEN_URL: ['sasl.oauthbearer.token.endpoint.url', `${jaas}oauth.token.endpoint.uri`],
   KAFKA_SASL_USERNAME: [
-    ...['sasl.oauthbearer.client.credentials.client.id', 'sasl.oauthbearer.client.id'],
-    ...[`${jaas}clientId`, `${jaas}oauth.client.id`],
+    'sasl.oauthbearer.client.credentials.client.id',
+    'sasl.oauthbearer.client.id',
+    `${jaas}clientId`,
+    `${jaas}oauth.client.id`,
   ],
   KAFKA_SASL_PASSWORD: [
-    ...['sasl.oauthbearer.client.credentials.client.secret', 'sasl.oauthbearer.client.secret'],
-    ...[`${jaas}clientSecret`, `${jaas}oauth.client.secret`],
+    'sasl.oauthbearer.client.credentials.client.secret',
+    'sasl.oauthbearer.client.secret',
+    `${jaas}clientSecret`,
+    `${jaas}oauth.client.secret`,
   ],
   KAFKA_SASL_SCOPE: ['sasl.oauthbearer.scope', `${jaas}scope`, `${jaas}oauth.scope`],
   KAFKA_SASL_TOKEN_CA_FILE: ['https.ca.location'],
@@ -71,7 +82,10 @@ const registryToken: Names = {
   SCHEMA_REGISTRY_LOGICAL_CLUSTER: ofRegistry('bearer.auth.logical.cluster'),
   SCHEMA_REGISTRY_IDENTITY_POOL: ofRegistry('bearer.auth.identity.pool.id'),
 };
-/** For each way to log in to the schema registry, the Kafka login settings that it reuses. `USERNAME` stands for KAFKA_SASL_USERNAME, and so on. */
+/**
+ * For each way to log in to the schema registry, the Kafka login settings that it reuses. `USERNAME` stands for
+ * KAFKA_SASL_USERNAME, and so on.
+ */
 const inheritedBySource: ReadonlyMap<string, readonly string[]> = new Map([
   ['USER_INFO', []],
   ['STATIC_TOKEN', []],
@@ -81,7 +95,10 @@ const inheritedBySource: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 const awsIdentity = 'remove it, and choose the identity with AWS_PROFILE; a profile can assume a role';
-/** The settings that are refused, with advice. Ignoring them would make the client less safe than the file says, or log it in as somebody else. */
+/**
+ * The settings that are refused, with advice. Ignoring them would make the client less safe than the file says, or log
+ * it in as somebody else.
+ */
 const refused: Readonly<Record<string, string>> = {
   'ssl.crl.location': 'revoked certificates are not checked; remove it if you accept that',
   [`${jaas}awsProfileName`]: awsIdentity,
@@ -109,7 +126,10 @@ const onlyLibrdkafka =
 const appearsInMessages = /\.location$|^client\.(id|rack)$/;
 const onlyJava = /^(sasl\.jaas\.config|ssl\.truststore\..*)$/;
 
-/** Reads a client.properties file, with the setting names of either Java's client or librdkafka. Throws a `FatalError` if it is invalid. */
+/**
+ * Reads a client.properties file, with the setting names of either Java's client or librdkafka. Throws a `FatalError`
+ * if it is invalid.
+ */
 export function readClientProperties(path: string): SettingsFile {
   const file = new ClientProperties(path);
   file.map(general);
@@ -117,8 +137,8 @@ export function readClientProperties(path: string): SettingsFile {
   const isWritten = (name: string): boolean =>
     compressions.some((each) => each === file.peek(name)?.text.toLowerCase());
   file.map({ KAFKA_COMPRESSION: compressionNames.filter(isWritten) });
-  // Use `max.request.size` or `message.max.bytes` only if its value is a valid size. Writes work without these settings, so an invalid value must not keep the
-  // node from starting.
+  // Use `max.request.size` or `message.max.bytes` only if its value is a valid size. Writes work without these
+  // settings, so an invalid value must not keep the node from starting.
   const isSize = (name: string): boolean => byteSize(1).parse(tidied(file.peek(name)?.text ?? '')) !== undefined;
   file.map({ KAFKA_REQUEST_BYTES_MAX: requestSizeNames.filter(isSize) });
   const protocol = protocolOf(file);
@@ -142,7 +162,8 @@ function protocolOf(file: ClientProperties): string {
   )?.toUpperCase();
   const expected = 'PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL';
   if (protocol === undefined) {
-    // Refuse SASL or TLS settings if `security.protocol` is missing. Other clients would ignore them, and a guess might send a password unencrypted.
+    // Refuse SASL or TLS settings if `security.protocol` is missing. Other clients would ignore them, and a guess might
+    // send a password unencrypted.
     if (!file.unused.some((name) => /^(sasl|ssl)\./.test(name))) return 'PLAINTEXT';
     throw file.fault(`has settings for SASL or TLS, but no security.protocol: add it, with ${expected}`);
   }
@@ -288,8 +309,9 @@ class ClientProperties {
   }
 
   /**
-   * Maps a Java key store or trust store to bitacora's TLS settings. `store` is the prefix of the store's properties. `parts` maps the name of each bitacora
-   * setting to a function that extracts its value from the store. The store's file is opened lazily, when such a value is first needed.
+   * Maps a Java key store or trust store to bitacora's TLS settings. `store` is the prefix of the store's properties.
+   * `parts` maps the name of each bitacora setting to a function that extracts its value from the store. The store's
+   * file is opened lazily, when such a value is first needed.
    */
   #mapStore(store: string, keyPassword: readonly string[], parts: Record<string, (store: TlsFile) => string>): void {
     const location = this.take(`${store}.location`);
@@ -312,8 +334,8 @@ class ClientProperties {
   }
 
   /**
-   * Parses `sasl.jaas.config`, and adds each of its options as a separate setting. Returns the login module's name, or an empty string if the setting
-   * is absent.
+   * Parses `sasl.jaas.config`, and adds each of its options as a separate setting. Returns the login module's name, or
+   * an empty string if the setting is absent.
    */
   openJaas(): string {
     const setting = this.take('sasl.jaas.config');
@@ -332,12 +354,13 @@ class ClientProperties {
 
   finish(): SettingsFile {
     const unsupported = Object.keys(refused).find((name) => ![undefined, 'false'].includes(this.peek(name)?.text));
-    if (unsupported !== undefined)
+    if (unsupported !== undefined) {
       throw this.fault(`has ${unsupported}, which is not supported: ${refused[unsupported]}`);
+    }
     if (this.settings.size === 0) throw this.fault('has no setting for a connection: expected a client.properties');
     const ignored = [...this.#unused.values()].map(({ name, line, hasSeparator }) => {
-      // The warning about ignored settings names a setting only if its line looks like `some.name=value`. Any other line is reported by its line number,
-      // because it may be part of a secret that was split across lines.
+      // The warning about ignored settings names a setting only if its line looks like `some.name=value`. Any other
+      // line is reported by its line number, because it may be part of a secret that was split across lines.
       const isName = hasSeparator && (name.startsWith(jaas) || /^[a-z]+(\.[a-z0-9_-]+)*$/.test(name));
       if (!isName) return `line ${line}`;
       return Object.hasOwn(remarks, name) ? `${name} (${remarks[name]})` : name;
@@ -350,8 +373,9 @@ class ClientProperties {
   }
 
   /**
-   * Resolves a path from the properties file, such as that of a certificate. A relative path is tried in the working folder first, as in other clients. It is
-   * then tried beside the properties file, because hosted Kafka services deliver those files together.
+   * Resolves a path from the properties file, such as that of a certificate. A relative path is tried in the working
+   * folder first, as in other clients. It is then tried beside the properties file, because hosted Kafka services
+   * deliver those files together.
    */
   #resolvePath(path: string): string {
     const beside = resolve(dirname(this.#path), path);

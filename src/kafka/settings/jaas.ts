@@ -9,7 +9,10 @@ const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f',
 const start = /^(?:[\w$]+\.)*([\w$]+)\s+(?:required|requisite|sufficient|optional)\b/i;
 const option = /\s*([\w.$-]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^\s"';]+))/gy;
 
-/** Parses `CLASS required name="value" ...;`. Returns undefined for any other text. Like Kafka's clients, it does not accept several login modules. */
+/**
+ * Parses `CLASS required name="value" ...;`. Returns undefined for any other text. Like Kafka's clients, it does not
+ * accept several login modules.
+ */
 export function parseJaas(text: string): Jaas | undefined {
   const [head, module] = start.exec(text) ?? [];
   if (head === undefined || module === undefined) return undefined;

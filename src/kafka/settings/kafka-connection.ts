@@ -6,7 +6,10 @@ import { saslOf } from './kafka-login.ts';
 import type { kafkaOptions } from './kafka-options.ts';
 import { tlsOf } from './tls-files.ts';
 
-/** Returns the settings of a connection to Kafka. Throws a `FatalError` with a one-line message if the options are invalid. */
+/**
+ * Returns the settings of a connection to Kafka. Throws a `FatalError` with a one-line message if the options are
+ * invalid.
+ */
 export function kafkaConnection(
   values: ValuesOf<typeof kafkaOptions>,
   brokerPort: number,

@@ -18,7 +18,10 @@ const mechanismByOption = {
 
 const mskRegion = /\.kafka(?:-serverless)?\.([a-z0-9-]+)\.amazonaws\.com(?:\.cn)?\.?:\d+$/;
 
-/** Returns the settings of the login to Kafka, if there is one. Throws a `FatalError` with a one-line message if the options are invalid. */
+/**
+ * Returns the settings of the login to Kafka, if there is one. Throws a `FatalError` with a one-line message if the
+ * options are invalid.
+ */
 export function saslOf(values: Values, brokers: readonly string[]): SaslSettings | undefined {
   const { kafkaSaslMechanism: mechanism, kafkaSaslUsername: username, kafkaSaslPassword: password } = values;
   for (const name of Object.keys(mechanismByOption) as (keyof typeof mechanismByOption)[]) {

@@ -4,15 +4,17 @@ export interface Property {
   readonly value: string;
   /** The number of the line on which the property begins, counted from 1. */
   readonly line: number;
-  /** Whether `=` or `:` follows the name. It is false for a line such as `name value` or `name`, which Java accepts too. */
+  /**
+   * Whether `=` or `:` follows the name. It is false for a line such as `name value` or `name`, which Java accepts too.
+   */
   readonly hasSeparator: boolean;
 }
 
 const escapes: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
 
 /**
- * Reads the format of `java.util.Properties`, and trims values as Kafka does. In the files of librdkafka's programs, such as kcat, a
- * backslash is an ordinary character: read those with `hasEscapes: false`.
+ * Reads the format of `java.util.Properties`, and trims values as Kafka does. In the files of librdkafka's programs,
+ * such as kcat, a backslash is an ordinary character: read those with `hasEscapes: false`.
  */
 export function parseProperties(text: string, { hasEscapes }: { readonly hasEscapes: boolean }): Property[] {
   const lines = text.split(/\r\n?|\n/).map((line) => line.trimStart());

@@ -8,9 +8,9 @@ import { kafkaOptions } from './kafka-options.ts';
 import { checkTls } from './tls-files.ts';
 
 /**
- * Returns a copy of `connection` whose certificates and passwords follow changes to their files. The files are checked whenever a client connects,
- * and also every second if `clock` is given. `environment` has the variables from which `connection` was made. Throws a `FatalError` if the files
- * cannot be used now.
+ * Returns a copy of `connection` whose certificates and passwords follow changes to their files. The files are checked
+ * whenever a client connects, and also every second if `clock` is given. `environment` has the variables from which
+ * `connection` was made. Throws a `FatalError` if the files cannot be used now.
  */
 export function withRenewal(
   connection: KafkaConnection,
@@ -37,8 +37,8 @@ export function withRenewal(
 }
 
 /**
- * Summarizes which kinds of credentials a connection has. Comparing two summaries detects a half-written file, which may parse but lack a certificate
- * or the login.
+ * Summarizes which kinds of credentials a connection has. Comparing two summaries detects a half-written file, which
+ * may parse but lack a certificate or the login.
  */
 function kindOf({ tls, sasl }: KafkaConnection): string {
   const hasParts = tls && [tls.ca !== undefined, tls.cert !== undefined];

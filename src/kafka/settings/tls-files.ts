@@ -12,7 +12,10 @@ type Values = ValuesOf<typeof kafkaOptions>;
 const fileNames = ['kafkaSslCaFile', 'kafkaSslCertFile', 'kafkaSslKeyFile', 'kafkaSslKeystoreFile'] as const;
 const passwordNames = ['kafkaSslTruststorePassword', 'kafkaSslKeystorePassword', 'kafkaSslKeyPassword'] as const;
 
-/** Reads the files of the KAFKA_SSL options, whatever their format. `checkTls` checks those that are PEM. Throws a `FatalError`. */
+/**
+ * Reads the files of the KAFKA_SSL options, whatever their format. `checkTls` checks those that are PEM. Throws a
+ * `FatalError`.
+ */
 export function tlsOf(values: Values): TlsSettings | undefined {
   if (!values.kafkaSsl) {
     const name = [...fileNames, ...passwordNames].find((each) => values[each] !== undefined);
@@ -25,7 +28,8 @@ export function tlsOf(values: Values): TlsSettings | undefined {
     return { name: `${env} (${property})`, text: values[name] };
   }) as [Password, Password, Password];
   const [ca, cert, key, store] = fileNames.map((name) => {
-    const [{ env }, value] = [kafkaOptions[name], values[name]];
+    const { env } = kafkaOptions[name];
+    const value = values[name];
     if (value === undefined) return undefined;
     return name === 'kafkaSslCaFile'
       ? new TlsFile(env, value, trustPassword)
@@ -54,8 +58,8 @@ function identity(cert: TlsFile, key: TlsFile): TlsSettings {
 }
 
 /**
- * Validates the certificates and the key, and throws a `FatalError` if one is unusable. Without this check, Node.js would silently skip a damaged
- * authority, and a bad key would make each connection fail.
+ * Validates the certificates and the key, and throws a `FatalError` if one is unusable. Without this check, Node.js
+ * would silently skip a damaged authority, and a bad key would make each connection fail.
  */
 export function checkTls({ ca, cert, key }: TlsSettings): void {
   const check = (env: string, expected: string, isValid: () => boolean): void => {

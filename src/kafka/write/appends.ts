@@ -12,7 +12,10 @@ export interface Appended {
   readonly timestampMs: number;
 }
 
-/** A callback for the outcome of an append. It may be called before the call that began the append has returned. It must not throw. */
+/**
+ * A callback for the outcome of an append. It may be called before the call that began the append has returned. It must
+ * not throw.
+ */
 export type OnAppended = (outcome: Appended | BitacoraError) => void;
 
 const composer: Composer<Append> = { begin: (room) => new AppendBatch(room) };

@@ -7,8 +7,9 @@ export type SendOutcome =
   /** The request did not leave this process. */
   | { readonly kind: 'not-sent'; readonly error: unknown }
   /**
-   * Kafka did not append the batch. `retry` says what may help. With `same`, send the same batch later. With `anew`, send it with a new producer id.
-   * With `split`, send it in two halves, because it is too large or has a bad record. With `never`, give up.
+   * Kafka did not append the batch. `retry` says what may help. With `same`, send the same batch later. With `anew`,
+   * send it with a new producer id. With `split`, send it in two halves, because it is too large or has a bad record.
+   * With `never`, give up.
    */
   | { readonly kind: 'rejected'; readonly retry: 'same' | 'anew' | 'split' | 'never'; readonly error: BitacoraError }
   /** The request was sent, but it is unknown whether Kafka appended the batch. */
@@ -26,15 +27,21 @@ export type KeyedRecord = EncodableRecord & { readonly key: Buffer };
 /** Sends batches to one partition, one at a time. */
 export interface BatchSender {
   /**
-   * Sends a batch once. After a failure, the *same* batch may be sent again: Kafka appends it at most once (KIP-98), unless `forget` was called in
-   * between.
+   * Sends a batch once. After a failure, the *same* batch may be sent again: Kafka appends it at most once (KIP-98),
+   * unless `forget` was called in between.
    */
   send(batch: readonly KeyedRecord[]): Promise<SendOutcome>;
-  /** Call this after giving up on a batch whose outcome is unknown. Otherwise Kafka could mistake the next batch for a retry of that one. */
+  /**
+   * Call this after giving up on a batch whose outcome is unknown. Otherwise Kafka could mistake the next batch for a
+   * retry of that one.
+   */
   forget(): void;
 }
 
-/** A write in the queue of a partition. `composer` converts it into Kafka records when a batch is formed, and again for a later batch if that one fails. */
+/**
+ * A write in the queue of a partition. `composer` converts it into Kafka records when a batch is formed, and again for
+ * a later batch if that one fails.
+ */
 export interface QueuedWrite {
   readonly composer: Composer;
   /** The bytes of memory that the write holds while it waits. */
@@ -43,15 +50,22 @@ export interface QueuedWrite {
   readonly deadlineMs: number;
   /** Only the queue changes the state. `sent` means that the write's records may be in the topic. */
   state: 'queued' | 'sent' | 'settled';
-  /** Reports the write's outcome. It is called once, by the deadline at the latest. If there is no error, `Batch.finish` has already stored the result. */
+  /**
+   * Reports the write's outcome. It is called once, by the deadline at the latest. If there is no error, `Batch.finish`
+   * has already stored the result.
+   */
   settle(error?: BitacoraError): void;
 }
 
-/** Converts queued writes into batches of Kafka records. Each kind of write, such as unconditional appends, has its own composer. */
+/**
+ * Converts queued writes into batches of Kafka records. Each kind of write, such as unconditional appends, has its own
+ * composer.
+ */
 export interface Composer<Write extends QueuedWrite = QueuedWrite> {
   /**
-   * Does any asynchronous work that must finish before the next batch is formed. If it rejects with `log_unavailable`, the partition's queue calls it again
-   * later. Any other `BitacoraError` fails this composer's queued writes, but not those of other composers.
+   * Does any asynchronous work that must finish before the next batch is formed. If it rejects with `log_unavailable`,
+   * the partition's queue calls it again later. Any other `BitacoraError` fails this composer's queued writes, but not
+   * those of other composers.
    */
   prepare?(waiting: readonly Write[]): Promise<void> | undefined;
   /** Returns the reason why the write must not go into the batch that has just begun, or undefined if it may. */
@@ -65,16 +79,25 @@ export interface BatchRoom {
   readonly recordsMax: number;
 }
 
-/** The writes of a batch that did not succeed. Each maps to its error, or to `again` if it has to be retried in a later batch. */
+/**
+ * The writes of a batch that did not succeed. Each maps to its error, or to `again` if it has to be retried in a later
+ * batch.
+ */
 export type Exceptions<Write> = ReadonlyMap<Write, BitacoraError | 'again'> | undefined;
 
 export interface Batch<Write extends QueuedWrite = QueuedWrite> {
   readonly records: readonly KeyedRecord[];
   /** The sender of this batch. Without one, the queue sends the batch as an ordinary producer. */
   readonly sender?: BatchSender | undefined;
-  /** Adds the write's records, if it has any. Returns `later` if the write must wait but the next one may be tried, and `full` if the batch ends here. */
+  /**
+   * Adds the write's records, if it has any. Returns `later` if the write must wait but the next one may be tried, and
+   * `full` if the batch ends here.
+   */
   add(write: Write): 'added' | 'later' | 'full';
-  /** Gives the writes their results once Kafka has the records. `appended` is undefined if the batch has no records. Never rejects. */
+  /**
+   * Gives the writes their results once Kafka has the records. `appended` is undefined if the batch has no records.
+   * Never rejects.
+   */
   finish(writes: readonly Write[], appended: AppendedBatch | undefined): Exceptions<Write> | Promise<Exceptions<Write>>;
   /** Called if the batch was not appended, or its outcome is unknown. */
   discard?(): void;

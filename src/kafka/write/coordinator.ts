@@ -22,7 +22,10 @@ export interface Retries {
   readonly isPassing: (error: unknown) => boolean;
 }
 
-/** The transaction timeouts to request, longest first. The first one that the broker's transaction.max.timeout.ms allows is used. */
+/**
+ * The transaction timeouts to request, longest first. The first one that the broker's transaction.max.timeout.ms allows
+ * is used.
+ */
 const transactionTimeoutsMs = [60_000, 30_000, 15_000, 10_000, 5_000, 2_000, 1_000];
 
 /** The broker that coordinates a consumer group or a transactional id. */
@@ -60,7 +63,10 @@ export class Coordinator {
     return retried(attempt, this.#retries, signal);
   }
 
-  /** Gets a new epoch for the transactional id. This fences all earlier users of the id, and ends their open transaction. */
+  /**
+   * Gets a new epoch for the transactional id. This fences all earlier users of the id, and ends their open
+   * transaction.
+   */
   nextEpoch(signal?: AbortSignal): Promise<Transactional> {
     const transactionalId = this.#id;
     return this.ask(async (connection) => {
@@ -101,7 +107,8 @@ export class Coordinator {
 export async function retried<T>(request: () => Promise<T>, retries: Retries, signal?: AbortSignal): Promise<T> {
   const { clock, withinMs, isPassing } = retries;
   const deadlineMs = clock.monotonicMs() + withinMs;
-  // The first pauses are short, because Kafka refuses a new transaction for some milliseconds while it writes the markers of the last one.
+  // The first pauses are short, because Kafka refuses a new transaction for some milliseconds while it writes the
+  // markers of the last one.
   const backoff = new Backoff(4, 500);
   for (;;) {
     try {

@@ -17,15 +17,21 @@ export interface GroupCommitOptions {
   readonly writeTimeoutMs: number;
   /** The size limit of one batch. It counts keys, values, headers, and an allowance for each record's frame. */
   readonly batchBytesMax: number;
-  /** The most records in one batch. kafkajs consumers fail at a hundred thousand, because kafkajs spreads the records on the stack. */
+  /**
+   * The most records in one batch. kafkajs consumers fail at a hundred thousand, because kafkajs spreads the records on
+   * the stack.
+   */
   readonly batchRecordsMax: number;
   readonly budget: QueueBudget;
   /**
-   * Resolves once the node has read the client requests that have already arrived, so that their writes can share a batch. Without this callback,
-   * batches are sent at once.
+   * Resolves once the node has read the client requests that have already arrived, so that their writes can share a
+   * batch. Without this callback, batches are sent at once.
    */
   readonly gather?: () => Promise<unknown>;
-  /** Returns the error to report for writes that fail while Kafka throttles this client. Returns undefined if there is no throttle. */
+  /**
+   * Returns the error to report for writes that fail while Kafka throttles this client. Returns undefined if there is
+   * no throttle.
+   */
   readonly quotaError?: () => BitacoraError | undefined;
 }
 
@@ -42,23 +48,28 @@ const downAfterMs = 1_000;
 const refusalLastsMs = 60_000;
 /** The pause before the next attempt when none of the waiting writes can go into a batch yet. */
 const recheckMs = 20;
-/** The fraction of the write timeout that is reserved for Kafka's answer. A write waits for a throttle only if at least this much time remains afterwards. */
+/**
+ * The fraction of the write timeout that is reserved for Kafka's answer. A write waits for a throttle only if at least
+ * this much time remains afterwards.
+ */
 const answerFraction = 0.5;
 /**
- * If fewer writes than this are queued, the queue lets more arrive before it forms a batch. The overhead of a batch equals the cost of about this
- * many writes.
+ * If fewer writes than this are queued, the queue lets more arrive before it forms a batch. The overhead of a batch
+ * equals the cost of about this many writes.
  */
 const fewWrites = 64;
 
 /**
- * The write queue of one partition, for both plain writes and the operations of an owner. One batch is in flight, and the writes that arrive meanwhile go out
- * together in the next one. So latency is one round trip, and throughput grows with the number of writers.
+ * The write queue of one partition, for both plain writes and the operations of an owner. One batch is in flight, and
+ * the writes that arrive meanwhile go out together in the next one. So latency is one round trip, and throughput grows
+ * with the number of writers.
  *
- * - Every write settles by its deadline: as appended, as not appended, or with an unknown outcome. "Not appended" is reported only if that is certain.
- * - A batch with an unknown outcome is sent again unchanged, until Kafka answers or no write waits for it. Kafka appends it at most once, so this resolves most
- * unknown outcomes, for example after a broker's restart.
- * - If a batch was not appended, its writes return to the queue. Their records are built again for the next batch, because an operation's result may have
- * changed.
+ * - Every write settles by its deadline: as appended, as not appended, or with an unknown outcome. "Not appended" is
+ *   reported only if that is certain.
+ * - A batch with an unknown outcome is sent again unchanged, until Kafka answers or no write waits for it. Kafka
+ *   appends it at most once, so this resolves most unknown outcomes, for example after a broker's restart.
+ * - If a batch was not appended, its writes return to the queue. Their records are built again for the next batch,
+ *   because an operation's result may have changed.
  * - While Kafka is unavailable, new writes are refused at once, and so are queued writes that were never sent.
  * - While Kafka throttles the client, writes wait. Those that would have to wait for too long are refused at once.
  */
@@ -68,7 +79,9 @@ export class GroupCommit {
   readonly #writes: PendingWrites;
   readonly #stopping = new AbortController();
   readonly #backoff = new Backoff(50, 1_000);
-  /** The size limits, in writes, of the next batches. They are set when a batch that Kafka refused is split into halves. */
+  /**
+   * The size limits, in writes, of the next batches. They are set when a batch that Kafka refused is split into halves.
+   */
   readonly #splitSizes: number[] = [];
   #appended = 0;
   #batches = 0;
@@ -98,14 +111,16 @@ export class GroupCommit {
   /** Why writes to the partition fail, as text for users. It is undefined if nothing suggests that they do. */
   get whyFailing(): string | undefined {
     const refusal = this.#refusal;
-    if (refusal !== undefined && this.#options.clock.monotonicMs() - refusal.atMs < refusalLastsMs)
+    if (refusal !== undefined && this.#options.clock.monotonicMs() - refusal.atMs < refusalLastsMs) {
       return refusal.error.detail;
+    }
     return this.#isDown() ? 'The leader of a partition does not take writes' : undefined;
   }
 
   #noteRefusal(error: unknown): void {
-    if (error instanceof BitacoraError && error.code === 'log_rejected')
+    if (error instanceof BitacoraError && error.code === 'log_rejected') {
       this.#refusal = { error, atMs: this.#options.clock.monotonicMs() };
+    }
   }
 
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
@@ -150,8 +165,8 @@ export class GroupCommit {
         const prepared = composer.prepare?.(writes.queue);
         if (prepared !== undefined) {
           await prepared;
-          // A throttle by Kafka may have delayed `prepare`. If the client is being throttled, fail the queued writes whose deadline is now too near to await
-          // Kafka's response. They get the quota error.
+          // A throttle by Kafka may have delayed `prepare`. If the client is being throttled, fail the queued writes
+          // whose deadline is now too near to await Kafka's response. They get the quota error.
           const quotaError = this.#options.quotaError?.();
           if (quotaError !== undefined) writes.rejectQueued(quotaError, (write) => this.#isLate(write, 0));
         }
@@ -174,8 +189,9 @@ export class GroupCommit {
   }
 
   /**
-   * Fills the batch with writes from the head of the queue, and returns those that added records to it. Each kind of write has its own `Composer`, which turns
-   * such writes into records. One composer builds the whole batch, so filling stops at the first write of another kind.
+   * Fills the batch with writes from the head of the queue, and returns those that added records to it. Each kind of
+   * write has its own `Composer`, which turns such writes into records. One composer builds the whole batch, so filling
+   * stops at the first write of another kind.
    */
   #fill(batch: Batch, composer: Composer): readonly QueuedWrite[] {
     const { queue } = this.#writes;
@@ -188,7 +204,8 @@ export class GroupCommit {
     for (; at < queue.length && taken.length < countMax; at += 1) {
       const write = queue[at]!;
       if (write.state === 'settled') continue;
-      // Check the write's deadline here too. If the process was frozen, the deadline may have passed before the timer that enforces it could run.
+      // Check the write's deadline here too. If the process was frozen, the deadline may have passed before the timer
+      // that enforces it could run.
       let refusal = write.deadlineMs <= nowMs ? this.#unavailable() : undefined;
       if (write.composer === composer) refusal ??= composer.refusalOf?.(write);
       if (refusal !== undefined) {
@@ -207,8 +224,8 @@ export class GroupCommit {
   }
 
   /**
-   * Called when no write of one kind, identified by its `composer`, can go into a batch yet. Moves the writes of all other kinds to the front of the queue, so
-   * that they are not blocked. If there are none, it pauses briefly.
+   * Called when no write of one kind, identified by its `composer`, can go into a batch yet. Moves the writes of all
+   * other kinds to the front of the queue, so that they are not blocked. If there are none, it pauses briefly.
    */
   async #letOthersPass(composer: Composer): Promise<void> {
     const { queue } = this.#writes;
@@ -256,8 +273,9 @@ export class GroupCommit {
   }
 
   /**
-   * Resends a batch whose outcome is unknown, until Kafka acknowledges it. Gives up and returns `unknown` if no write waits for the batch any more, if
-   * the writer is stopping, or if Kafka rejects the batch with an error that forbids sending it again unchanged.
+   * Resends a batch whose outcome is unknown, until Kafka acknowledges it. Gives up and returns `unknown` if no write
+   * waits for the batch any more, if the writer is stopping, or if Kafka rejects the batch with an error that forbids
+   * sending it again unchanged.
    */
   async #repeat(batch: Batch, sender: BatchSender, unknown: SendOutcome & { kind: 'unknown' }): Promise<SendOutcome> {
     for (let error = unknown.error; ; ) {
@@ -296,8 +314,9 @@ export class GroupCommit {
     this.#recovered();
     this.#throttled = throttled;
     this.#writes.rejectQueued(throttled, (write) => this.#cannotWait(write));
-    if (this.queued > 0)
+    if (this.queued > 0) {
       await pause(clock, Math.max(1, Math.ceil(throttled.untilMs - clock.monotonicMs())), this.#stopping.signal);
+    }
     this.#throttled = undefined;
   }
 
@@ -305,7 +324,10 @@ export class GroupCommit {
     return this.#throttled !== undefined && this.#isLate(write, this.#throttled.untilMs);
   }
 
-  /** Whether too little time would remain for Kafka's response if the write were sent at `notBeforeMs`. A time in the past counts as now. */
+  /**
+   * Whether too little time would remain for Kafka's response if the write were sent at `notBeforeMs`. A time in the
+   * past counts as now.
+   */
   #isLate({ deadlineMs }: QueuedWrite, notBeforeMs: number): boolean {
     const { clock, writeTimeoutMs } = this.#options;
     return deadlineMs - Math.max(notBeforeMs, clock.monotonicMs()) < writeTimeoutMs * answerFraction;

@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { ageMsOf, type Moment, momentNow } from '../follow/lineage.ts';
+import { ageMsOf, type ClockReading, momentNow } from '../follow/lineage.ts';
 import type { BatchSender, KeyedRecord, SendOutcome } from './batch.ts';
 
 export interface LeaseOptions {
@@ -13,37 +13,44 @@ export interface LeaseOptions {
   readonly clock: Clock;
 }
 
-/** The length of a lease. An owner may send a batch only within this time after it last confirmed that no other node has taken over. */
+/**
+ * The length of a lease. An owner may send a batch only within this time after it last confirmed that no other node has
+ * taken over.
+ */
 const leaseMs = 1_000;
 /**
- * How long a new owner waits before it writes, if it cannot rely on Kafka to refuse the old owner's writes. The wait is two leases long: one for the old
- * owner's lease to expire, and one for its last batch to arrive.
+ * How long a new owner waits before it writes, if it cannot rely on Kafka to refuse the old owner's writes. The wait is
+ * two leases long: one for the old owner's lease to expire, and one for its last batch to arrive.
  */
 export const successorWaitMs = 2 * leaseMs;
 
 /**
- * Sends an owner's batches only while its lease is valid, because Kafka's fencing alone is not enough. An owner uses its transactional id only to take over,
- * and then writes outside of transactions. The coordinator therefore sees the id as unused, and eventually forgets it. The next owner then gets a new producer
- * id, which does not fence the old owner. See docs/adr/0018-conditional-writes.md.
+ * Sends an owner's batches only while its lease is valid, because Kafka's fencing alone is not enough. An owner uses
+ * its transactional id only to take over, and then writes outside of transactions. The coordinator therefore sees the
+ * id as unused, and eventually forgets it. The next owner then gets a new producer id, which does not fence the old
+ * owner. See docs/adr/0018-conditional-writes.md.
  */
 export class Lease implements BatchSender {
   readonly #options: LeaseOptions;
   /** The offset up to which the partition is known to have no marker of a later owner. */
   #end: number;
   /** The last moment at which the owner was known to have no successor. It is undefined until the first such proof. */
-  #since: Moment | undefined;
+  #since: ClockReading | undefined;
   /**
-   * When `renew` last finished. A lease counts from the start of its renewal, so if Kafka is very slow, it has expired by the time the renewal finishes. For
-   * half a lease after this moment, `send` goes ahead despite that, because another renewal would be just as slow.
+   * When `renew` last finished. A lease counts from the start of its renewal, so if Kafka is very slow, it has expired
+   * by the time the renewal finishes. For half a lease after this moment, `send` goes ahead despite that, because
+   * another renewal would be just as slow.
    */
-  #renewedAt: Moment | undefined;
+  #renewedAt: ClockReading | undefined;
 
   constructor(options: LeaseOptions) {
     this.#options = options;
     this.#end = options.end;
   }
 
-  /** Renews the lease if half of it is over. Rejects with `owner_changed`, or with the errors of `Log.highWatermark`. */
+  /**
+   * Renews the lease if half of it is over. Rejects with `owner_changed`, or with the errors of `Log.highWatermark`.
+   */
   renew(): Promise<void> | undefined {
     return this.#ageMs < leaseMs / 2 ? undefined : this.#renewAhead();
   }
@@ -70,7 +77,10 @@ export class Lease implements BatchSender {
     this.#options.sender.forget();
   }
 
-  /** Renews the lease before a batch is formed. Renewing in `send` is worse, because a write that times out there is reported with an unknown outcome. */
+  /**
+   * Renews the lease before a batch is formed. Renewing in `send` is worse, because a write that times out there is
+   * reported with an unknown outcome.
+   */
   async #renewAhead(): Promise<void> {
     await this.#renew();
     // Renew again if the lease is already old: the process may have been frozen while the answer was on its way.
@@ -79,9 +89,10 @@ export class Lease implements BatchSender {
   }
 
   /**
-   * Renews the lease by confirming that no other node has taken over. Usually only this owner writes to the partition, and one request for the high watermark
-   * suffices: a take-over would have moved it by writing a transaction marker. If the high watermark has moved, this method also asks the transaction
-   * coordinator whether this owner's epoch is still current.
+   * Renews the lease by confirming that no other node has taken over. Usually only this owner writes to the partition,
+   * and one request for the high watermark suffices: a take-over would have moved it by writing a transaction marker.
+   * If the high watermark has moved, this method also asks the transaction coordinator whether this owner's epoch is
+   * still current.
    */
   async #renew(): Promise<void> {
     const { highWatermark, checkEpoch, clock } = this.#options;

@@ -16,8 +16,8 @@ export interface PendingWritesOptions {
 }
 
 /**
- * The count of failed writes leaves out these errors. They mean that the write goes on to another node, or are normal answers, such as a condition that does
- * not hold.
+ * The count of failed writes leaves out these errors. They mean that the write goes on to another node, or are normal
+ * answers, such as a condition that does not hold.
  */
 const uncounted: ReadonlySet<ErrorCode> = new Set([
   'owner_changed',
@@ -43,7 +43,9 @@ export class PendingWrites {
     this.#deadlines = new DeadlineTimer(options.clock, (nowMs) => this.#expire(nowMs));
   }
 
-  /** Queues the write, or refuses it with `refusal`, with `overloaded` if too much is waiting, or with `shutting_down`. */
+  /**
+   * Queues the write, or refuses it with `refusal`, with `overloaded` if too much is waiting, or with `shutting_down`.
+   */
   add(write: QueuedWrite, refusal?: BitacoraError): void {
     const { budget } = this.#options;
     budget.bytes += write.bytes;
@@ -69,7 +71,10 @@ export class PendingWrites {
     write.settle(error);
   }
 
-  /** Puts unsettled writes back at the head of the queue, to be sent again. Call it only if it is certain that Kafka has not appended their records. */
+  /**
+   * Puts unsettled writes back at the head of the queue, to be sent again. Call it only if it is certain that Kafka has
+   * not appended their records.
+   */
   putBack(writes: readonly QueuedWrite[]): void {
     const open = writes.filter(({ state }) => state !== 'settled');
     for (const write of open) write.state = 'queued';

@@ -9,7 +9,10 @@ import type { MessageValue } from '../protocol/schema.ts';
 type Answer = MessageValue<typeof produceApi.response>;
 export type PartitionAnswer = Answer['responses'][number]['partitionResponses'][number];
 
-/** A batch that is queued or in flight to the partition's leader, with callbacks for its outcome. Exactly one of `answered` and `failed` is called. */
+/**
+ * A batch that is queued or in flight to the partition's leader, with callbacks for its outcome. Exactly one of
+ * `answered` and `failed` is called.
+ */
 export interface Parcel {
   readonly topic: string;
   readonly partition: number;
@@ -21,7 +24,10 @@ export interface Parcel {
   /** The most bytes that the batch's records can take when they are encoded. */
   readonly bytesMax: number;
   encode(encoder: BatchEncoder): Buffer;
-  /** Called with the leader's answer for the partition. `bytes` is the encoded batch, which is valid only during the call. */
+  /**
+   * Called with the leader's answer for the partition. `bytes` is the encoded batch, which is valid only during the
+   * call.
+   */
   answered(answer: PartitionAnswer, bytes: Buffer): void;
   failed(error: unknown, wasSent: boolean): void;
 }
@@ -40,18 +46,20 @@ interface Lane {
 type Load = Map<string, Map<number, { readonly parcel: Parcel; readonly records: Buffer }>>;
 
 /**
- * The number of connections (lanes) to each broker for Produce requests. With several lanes, a request that waits for slow replicas does not hold up the
- * others. Taking over a partition needs two more connections, so writes need eight in all.
+ * The number of connections (lanes) to each broker for Produce requests. With several lanes, a request that waits for
+ * slow replicas does not hold up the others. Taking over a partition needs two more connections, so writes need eight
+ * in all.
  */
 const laneCount = 6;
 /**
- * The most connections to a broker that stuck partitions may occupy, so that the others stay free for healthy partitions. A partition is stuck if its last
- * batch timed out waiting for replicas.
+ * The most connections to a broker that stuck partitions may occupy, so that the others stay free for healthy
+ * partitions. A partition is stuck if its last batch timed out waiting for replicas.
  */
 const stuckLanesMax = 3;
 /**
- * A batch waits while this many Produce requests to its broker are in flight. The waiting batches then share one larger request, which costs less for each
- * record. A request counts only if it is younger than `overdueMs`, and the batch could have shared it (see `canShare`).
+ * A batch waits while this many Produce requests to its broker are in flight. The waiting batches then share one larger
+ * request, which costs less for each record. A request counts only if it is younger than `overdueMs`, and the batch
+ * could have shared it (see `canShare`).
  */
 const promptLanesMax = 2;
 /** A request is overdue after this long, and later batches no longer wait for it. */
@@ -67,14 +75,17 @@ const batchHeaderBytes = 1024;
 const partitionHeaderBytes = 16;
 /** The value -1 makes the leader wait for all in-sync replicas. */
 const acks = -1;
-/** The client waits this much longer than the leader waits for its replicas, so that the leader's timeout error can arrive. */
+/**
+ * The client waits this much longer than the leader waits for its replicas, so that the leader's timeout error can
+ * arrive.
+ */
 const answerGraceMs = 1_000;
 
 const lanesByCluster = new WeakMap<Brokers, Map<number, ProduceLanes>>();
 
 /**
- * Returns the size limit for the records of one batch, so that the batch fits into a request and within the topic's limit. A single record or an atomic batch
- * that exceeds this size is still sent, in a batch of its own.
+ * Returns the size limit for the records of one batch, so that the batch fits into a request and within the topic's
+ * limit. A single record or an atomic batch that exceeds this size is still sent, in a batch of its own.
  */
 export function batchRoomBytes(brokers: Brokers, maxMessageBytes = Number.POSITIVE_INFINITY): number {
   const bytes = Math.min(maxMessageBytes, brokers.requestBytesMax - requestHeaderBytes) - batchHeaderBytes;
@@ -82,20 +93,26 @@ export function batchRoomBytes(brokers: Brokers, maxMessageBytes = Number.POSITI
 }
 
 /**
- * Sends the batches of all topics to one broker, over several connections called lanes. Batches that are ready at the same time share a Produce request.
+ * Sends the batches of all topics to one broker, over several connections called lanes. Batches that are ready at the
+ * same time share a Produce request.
  *
- * A broker answers a request only when the replicas of all its partitions have the records, and later requests on that connection wait meanwhile. So each lane
- * carries one request at a time. If a request is slow, later batches use a free lane instead of waiting for it. A partition whose last batch timed out waiting
- * for replicas does not share a request with healthy partitions.
+ * A broker answers a request only when the replicas of all its partitions have the records, and later requests on that
+ * connection wait meanwhile. So each lane carries one request at a time. If a request is slow, later batches use a free
+ * lane instead of waiting for it. A partition whose last batch timed out waiting for replicas does not share a request
+ * with healthy partitions.
  *
- * A quota covers all connections to a broker. While the broker throttles one lane, all queued batches fail with `Throttled` without being sent.
+ * A quota covers all connections to a broker. While the broker throttles one lane, all queued batches fail with
+ * `Throttled` without being sent.
  */
 export class ProduceLanes {
   readonly #brokers: Brokers;
   readonly #nodeId: number;
   readonly #lanes: readonly Lane[];
   #waiting: Parcel[] = [];
-  /** Whether the last request had only one batch, and left none waiting. With so little traffic, a new batch does not wait for others to share its request. */
+  /**
+   * Whether the last request had only one batch, and left none waiting. With so little traffic, a new batch does not
+   * wait for others to share its request.
+   */
   #isQuiet = true;
   #isScheduled = false;
   #cancelTimer: (() => void) | undefined;
@@ -130,7 +147,10 @@ export class ProduceLanes {
     await this.#brokers.fromLeader(this.#brokers.node(leader, purpose), { topic, partitions: [partition], leader });
   }
 
-  /** Schedules a dispatch for the end of this turn of the event loop, so that batches that arrive meanwhile can share a request. */
+  /**
+   * Schedules a dispatch for the end of this turn of the event loop, so that batches that arrive meanwhile can share a
+   * request.
+   */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -177,8 +197,8 @@ export class ProduceLanes {
   }
 
   /**
-   * Builds the content of one Produce request. It takes the queued batches that may share a request with the batch `head`, up to the size limit, and returns
-   * them encoded, by topic and partition.
+   * Builds the content of one Produce request. It takes the queued batches that may share a request with the batch
+   * `head`, up to the size limit, and returns them encoded, by topic and partition.
    */
   #load(encoder: BatchEncoder, head: Parcel): Load {
     const load: Load = new Map();
@@ -208,7 +228,10 @@ export class ProduceLanes {
     return load;
   }
 
-  /** Sends one Produce request on the lane's connection, reports each batch's outcome to its callbacks, and frees the lane. Never rejects. */
+  /**
+   * Sends one Produce request on the lane's connection, reports each batch's outcome to its callbacks, and frees the
+   * lane. Never rejects.
+   */
   async #carry(lane: Lane, head: Parcel): Promise<void> {
     lane.encoder ??= new BatchEncoder();
     const load = this.#load(lane.encoder, head);
@@ -256,7 +279,10 @@ function produce(connection: BrokerConnection, { transactionalId, timeoutMs }: P
   return connection.request(apis.produce, request, { timeoutMs: timeoutMs + answerGraceMs });
 }
 
-/** Passes each partition's answer to the callback of its batch, and removes that batch from `load`. Batches that got no answer stay in `load`. */
+/**
+ * Passes each partition's answer to the callback of its batch, and removes that batch from `load`. Batches that got no
+ * answer stay in `load`.
+ */
 function handOut({ responses }: Answer, load: Load): void {
   for (const { name, partitionResponses } of responses) {
     const partitions = load.get(name);

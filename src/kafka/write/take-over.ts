@@ -12,18 +12,24 @@ export interface TakeOverOptions {
   readonly topic: string;
   readonly partition: number;
   readonly highWatermark: () => Promise<number>;
-  /** How long a take-over waits for a transaction coordinator that is starting, and how long it waits for its fence to appear in the partition. */
+  /**
+   * How long a take-over waits for a transaction coordinator that is starting, and how long it waits for its fence to
+   * appear in the partition.
+   */
   readonly timeoutMs: number;
   readonly clock: Clock;
 }
 
-/** The highest producer epoch that an owner writes with. After epoch 32,767, Kafka assigns a new producer id, which would not fence the previous owner. */
+/**
+ * The highest producer epoch that an owner writes with. After epoch 32,767, Kafka assigns a new producer id, which
+ * would not fence the previous owner.
+ */
 const usableEpochMax = 32_700;
 
 /**
- * Makes this node the owner of a partition, and fences all earlier owners. It gets a new epoch for the transactional id that all owners of the partition
- * share. It then aborts an empty transaction, whose marker tells the partition's leader of the new epoch and is invisible to consumers. Returns the new epoch
- * and the offset after that marker.
+ * Makes this node the owner of a partition, and fences all earlier owners. It gets a new epoch for the transactional id
+ * that all owners of the partition share. It then aborts an empty transaction, whose marker tells the partition's
+ * leader of the new epoch and is invisible to consumers. Returns the new epoch and the offset after that marker.
  */
 export async function takeOver(options: TakeOverOptions): Promise<ProducerEpoch & { readonly end: number }> {
   const { topic, partition, highWatermark } = options;
@@ -46,23 +52,30 @@ export async function takeOver(options: TakeOverOptions): Promise<ProducerEpoch 
   }
 }
 
-/** Rejects with `owner_changed` if the coordinator has given out a newer epoch, or has forgotten the transactional id. It changes nothing. */
+/**
+ * Rejects with `owner_changed` if the coordinator has given out a newer epoch, or has forgotten the transactional id.
+ * It changes nothing.
+ */
 export async function checkEpoch(
   options: TakeOverOptions,
   { producerId, producerEpoch }: ProducerEpoch,
 ): Promise<void> {
   try {
-    // Test the epoch by repeating the abort that `takeOver` sent. If the epoch is still current, Kafka treats the request as a retry and changes nothing.
+    // Test the epoch by repeating the abort that `takeOver` sent. If the epoch is still current, Kafka treats the
+    // request as a retry and changes nothing.
     await coordinatorOf(options).endTransaction({ transactionalId: idOf(options), producerId, producerEpoch }, false);
   } catch (error) {
     throw isFenced(error) ? ownerChanged() : failureOf(error, options);
   }
 }
 
-/** Tests whether a take-over is possible, without fencing the current owner. Rejects if Kafka has no coordinator or refuses the transactional id. */
+/**
+ * Tests whether a take-over is possible, without fencing the current owner. Rejects if Kafka has no coordinator or
+ * refuses the transactional id.
+ */
 export async function checkTakeOver(options: TakeOverOptions): Promise<void> {
-  // Test the right to the transactional id with a request from a producer that does not exist. Kafka checks the right before it looks for the producer, so
-  // the kind of error shows whether the node has the right.
+  // Test the right to the transactional id with a request from a producer that does not exist. Kafka checks the right
+  // before it looks for the producer, so the kind of error shows whether the node has the right.
   const nobody = { transactionalId: idOf(options), producerId: Number.MAX_SAFE_INTEGER, producerEpoch: 0 };
   try {
     await coordinatorOf(options).endTransaction(nobody, false);
@@ -79,7 +92,8 @@ function idOf({ topic, partition }: TakeOverOptions): string {
 function coordinatorOf(options: TakeOverOptions): Coordinator {
   const { brokers, timeoutMs: withinMs, clock } = options;
   return new Coordinator(brokers, ['transaction', idOf(options)], 'transactions of owners', {
-    ...{ clock, withinMs },
+    clock,
+    withinMs,
     // Retry after Kafka's retriable errors, because a new cluster first has to create the coordinator's topic.
     isPassing: (error) => isRetriable(error) || isRetriable((error as Error).cause),
   });
@@ -90,8 +104,9 @@ function isRefusedId(error: unknown): boolean {
 }
 
 function failureOf(error: unknown, options: TakeOverOptions): BitacoraError {
-  if (!isRefusedId(error))
+  if (!isRefusedId(error)) {
     return asLogError(error, `take over partition ${options.partition} of topic "${options.topic}"`);
+  }
   const detail =
     `Kafka refused the transactional id "${idOf(options)}" (TRANSACTIONAL_ID_AUTHORIZATION_FAILED). Nothing was written. Give this user the ACLs ` +
     'Write and Describe on transactional ids with the prefix "bitacora:".';
@@ -99,8 +114,8 @@ function failureOf(error: unknown, options: TakeOverOptions): BitacoraError {
 }
 
 /**
- * Finds the transaction marker that `producer` has written, and returns the offset after it. It reads uncommitted records too, so that another producer's
- * open transaction does not hide the marker.
+ * Finds the transaction marker that `producer` has written, and returns the offset after it. It reads uncommitted
+ * records too, so that another producer's open transaction does not hide the marker.
  */
 async function findMarker(options: TakeOverOptions, producer: ProducerEpoch, from: number): Promise<number> {
   const { brokers, topic, partition, timeoutMs, clock } = options;

@@ -38,14 +38,18 @@ const fencedBy: ReadonlySet<KafkaErrorName> = new Set([
   'INVALID_TXN_STATE',
 ]);
 
-/** Whether the error means that this producer was fenced: another process has called `begin`, or Kafka has ended the transaction after its timeout. */
+/**
+ * Whether the error means that this producer was fenced: another process has called `begin`, or Kafka has ended the
+ * transaction after its timeout.
+ */
 export function isFenced(error: unknown): boolean {
   return error instanceof KafkaError && fencedBy.has(error.error);
 }
 
 /**
- * Writes the output for the records of one source partition, and commits the position up to which they were read, in one transaction (KIP-98).
- * After any error, call `begin` and then `positions` to learn whether the transaction was committed.
+ * Writes the output for the records of one source partition, and commits the position up to which they were read, in
+ * one transaction (KIP-98). After any error, call `begin` and then `positions` to learn whether the transaction was
+ * committed.
  */
 export class TransactionalWriter {
   readonly #options: TransactionalWriterOptions;
@@ -65,15 +69,19 @@ export class TransactionalWriter {
     this.#transactions = new Coordinator(brokers, ['transaction', transactionalId], purpose, this.#retries);
   }
 
-  /** Fences all other processes with the same id. Their open transaction is aborted, or committed if they had asked for that. */
+  /**
+   * Fences all other processes with the same id. Their open transaction is aborted, or committed if they had asked for
+   * that.
+   */
   async begin(signal?: AbortSignal): Promise<void> {
     this.#producer = await this.#transactions.nextEpoch(signal);
     this.#writers = new Map();
   }
 
   /**
-   * Returns the group's committed position in each of the partitions, or undefined for a partition without one. After `begin`, no other process
-   * changes these positions. With `requireStable`, it waits for transactions that are open or have just ended (KIP-447).
+   * Returns the group's committed position in each of the partitions, or undefined for a partition without one. After
+   * `begin`, no other process changes these positions. With `requireStable`, it waits for transactions that are open or
+   * have just ended (KIP-447).
    */
   positions(name: string, partitionIndexes: number[], requireStable = true): Promise<readonly (number | undefined)[]> {
     const { groupId } = this.#options;
@@ -92,7 +100,10 @@ export class TransactionalWriter {
     });
   }
 
-  /** Commits the records together with `readUpTo`, the next offset to read. Rejects if fenced (see `isFenced`), or after the request timeout. */
+  /**
+   * Commits the records together with `readUpTo`, the next offset to read. Rejects if fenced (see `isFenced`), or after
+   * the request timeout.
+   */
   async commit(
     written: readonly PartitionRecords[],
     source: { readonly topic: string; readonly partition: number; readonly readUpTo: number },
@@ -148,7 +159,8 @@ export class TransactionalWriter {
         if (outcome.retry === 'split' && batch.length > 1) return false;
         throw isFenced(outcome.error.cause) ? outcome.error.cause : error;
       }
-      // Throw an error that the retry loop can act on. Sending the batch again is safe, because Kafka appends the same batch only once.
+      // Throw an error that the retry loop can act on. Sending the batch again is safe, because Kafka appends the same
+      // batch only once.
       throw error instanceof KafkaError ? error : new WireClientError('closed', rootMessage(error));
     }, this.#retries);
     if (isSent) return;
@@ -158,8 +170,8 @@ export class TransactionalWriter {
   }
 
   /**
-   * Sends a batch. If Kafka throttles the client, it waits and tries again, without a time limit. Failing the transaction would not help: the next transaction
-   * would send the same records, and so exceed the quota again.
+   * Sends a batch. If Kafka throttles the client, it waits and tries again, without a time limit. Failing the
+   * transaction would not help: the next transaction would send the same records, and so exceed the quota again.
    */
   async #sendWithinQuota(writer: PartitionWriter, batch: readonly EncodableRecord[]): Promise<SendOutcome> {
     const { clock } = this.#options;
@@ -177,12 +189,14 @@ function isPassing(error: unknown): boolean {
 }
 
 function* batchesOf(records: readonly EncodableRecord[], bytesMax: number): Generator<readonly EncodableRecord[]> {
-  let [from, bytes] = [0, 0];
+  let from = 0;
+  let bytes = 0;
   for (const [at, record] of records.entries()) {
     const more = recordBytesMax(record);
     if (at > from && (bytes + more > bytesMax || at - from >= batchRecordsMax)) {
       yield records.slice(from, at);
-      [from, bytes] = [at, 0];
+      from = at;
+      bytes = 0;
     }
     bytes += more;
   }

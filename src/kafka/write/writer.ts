@@ -20,11 +20,13 @@ export interface PartitionWriterOptions {
   readonly requestTimeoutMs: number;
   readonly compression?: Compression | undefined;
   /**
-   * A fixed producer id and epoch. If it is set, all sends fail once that epoch has ended. Otherwise, the writer gets a new producer id whenever it
-   * needs one.
+   * A fixed producer id and epoch. If it is set, all sends fail once that epoch has ended. Otherwise, the writer gets a
+   * new producer id whenever it needs one.
    */
   readonly producer?: ProducerEpoch & { readonly transactionalId?: string };
-  /** Gets each batch that Kafka acknowledges, uncompressed, before `send` resolves. The bytes are valid during the call. */
+  /**
+   * Gets each batch that Kafka acknowledges, uncompressed, before `send` resolves. The bytes are valid during the call.
+   */
   readonly onAppended?: (bytes: Buffer, appended: AppendedBatch) => void;
 }
 
@@ -34,7 +36,10 @@ interface Identity extends ProducerEpoch {
   nextSequence: number;
 }
 
-/** A batch in both uncompressed and compressed form. It is encoded before it is queued for a request, because compression takes time. */
+/**
+ * A batch in both uncompressed and compressed form. It is encoded before it is queued for a request, because
+ * compression takes time.
+ */
 interface Packed {
   readonly plain: Buffer;
   readonly compressed: Buffer;
@@ -44,10 +49,16 @@ interface Packed {
 let sharedEncoder: BatchEncoder | undefined;
 
 const noTransactionTimeoutMs = 0;
-/** While a batch waits for a producer id or for the partition's leader, the writer checks this often whether Kafka is throttling the client. */
+/**
+ * While a batch waits for a producer id or for the partition's leader, the writer checks this often whether Kafka is
+ * throttling the client.
+ */
 const checkQuotaEveryMs = 250;
 
-/** These errors mean that the broker rejected the producer's sequence or epoch, and appended nothing. Only a new producer id helps. */
+/**
+ * These errors mean that the broker rejected the producer's sequence or epoch, and appended nothing. Only a new
+ * producer id helps.
+ */
 export const identityLost: ReadonlySet<KafkaErrorName> = new Set([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'UNKNOWN_PRODUCER_ID',
@@ -56,8 +67,9 @@ export const identityLost: ReadonlySet<KafkaErrorName> = new Set([
 ]);
 const tooLarge: ReadonlySet<KafkaErrorName> = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']);
 /**
- * Kafka errors after which it is certain that nothing was appended, each with the kind of retry that may help. `identityLost` and `tooLarge` list more such
- * errors. NOT_LEADER_OR_FOLLOWER gives no such certainty, because a leader also returns it if it was replaced after it had appended the records.
+ * Kafka errors after which it is certain that nothing was appended, each with the kind of retry that may help.
+ * `identityLost` and `tooLarge` list more such errors. NOT_LEADER_OR_FOLLOWER gives no such certainty, because a leader
+ * also returns it if it was replaced after it had appended the records.
  */
 const refusals: ReadonlyMap<KafkaErrorName, 'same' | 'split' | 'never'> = new Map([
   ['NOT_ENOUGH_REPLICAS', 'same'],
@@ -70,8 +82,8 @@ const refusals: ReadonlyMap<KafkaErrorName, 'same' | 'split' | 'never'> = new Ma
 ]);
 
 /**
- * Writes batches to one partition. Each partition has its own producer id, so that losing the id affects no other partition. `send` tries once, and
- * the caller decides whether to retry.
+ * Writes batches to one partition. Each partition has its own producer id, so that losing the id affects no other
+ * partition. `send` tries once, and the caller decides whether to retry.
  */
 export class PartitionWriter implements PlainSender {
   readonly #options: PartitionWriterOptions;
@@ -89,13 +101,14 @@ export class PartitionWriter implements PlainSender {
   }
 
   send(batch: readonly EncodableRecord[]): Promise<SendOutcome> {
-    const [identity, lanes] = [this.#identity, this.#lanes];
+    const identity = this.#identity;
+    const lanes = this.#lanes;
     return identity && lanes ? this.#produce(lanes, identity, batch) : this.#prepareAndSend(batch);
   }
 
   /**
-   * Drops the producer id, so that the next batch gets a new one. A writer with a fixed id and epoch (`options.producer`), such as an owner's, cannot replace
-   * them. After this call, such a writer rejects all batches.
+   * Drops the producer id, so that the next batch gets a new one. A writer with a fixed id and epoch
+   * (`options.producer`), such as an owner's, cannot replace them. After this call, such a writer rejects all batches.
    */
   forget(): void {
     this.#identity = undefined;
@@ -125,8 +138,9 @@ export class PartitionWriter implements PlainSender {
       for (;;) {
         const prepared = await withDeadline(preparing, checkQuotaEveryMs, clock);
         if (prepared !== undefined) return this.#produce(...prepared, batch);
-        // The batch is still waiting for a producer id or for the partition's leader. If Kafka is throttling the client, give up now and report the batch as
-        // not sent. Otherwise its writes could time out during the long wait, and clients would be told of an unknown outcome although nothing was sent.
+        // The batch is still waiting for a producer id or for the partition's leader. If Kafka is throttling the
+        // client, give up now and report the batch as not sent. Otherwise its writes could time out during the long
+        // wait, and clients would be told of an unknown outcome although nothing was sent.
         const throttled = throttles.current(['requests']);
         if (throttled !== undefined) return { kind: 'not-sent', error: throttled };
       }
@@ -233,7 +247,8 @@ export class PartitionWriter implements PlainSender {
 
   async #findLeader(): Promise<ProduceLanes> {
     const { brokers, topic, partition } = this.#options;
-    // The first search uses the topic's cached metadata, which one request fetches for all partitions. Later searches follow a failure, so they ask Kafka.
+    // The first search uses the topic's cached metadata, which one request fetches for all partitions. Later searches
+    // follow a failure, so they ask Kafka.
     const known = this.#hasSoughtLeader ? undefined : brokers.known(topic)?.partitions[partition];
     this.#hasSoughtLeader = true;
     if (known?.partition === partition && known.leader >= 0) return ProduceLanes.to(brokers, known.leader);
@@ -246,7 +261,10 @@ export class PartitionWriter implements PlainSender {
   }
 }
 
-/** Returns the sequence number `count` records after `sequence`. Sequence numbers wrap around from 2^31 - 1 to 0 (KIP-98). */
+/**
+ * Returns the sequence number `count` records after `sequence`. Sequence numbers wrap around from 2^31 - 1 to 0
+ * (KIP-98).
+ */
 export function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % 2 ** 31;
 }

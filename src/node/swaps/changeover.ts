@@ -21,8 +21,8 @@ export interface ChangeoverOptions {
 }
 
 /**
- * A table that a relation reads, and the index that the relation needs there, if any. A *relation* is a join with another table that is defined in a table's
- * settings.
+ * A table that a relation reads, and the index that the relation needs there, if any. A *relation* is a join with
+ * another table that is defined in a table's settings.
  */
 interface Use {
   readonly table: string;
@@ -36,33 +36,37 @@ interface Need extends Use {
   readonly relation: string;
 }
 
-/** A set of tables that must switch to the new configuration at the same moment, because the configured joins between them change. */
+/**
+ * A set of tables that must switch to the new configuration at the same moment, because the configured joins between
+ * them change.
+ */
 interface Group {
   readonly names: readonly string[];
   readonly needs: readonly Need[];
 }
 
 type Index = NonNullable<Reading['table']['indexes']>['all'][number];
-type View = (table: string) => Includable | undefined;
+type IncludableByName = (table: string) => Includable | undefined;
 
 const none = new Relations();
 
 /**
- * Decides when swaps and changed relations take effect. A *relation* is a join with another table that is defined in a table's settings. Until a change takes
- * effect, this class keeps open the old tables and indexes that the current relations read. See docs/adr/0026-swaps.md.
+ * Decides when swaps and changed relations take effect. A *relation* is a join with another table that is defined in a
+ * table's settings. Until a change takes effect, this class keeps open the old tables and indexes that the current
+ * relations read. See docs/adr/0026-swaps.md.
  */
 export class Changeover {
   readonly #options: ChangeoverOptions;
   /** The tables as the configuration has them. */
   #wanted: ReadonlyMap<string, Includable> = new Map();
   /**
-   * For each table, the definitions of its joins with other tables (*relations*) that requests currently use. After the configuration has changed, the old
-   * definitions stay here until the new ones can work.
+   * For each table, the definitions of its joins with other tables (*relations*) that requests currently use. After the
+   * configuration has changed, the old definitions stay here until the new ones can work.
    */
   readonly #served = new Map<string, Relations>();
   /**
-   * The sets of tables whose new configuration has not taken effect yet. Each table has a new topic, or takes part in a join whose definition has changed. The
-   * tables of one set must switch at the same moment.
+   * The sets of tables whose new configuration has not taken effect yet. Each table has a new topic, or takes part in a
+   * join whose definition has changed. The tables of one set must switch at the same moment.
    */
   #groups: readonly Group[] = [];
   /** The time until which reads may use each table or index. The keys come from `keyOf`. */
@@ -78,9 +82,9 @@ export class Changeover {
   }
 
   /**
-   * Sets the configuration that the tables should move to, and switches those tables that are ready for it. The others follow in later calls of `advance`.
-   * Before this call, pass each table's new settings to its `Slot`, the object that holds the table's loaded topics. After it, call `publish`, so that requests
-   * see the new list of tables.
+   * Sets the configuration that the tables should move to, and switches those tables that are ready for it. The others
+   * follow in later calls of `advance`. Before this call, pass each table's new settings to its `Slot`, the object that
+   * holds the table's loaded topics. After it, call `publish`, so that requests see the new list of tables.
    */
   want(list: TableList): void {
     this.#wanted = wantedIn(list);
@@ -94,8 +98,8 @@ export class Changeover {
   }
 
   /**
-   * Returns why the table cannot switch to its newly configured topic or joins yet. For example, another table must switch at the same moment, and is not
-   * ready. Returns undefined if nothing holds the table back.
+   * Returns why the table cannot switch to its newly configured topic or joins yet. For example, another table must
+   * switch at the same moment, and is not ready. Returns undefined if nothing holds the table back.
    */
   whyHeld(table: string): string | undefined {
     const group = this.#groups.find(({ names }) => names.includes(table));
@@ -103,8 +107,8 @@ export class Changeover {
   }
 
   /**
-   * Switches the tables that are ready to their newly configured topics and joins, and frees the tables and indexes that are no longer used. Call this several
-   * times a second.
+   * Switches the tables that are ready to their newly configured topics and joins, and frees the tables and indexes
+   * that are no longer used. Call this several times a second.
    */
   advance(): void {
     const slots = [...this.#options.slots().values()];
@@ -114,11 +118,15 @@ export class Changeover {
     for (const group of this.#groups) {
       const why = this.#whyWait(group);
       const incoming = this.#slotsOf(group).flatMap((slot) => slot.incoming ?? []);
-      if (why === undefined && incoming.length === 0) this.#commit(group);
-      else if (why === undefined) void this.#commitIfWhole(group, incoming);
-      else
-        for (const name of group.names)
+      if (why === undefined && incoming.length === 0) {
+        this.#commit(group);
+      } else if (why === undefined) {
+        void this.#commitIfWhole(group, incoming);
+      } else {
+        for (const name of group.names) {
           if (this.#changes(name)) waits.add(`table "${name}" keeps its relations for now: ${why}`);
+        }
+      }
     }
     for (const wait of waits) if (!this.#loggedWaits.has(wait)) this.#options.logger.info(wait);
     this.#loggedWaits = waits;
@@ -138,14 +146,16 @@ export class Changeover {
     };
     for (const [table, { relations }] of this.#wanted) {
       if (this.#changes(table) || isSwapped(table)) add({ names: [table], needs: [] });
-      const [before, after] = [textsOf(this.relationsOf(table)), textsOf(relations)];
+      const before = textsOf(this.relationsOf(table));
+      const after = textsOf(relations);
       for (const relation of new Set([...before.keys(), ...after.keys()])) {
         const used = usesOf(table, relation, this.#view('all'));
         const coming = usesOf(table, relation, (name) => this.#wanted.get(name));
         const needs = coming.map((use) => ({ ...use, parent: table, relation }));
         if (before.get(relation) === after.get(relation)) {
-          // This configured join (*relation*) has not changed, so its tables need not switch at the same moment. But if a joined table is being swapped to a
-          // new topic, its swap must wait until the index that the join uses is built for that topic.
+          // This configured join (*relation*) has not changed, so its tables need not switch at the same moment. But if
+          // a joined table is being swapped to a new topic, its swap must wait until the index that the join uses is
+          // built for that topic.
           for (const need of needs) if (isSwapped(need.table)) add({ names: [need.table], needs: [need] });
           continue;
         }
@@ -171,16 +181,17 @@ export class Changeover {
     for (const { table, index, parent, relation } of group.needs) {
       const { incoming, serving } = this.#options.slots().get(table)!;
       const why = whyUnusable(incoming ?? serving, index);
-      // `why` says why a table or index that a configured join needs is not usable yet. Delay the new configuration for that only if the join works now, so
-      // that switching would break it. A needless delay is costly, because a table refuses writes until its swap is done.
+      // `why` says why a table or index that a configured join needs is not usable yet. Delay the new configuration for
+      // that only if the join works now, so that switching would break it. A needless delay is costly, because a table
+      // refuses writes until its swap is done.
       if (why !== undefined && this.#works(parent, relation)) return why;
     }
     return undefined;
   }
 
   /**
-   * Whether requests can currently use the join named `relation` in the settings of the table `parent`. They cannot if it is not in effect yet, or while a
-   * joined table is still loading or its index is not built.
+   * Whether requests can currently use the join named `relation` in the settings of the table `parent`. They cannot if
+   * it is not in effect yet, or while a joined table is still loading or its index is not built.
    */
   #works(parent: string, relation: string): boolean {
     const uses = usesOf(parent, relation, this.#view('all'));
@@ -194,14 +205,16 @@ export class Changeover {
     const areWhole = await Promise.all(incoming.map((reading) => reading.isWhole())).finally(() => {
       for (const reading of incoming) this.#checking.delete(reading);
     });
-    // Check again that these tables are still due and ready to switch together, because the configuration may have changed during the `await`.
-    if (areWhole.every(Boolean) && this.#groups.includes(group) && this.#whyWait(group) === undefined)
+    // Check again that these tables are still due and ready to switch together, because the configuration may have
+    // changed during the `await`.
+    if (areWhole.every(Boolean) && this.#groups.includes(group) && this.#whyWait(group) === undefined) {
       this.#commit(group);
+    }
   }
 
   /**
-   * Makes a set of tables switch together: requests now use each table's newly configured topic and joins (*relations*). The method is synchronous, so no
-   * request sees only a part of the change.
+   * Makes a set of tables switch together: requests now use each table's newly configured topic and joins
+   * (*relations*). The method is synchronous, so no request sees only a part of the change.
    */
   #commit(group: Group): void {
     this.#groups = this.#groups.filter((each) => each !== group);
@@ -211,11 +224,12 @@ export class Changeover {
   }
 
   /**
-   * Returns a function that describes a table as it is being served now, which may lag behind the configuration. It is used to find out which tables and
-   * indexes the current joins read. With `all`, the description lists every index. With `lasting`, it lists only those that are built and still configured,
-   * which shows whether a join can do without the obsolete indexes.
+   * Returns a function that describes a table as it is being served now, which may lag behind the configuration. It is
+   * used to find out which tables and indexes the current joins read. With `all`, the description lists every index.
+   * With `lasting`, it lists only those that are built and still configured, which shows whether a join can do without
+   * the obsolete indexes.
    */
-  #view(indexes: 'all' | 'lasting'): View {
+  #view(indexes: 'all' | 'lasting'): IncludableByName {
     return (name) => {
       const serving = this.#options.slots().get(name)?.serving;
       if (serving === undefined) return undefined;
@@ -229,8 +243,8 @@ export class Changeover {
   }
 
   /**
-   * Marks tables and indexes as in use for the next `graceMs`, so that they are not freed. It marks those that are needed by the configured joins (*relations*)
-   * for which `isChosen` returns true.
+   * Marks tables and indexes as in use for the next `graceMs`, so that they are not freed. It marks those that are
+   * needed by the configured joins (*relations*) for which `isChosen` returns true.
    */
   #noteUses(isChosen: (table: string, relation: string) => boolean): void {
     const untilMs = this.#options.clock.monotonicMs() + this.#options.graceMs;
@@ -242,8 +256,9 @@ export class Changeover {
     const uses = [...this.#wanted.keys()].flatMap((table) =>
       namesAt(table).flatMap((relation) => (isChosen(table, relation) ? usesAt(table, relation) : [])),
     );
-    // A table that was removed from the configuration stays open while another table's join still reads it. A request can then nest the removed table's own
-    // joins inside that join. So also keep open the tables and indexes that those joins need.
+    // A table that was removed from the configuration stays open while another table's join still reads it. A request
+    // can then nest the removed table's own joins inside that join. So also keep open the tables and indexes that those
+    // joins need.
     const removed = new Set(uses.map(({ table }) => table).filter((table) => !this.#wanted.has(table)));
     for (const table of removed) uses.push(...namesAt(table).flatMap((relation) => usesAt(table, relation)));
     for (const { table, index } of uses) this.#usedUntilMs.set(keyOf(table), untilMs).set(keyOf(table, index), untilMs);
@@ -261,8 +276,9 @@ export class Changeover {
         close(slot);
         continue;
       }
-      // While the replacement of an obsolete index is being built, extend the old index's grace period on every call, so that it is not dropped. Even if no
-      // configured join uses the old index, a request may define a join of its own that needs it.
+      // While the replacement of an obsolete index is being built, extend the old index's grace period on every call,
+      // so that it is not dropped. Even if no configured join uses the old index, a request may define a join of its
+      // own that needs it.
       for (const index of serving.replacedIndexes) this.#usedUntilMs.set(keyOf(name, index), nowMs + graceMs);
       serving.dropIndexes(serving.spareIndexes.filter((index) => !isUsed(keyOf(name, index))));
     }
@@ -296,10 +312,11 @@ function textsOf({ json }: Relations): ReadonlyMap<string, string> {
 }
 
 /**
- * Returns the tables and indexes that a configured join reads. `relation` is the join's name in the settings of `table`, and `view` looks up tables by name.
- * The list is empty if the join does not exist or cannot be planned, for example because `view` lacks a table that it needs.
+ * Returns the tables and indexes that a configured join reads. `relation` is the join's name in the settings of
+ * `table`, and `view` looks up tables by name. The list is empty if the join does not exist or cannot be planned, for
+ * example because `view` lacks a table that it needs.
  */
-function usesOf(table: string, relation: string, view: View): Use[] {
+function usesOf(table: string, relation: string, view: IncludableByName): Use[] {
   const find = (name: string): Includable => {
     const found = view(name);
     if (found === undefined) throw new BitacoraError('table_unknown', `There is no table "${name}".`);

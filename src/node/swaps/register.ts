@@ -15,8 +15,9 @@ export interface RegisterOptions {
   /** The value of CLUSTER_SECRET. Nodes with a different secret belong to another cluster. */
   readonly secret: string | undefined;
   /**
-   * This node's identity, with which `checkId` detects another process that has the same node id. It is undefined if the nodes find each other through a Kafka
-   * topic, which already ensures that ids are unique. With PEERS or ZooKeeper, it is set.
+   * This node's identity, with which `checkId` detects another process that has the same node id. It is undefined if
+   * the nodes find each other through a Kafka topic, which already ensures that ids are unique. With PEERS or
+   * ZooKeeper, it is set.
    */
   readonly self: Pick<Self, 'id' | 'instance'> | undefined;
   readonly timeoutMs: number;
@@ -35,7 +36,9 @@ export class Register {
   #side: SideTopic | undefined;
   #asking: Promise<void> | undefined;
   #answered: IdCheck | undefined;
-  /** Whether a running node of another cluster has the same id as this node. This node then does not use the register. */
+  /**
+   * Whether a running node of another cluster has the same id as this node. This node then does not use the register.
+   */
   #isIdTaken = false;
   #hasWarned = false;
   #isStopped = false;
@@ -52,8 +55,8 @@ export class Register {
   }
 
   /**
-   * Whether this node uses the register. This is false if there is no register, Kafka denies access to it, or another cluster's node has this node's id.
-   * Without the register, nodes learn of swaps only by asking each other.
+   * Whether this node uses the register. This is false if there is no register, Kafka denies access to it, or another
+   * cluster's node has this node's id. Without the register, nodes learn of swaps only by asking each other.
    */
   get isKept(): boolean {
     return this.#side !== undefined && this.#side.refusal === undefined && !this.#isIdTaken;
@@ -64,7 +67,10 @@ export class Register {
     return (this.isKept && this.#side!.records.tables.get(this.#keyOf(table))) || [];
   }
 
-  /** Reads the register to its end, so that the method `of` sees every record that was written before this call. Rejects with `log_unavailable`. */
+  /**
+   * Reads the register to its end, so that the method `of` sees every record that was written before this call. Rejects
+   * with `log_unavailable`.
+   */
   async refresh(): Promise<void> {
     const { timeoutMs, clock } = this.#options;
     if (!(await withDeadline(this.#opened, timeoutMs, clock))) {
@@ -74,8 +80,8 @@ export class Register {
   }
 
   /**
-   * Writes a table's choice of topic to the register. Resolves when this node has read the record back, or has found that it cannot use the register.
-   * Rejects with a `BitacoraError`.
+   * Writes a table's choice of topic to the register. Resolves when this node has read the record back, or has found
+   * that it cannot use the register. Rejects with a `BitacoraError`.
    */
   async write(table: string, choice: TopicChoice): Promise<void> {
     await this.#side!.append(tableRecord(this.#keyOf(table), choice));
@@ -86,14 +92,15 @@ export class Register {
   }
 
   /**
-   * Checks whether a running node of another cluster has this node's id, as when two clusters start from copies of one Compose file. If so, this node stops
-   * using the register (`isKept` becomes false).
-   * A cluster recognizes its records in the register by the node ids in them. So the other cluster would otherwise mistake this node's swaps for its own, and
-   * refuse writes to the table. Rejects with a `BitacoraError`.
+   * Checks whether a running node of another cluster has this node's id, as when two clusters start from copies of one
+   * Compose file. If so, this node stops using the register (`isKept` becomes false). A cluster recognizes its records
+   * in the register by the node ids in them. So the other cluster would otherwise mistake this node's swaps for its
+   * own, and refuse writes to the table. Rejects with a `BitacoraError`.
    */
   checkId(): Promise<void> {
-    // Concurrent calls share one check. A check writes the question "is this id taken?" as a record, and a node with the same id replies under the same record
-    // key. A second question would therefore overwrite the reply to the first.
+    // Concurrent calls share one check. A check writes the question "is this id taken?" as a record, and a node with
+    // the same id replies under the same record key. A second question would therefore overwrite the reply to the
+    // first.
     this.#asking ??= this.#askForId().finally(() => {
       this.#asking = undefined;
     });
@@ -101,8 +108,9 @@ export class Register {
   }
 
   /**
-   * Replies if another process has written a record to the register's topic that asks whether this node's id is in use (see `checkId`). The reply is a record
-   * that says that the id is taken. Call this several times a second, because the other process waits only `answeredWithinMs`.
+   * Replies if another process has written a record to the register's topic that asks whether this node's id is in use
+   * (see `checkId`). The reply is a record that says that the id is taken. Call this several times a second, because
+   * the other process waits only `answeredWithinMs`.
    */
   answer(): void {
     const { self } = this.#options;

@@ -10,7 +10,10 @@ import { jsonOfValue, nullValue, valueTextAt, valueTextOf } from './value-texts.
 
 /** All ids of values and of combinations are below this number. */
 const idEnd = 2 ** 17;
-/** Limits the bytes of all serialized groups. It is higher than `allBytes`, because they hold their texts and numbers in Base64. */
+/**
+ * Limits the bytes of all serialized groups. It is higher than `allBytes`, because they hold their texts and numbers in
+ * Base64.
+ */
 const stateBytesMax = 3 * groupLimits.allBytes;
 
 const tooManyBytes = `The values of all groups may have up to ${groupLimits.allBytes} bytes. Narrow the filter, or use shorter fields.`;
@@ -21,26 +24,31 @@ interface Level {
   readonly idOfValue: Map<string, number>;
   readonly values: string[];
   /**
-   * Gives an id to each combination of values in the fields up to this one. The map's key packs two ids as `before * idEnd + id`. `before` identifies
-   * the combination in the preceding fields, and `id` the value in this field.
+   * Gives an id to each combination of values in the fields up to this one. The map's key packs two ids as
+   * `before * idEnd + id`. `before` identifies the combination in the preceding fields, and `id` the value in this
+   * field.
    */
   readonly idOfPair: Map<number, number>;
   readonly pairs: number[];
 }
 
-/** Collects the groups of one query while rows are added. Groups and values have ids that count from 0. Methods throw `too_many_groups`. */
+/**
+ * Collects the groups of one query while rows are added. Groups and values have ids that count from 0. Methods throw
+ * `too_many_groups`.
+ */
 export class Groups {
   readonly grouping: Grouping;
   /** The number of rows in each group. */
   readonly counts: number[] = [];
   /**
-   * The running totals of all groups, with one item for each aggregate of the query, such as a `$sum`. The item for a `$count` is undefined, because `counts`
-   * has its result.
+   * The running totals of all groups, with one item for each aggregate of the query, such as a `$sum`. The item for a
+   * `$count` is undefined, because `counts` has its result.
    */
   readonly totals: readonly (Totals | undefined)[];
   /**
-   * The kinds of values that the query could not use, such as text in a `$sum`. The response reports them as hints. There is one set for each aggregate, and
-   * then one for each field to group by, with the values that fit none of its ranges.
+   * The kinds of values that the query could not use, such as text in a `$sum`. The response reports them as hints.
+   * There is one set for each aggregate, and then one for each field to group by, with the values that fit none of its
+   * ranges.
    */
   readonly passedOver: readonly Set<string>[];
   /** The ids of the ranges for each field of `by`. A field without `every` has undefined. */
@@ -92,7 +100,8 @@ export class Groups {
   }
 
   /**
-   * Returns the value that a row adds to one aggregate, such as a sum. If the row's value is unusable, it records its kind for a hint and returns undefined.
+   * Returns the value that a row adds to one aggregate, such as a sum. If the row's value is unusable, it records its
+   * kind for a hint and returns undefined.
    */
   operandOf(member: number, reached: Reached): Operand | undefined {
     const aggregate = this.grouping.values[member]!;
@@ -106,7 +115,10 @@ export class Groups {
     this.#grow(this.totals[member]!.add(group, operand));
   }
 
-  /** Returns the ids of the values by which one field of `by` groups a row. As in a filter, the items of an array count separately. Each id occurs once. */
+  /**
+   * Returns the ids of the values by which one field of `by` groups a row. As in a filter, the items of an array count
+   * separately. Each id occurs once.
+   */
   idsOf(field: number, reached: Reached): number[] {
     const ids = new Set<number>();
     this.grouping.by[field]!.someFrom(reached, (document, at, isSpread) => {
@@ -126,15 +138,18 @@ export class Groups {
     return text === undefined ? this.idOfUnranged(field, unrangedKindOf(document, at)) : this.idOf(field, text);
   }
 
-  /** Handles a value that the field's `every` cannot place in any range. It records the value's kind for a hint, and returns the id of `null` in its place. */
+  /**
+   * Handles a value that the field's `every` cannot place in any range. It records the value's kind for a hint, and
+   * returns the id of `null` in its place.
+   */
   idOfUnranged(field: number, kind: string | undefined): number {
     if (kind !== undefined) this.passedOver[this.totals.length + field]!.add(kind);
     return this.idOf(field, nullValue);
   }
 
   /**
-   * Returns the id of a value in one of the fields to group by, and adds the value if it is new. `text` is the value as `valueTextAt` encodes it. With only one
-   * such field, the result is also the id of the group.
+   * Returns the id of a value in one of the fields to group by, and adds the value if it is new. `text` is the value as
+   * `valueTextAt` encodes it. With only one such field, the result is also the id of the group.
    */
   idOf(field: number, text: string): number {
     const { idOfValue, values } = this.#levels[field]!;
@@ -149,8 +164,8 @@ export class Groups {
   }
 
   /**
-   * Extends a combination of values by one field, and returns the id of the result. `before` identifies the values of the preceding fields, and `id`
-   * the value of this field. After the last field, the result is the id of the group.
+   * Extends a combination of values by one field, and returns the id of the result. `before` identifies the values of
+   * the preceding fields, and `id` the value of this field. After the last field, the result is the id of the group.
    */
   combined(field: number, before: number, id: number): number {
     if (field === 0) return id;
@@ -163,8 +178,8 @@ export class Groups {
     const combination = pairs.push(pair) - 1;
     if (field < this.#levels.length - 1) return combination;
     this.#addGroup();
-    // A new group has been added. Count its value in each field of `by` toward the memory limit. Do so even if other groups have the same value, because each
-    // group gets its own copy later, when the groups are sorted or serialized.
+    // A new group has been added. Count its value in each field of `by` toward the memory limit. Do so even if other
+    // groups have the same value, because each group gets its own copy later, when the groups are sorted or serialized.
     for (let each = 0; each <= field; each += 1) this.#grow(this.textOf(combination, each).length);
     return combination;
   }
@@ -175,19 +190,21 @@ export class Groups {
     const count = lists.reduce((product, { length }) => product * length, 1);
     if (count > groupLimits.groupsOfRow) throw refusal(inTooManyGroups);
     let combinations = count === 0 ? [] : [0];
-    for (const [field, ids] of lists.entries())
+    for (const [field, ids] of lists.entries()) {
       combinations = combinations.flatMap((before) => ids.map((id) => this.combined(field, before, id)));
+    }
     return combinations;
   }
 
   /**
-   * Returns one output field of a group, encoded as a string that sorts like the value. `member` is the output field's index: the fields to group by come
-   * first, and then the aggregates.
+   * Returns one output field of a group, encoded as a string that sorts like the value. `member` is the output field's
+   * index: the fields to group by come first, and then the aggregates.
    */
   textOf(group: number, member: number): string {
     const levels = this.#levels;
-    if (member >= levels.length)
+    if (member >= levels.length) {
       return this.totals[member - levels.length]?.textOf(group) ?? valueTextOf(this.counts[group]!);
+    }
     let id = group;
     for (let field = levels.length - 1; field > member; field -= 1) id = Math.floor(levels[field]!.pairs[id]! / idEnd);
     const { values, pairs } = levels[member]!;
@@ -203,12 +220,15 @@ export class Groups {
     return `{${members}}`;
   }
 
-  /** Serializes a group, so that another node can `merge` it. Call it only once for each group, because each call counts against a limit. */
+  /**
+   * Serializes a group, so that another node can `merge` it. Call it only once for each group, because each call counts
+   * against a limit.
+   */
   stateOf(group: number): string {
     const keys = this.#levels.map((_, field) => Buffer.from(this.textOf(group, field), 'latin1').toString('base64'));
     const state = [this.counts[group], ...keys, ...this.totals.map((totals) => totals?.stateOf(group) ?? '')].join();
-    // Add up the size of the serialized groups, which the next line limits. The limit on the groups' memory is not enough, because a serialized sum may have
-    // hundreds of digits.
+    // Add up the size of the serialized groups, which the next line limits. The limit on the groups' memory is not
+    // enough, because a serialized sum may have hundreds of digits.
     this.#stateBytes += state.length;
     if (this.#stateBytes > stateBytesMax) throw refusal(tooManyBytes);
     return state;

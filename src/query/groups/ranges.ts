@@ -13,39 +13,50 @@ import { valueTextOf, valueTextOfTime } from './value-texts.ts';
 export interface Range {
   /** Returns the start of the range, encoded as in value-texts.ts. */
   readonly text: () => string;
-  /** The range has the numbers or times from `start` up to, but not including, `end`. Both are NaN if doubles cannot represent the bounds exactly. */
+  /**
+   * The range has the numbers or times from `start` up to, but not including, `end`. Both are NaN if doubles cannot
+   * represent the bounds exactly.
+   */
   readonly start: number;
   readonly end: number;
 }
 
-/** Divides times or numbers into ranges for a query that groups with `every`. A *point* is a value as a double: a number, or a time in ms since 1970. */
+/**
+ * Divides times or numbers into ranges for a query that groups with `every`. A *point* is a value as a double: a
+ * number, or a time in ms since 1970.
+ */
 export interface Ranges {
   /**
-   * The options that define these ranges, such as `{ every: '1d', zone: 'Europe/Madrid' }`. They are kept so that the query's grouping can be written as JSON
-   * again.
+   * The options that define these ranges, such as `{ every: '1d', zone: 'Europe/Madrid' }`. They are kept so that the
+   * query's grouping can be written as JSON again.
    */
   readonly members: { readonly every: string | number; readonly zone?: string | undefined };
   readonly areTimes: boolean;
-  /** The nominal width of a range, in ms for times. Actual ranges of time may differ from it, because months and local days vary in length. */
+  /**
+   * The nominal width of a range, in ms for times. Actual ranges of time may differ from it, because months and local
+   * days vary in length.
+   */
   readonly width: number;
   /**
-   * The resolution of the cache that maps values to their ranges (`RangeIds`). The cache divides the number line into equal slots, and this many slots make up
-   * the nominal width of one range.
+   * The resolution of the cache that maps values to their ranges (`RangeIds`). The cache divides the number line into
+   * equal slots, and this many slots make up the nominal width of one range.
    */
   readonly slotsPerRange: number;
   /**
-   * The step between neighboring values. It is 0.5 for times, because a time between two whole ms is represented as the lower one plus 0.5. It is 0 for
-   * numbers, which have no fixed step. Subtracting it from a range's start gives the last time of the previous range.
+   * The step between neighboring values. It is 0.5 for times, because a time between two whole ms is represented as the
+   * lower one plus 0.5. It is 0 for numbers, which have no fixed step. Subtracting it from a range's start gives the
+   * last time of the previous range.
    */
   readonly grain: number;
   /**
-   * Returns the value at `at` as a double, for `around` to find its range: a number as it is, or a time in ms since 1970. Returns NaN if the value cannot be
-   * expressed as such a double. Call `textAt` then.
+   * Returns the value at `at` as a double, for `around` to find its range: a number as it is, or a time in ms
+   * since 1970. Returns NaN if the value cannot be expressed as such a double. Call `textAt` then.
    */
   pointAt(document: Document, at: number): number;
   around(point: number): Range;
   /**
-   * The slow path for a value for which `pointAt` returns NaN. Returns the start of its range, encoded as in value-texts.ts, or undefined if it has no range.
+   * The slow path for a value for which `pointAt` returns NaN. Returns the start of its range, encoded as in
+   * value-texts.ts, or undefined if it has no range.
    */
   textAt(document: Document, at: number): string | undefined;
 }
@@ -69,18 +80,21 @@ export function rangesOf(everyJson: string | undefined, zoneJson: string | undef
     return new NumberRanges(everyJson!);
   }
   const span = typeof every === 'string' ? Span.parse(every) : undefined;
-  if (span === undefined || span.ms === 0)
+  if (span === undefined || span.ms === 0) {
     throw invalid(
       `"every" must be a width such as 10, or a length of time such as "15m": a whole count from 1 on with one of the units ${spanUnits}, up to ${spanYearsMax} years.`,
     );
-  if (span.isOfClock && span.ms > limits.clockDays * 86_400_000)
+  }
+  if (span.isOfClock && span.ms > limits.clockDays * 86_400_000) {
     throw invalid(`In seconds, minutes or hours, "every" may be up to ${limits.clockDays} days. Use d, w, mo or y.`);
+  }
   const name: unknown = JSON.parse(zoneJson ?? '"UTC"');
   const zone = typeof name === 'string' ? Zone.named(name) : undefined;
-  if (zone === undefined)
+  if (zone === undefined) {
     throw invalid(
       `There is no time zone ${shown(typeof name === 'string' ? name : zoneJson!)}. Write a name of the IANA database, such as "Europe/Madrid" or "UTC".`,
     );
+  }
   return new TimeRanges({ every: every as string, zone: zoneJson && (name as string) }, span, zone);
 }
 
@@ -96,16 +110,18 @@ class TimeRanges implements Ranges {
   constructor(members: Ranges['members'], span: Span, zone: Zone) {
     this.members = members;
     this.width = span.ms;
-    // The look-up table in `RangeIds` is fastest if ranges begin at the boundaries of its slots. 48 slots divide a day into half hours, so days still begin at
-    // a boundary after a change to daylight saving time. Ranges of up to an hour need fewer slots.
+    // The look-up table in `RangeIds` is fastest if ranges begin at the boundaries of its slots. 48 slots divide a day
+    // into half hours, so days still begin at a boundary after a change to daylight saving time. Ranges of up to an
+    // hour need fewer slots.
     this.slotsPerRange = span.ms > 3_600_000 ? 48 : 4;
     this.#span = span;
     this.#zone = zone;
   }
 
   /**
-   * Returns the time at byte offset `at` in ms since 1970, or NaN if the value is not a time. It also returns NaN, on purpose, for a date without a time of
-   * day. The caller then groups the date on a slower path that ignores the query's time zone, which could otherwise move the date to another day.
+   * Returns the time at byte offset `at` in ms since 1970, or NaN if the value is not a time. It also returns NaN, on
+   * purpose, for a date without a time of day. The caller then groups the date on a slower path that ignores the
+   * query's time zone, which could otherwise move the date to another day.
    */
   pointAt(document: Document, at: number): number {
     const moment = momentAt(document, at);
@@ -113,8 +129,9 @@ class TimeRanges implements Ranges {
   }
 
   around(moment: number, zone = this.#zone): Range {
-    if (!Number.isFinite(moment))
+    if (!Number.isFinite(moment)) {
       return { text: () => valueTextOfTime(nanosOf(moment)), start: Number.NaN, end: Number.NaN };
+    }
     const [start, end] = this.#span.rangeAt(Math.floor(moment), zone);
     return { text: () => valueTextOfTime(nanosOf(start)), start, end };
   }
@@ -138,10 +155,11 @@ class NumberRanges implements Ranges {
   constructor(json: string) {
     const { digits, exponent } = partsOf(json);
     this.width = Number(json);
-    if (digits.length > limits.digits || !(this.width >= limits.widthMin && this.width <= limits.widthMax))
+    if (digits.length > limits.digits || !(this.width >= limits.widthMin && this.width <= limits.widthMax)) {
       throw invalid(
         `A width in "every" must be from ${limits.widthMin} to ${limits.widthMax}, with up to ${limits.digits} digits.`,
       );
+    }
     this.members = { every: this.width };
     this.#units = BigInt(digits);
     this.#scale = digits.length - exponent;
@@ -153,7 +171,8 @@ class NumberRanges implements Ranges {
 
   around(number: number): Range {
     const units = this.#startOf(String(number));
-    const [start, end] = [`${units}e${-this.#scale}`, `${units + this.#units}e${-this.#scale}`];
+    const start = `${units}e${-this.#scale}`;
+    const end = `${units + this.#units}e${-this.#scale}`;
     const areDoubles = [start, end].every((text) => isSameNumber(text, String(Number(text))));
     const text = (): string => valueTextOf(start);
     return areDoubles ? { text, start: Number(start), end: Number(end) } : { text, start: Number.NaN, end: Number.NaN };
@@ -167,7 +186,10 @@ class NumberRanges implements Ranges {
     return valueTextOf(`${this.#startOf(text)}e${-this.#scale}`);
   }
 
-  /** Returns the start of the range that contains the number. The result is multiplied by `10 ** #scale` to make it an integer. */
+  /**
+   * Returns the start of the range that contains the number. The result is multiplied by `10 ** #scale` to make it an
+   * integer.
+   */
   #startOf(text: string): bigint {
     const { isNegative, digits, exponent } = partsOf(text);
     const length = Math.max(0, exponent + this.#scale);

@@ -9,36 +9,49 @@ import type { Aggregate } from './grouping.ts';
 import { nullValue, valueTextOf, wholeValue } from './value-texts.ts';
 
 /**
- * The value that one row contributes to an aggregate such as `$sum` or `$max`. A number is passed as a double if that loses none of its digits. Anything else
- * is passed as a string: the number's digits for `$sum` and `$avg`, or the value's sortable encoding (see value-texts.ts) for `$min` and `$max`.
+ * The value that one row contributes to an aggregate such as `$sum` or `$max`. A number is passed as a double if that
+ * loses none of its digits. Anything else is passed as a string: the number's digits for `$sum` and `$avg`, or the
+ * value's sortable encoding (see value-texts.ts) for `$min` and `$max`.
  */
 export type Operand = number | string;
 
-/** Assigns a batch of rows to their groups. The row whose value is at index `offsets[i]` in a column's page belongs to the group `groups[i]`. */
+/**
+ * Assigns a batch of rows to their groups. The row whose value is at index `offsets[i]` in a column's page belongs to
+ * the group `groups[i]`.
+ */
 export interface Pairs {
   readonly offsets: Uint16Array;
   readonly groups: Int32Array;
   readonly count: number;
 }
 
-/** Computes one aggregate of a query, such as a `$sum` or a `$min`, for all groups. The order of the rows never changes a result. */
+/**
+ * Computes one aggregate of a query, such as a `$sum` or a `$min`, for all groups. The order of the rows never changes
+ * a result.
+ */
 export interface Totals {
   /** Makes room for a new group. Callers add groups in the order of their numbers. */
   addGroup(group: number): void;
   /** Adds an operand to a group's total, and returns by how many bytes the totals have grown. */
   add(group: number, operand: Operand): number;
   /**
-   * Adds many rows' numbers to the totals of their groups. `pairs` gives each row's group, and the row's index in `numbers` and `codes`. A code other than 0
-   * means that the row's value is not stored in `numbers`. Such rows are skipped, and the caller must pass their values to `add`.
+   * Adds many rows' numbers to the totals of their groups. `pairs` gives each row's group, and the row's index in
+   * `numbers` and `codes`. A code other than 0 means that the row's value is not stored in `numbers`. Such rows are
+   * skipped, and the caller must pass their values to `add`.
    */
   addAll(pairs: Pairs, numbers: Float64Array, codes: Uint32Array): void;
   /** Serializes a group's total, so that another node can `merge` it. */
   stateOf(group: number): string;
-  /** Adds a total from `stateOf`, and returns by how many bytes the totals have grown. Throws if `state` is malformed. */
+  /**
+   * Adds a total from `stateOf`, and returns by how many bytes the totals have grown. Throws if `state` is malformed.
+   */
   merge(group: number, state: string): number;
   /** Whether no row has given the group a value that the operator could use. */
   isEmpty(group: number): boolean;
-  /** Returns the group's result in the sortable encoding of value-texts.ts. `jsonOfValue` converts that encoding to JSON. */
+  /**
+   * Returns the group's result in the sortable encoding of value-texts.ts. `jsonOfValue` converts that encoding to
+   * JSON.
+   */
   textOf(group: number): string;
 }
 
@@ -64,8 +77,9 @@ export function operandOf({ operator, path }: Aggregate, reached: Reached): Oper
   const isNumber = at !== missing && kindAt(document, at) === kinds.number;
   const number = isNumber ? doubleAt(document, at) : Number.NaN;
   if (!Number.isNaN(number)) return number;
-  if (operator === '$sum' || operator === '$avg')
+  if (operator === '$sum' || operator === '$avg') {
     return isNumber ? document.bytes.toString('latin1', at, skipValue(document.bytes, at, document.end)) : undefined;
+  }
   const text = wholeValue(path!, reached);
   return text === nullValue ? undefined : text;
 }
@@ -75,16 +89,22 @@ interface Addend {
   readonly text: string;
   readonly units: bigint;
   readonly scale: number;
-  /** Whether the number has at most 15 significant digits and 15 decimal places, so that a double can hold `units` exactly. */
+  /**
+   * Whether the number has at most 15 significant digits and 15 decimal places, so that a double can hold `units`
+   * exactly.
+   */
   readonly isShort: boolean;
   /**
-   * Positive or negative infinity if this operand of a sum is too large to add exactly, and otherwise 0. It is a field of its own, because a bigint cannot be
-   * infinite.
+   * Positive or negative infinity if this operand of a sum is too large to add exactly, and otherwise 0. It is a field
+   * of its own, because a bigint cannot be infinite.
    */
   readonly infinite: number;
 }
 
-/** Caches the last parsed number. A row that is grouped by an array may belong to thousands of groups, and adds the same number to each. */
+/**
+ * Caches the last parsed number. A row that is grouped by an array may belong to thousands of groups, and adds the same
+ * number to each.
+ */
 let lastAddend = addendOf('0');
 
 function addendOf(text: string): Addend {
@@ -106,19 +126,26 @@ class Rest {
   infinite = 0;
 
   add(units: bigint, scale: number): void {
-    if (scale > this.scale) [this.units, this.scale] = [this.units * bigPower(scale - this.scale), scale];
+    if (scale > this.scale) {
+      this.units = this.units * bigPower(scale - this.scale);
+      this.scale = scale;
+    }
     this.units += units * bigPower(this.scale - scale);
   }
 }
 
-/** Adds a number to the sum at `cells[at]`, which is kept as an integer, such as cents. Returns false, and adds nothing, if it would not be exact. */
+/**
+ * Adds a number to the sum at `cells[at]`, which is kept as an integer, such as cents. Returns false, and adds nothing,
+ * if it would not be exact.
+ */
 function addUnits(cells: Float64Array, at: number, number: number): boolean {
   const power = cells[at + 1]!;
   const count = cells[at + 2]!;
   const units = Math.floor(number * power + 0.5);
   const sum = cells[at]! + units;
-  // `units` is the number scaled to an integer, such as 1250 for 12.50 with a `power` of 100. Refuse the number if scaling has lost a digit. That test is
-  // reliable only up to 15 digits. Also refuse a sum that nears 2^53, where doubles stop being exact integers.
+  // `units` is the number scaled to an integer, such as 1250 for 12.50 with a `power` of 100. Refuse the number if
+  // scaling has lost a digit. That test is reliable only up to 15 digits. Also refuse a sum that nears 2^53, where
+  // doubles stop being exact integers.
   if (!(units / power === number && Math.abs(units) < 1e15 && Math.abs(sum) < 9e15)) return false;
   cells[at] = sum;
   cells[at + 2] = count + 1;
@@ -129,8 +156,8 @@ function addUnits(cells: Float64Array, at: number, number: number): boolean {
 class Sums implements Totals {
   readonly #isAverage: boolean;
   /**
-   * Holds three numbers for each group: the sum as an integer, the power of ten to divide it by, and how many values were added. For example, a sum
-   * of 12.50 from three values is 1250, 100 and 3.
+   * Holds three numbers for each group: the sum as an integer, the power of ten to divide it by, and how many values
+   * were added. For example, a sum of 12.50 from three values is 1250, 100 and 3.
    */
   #cells: Float64Array = new Float64Array(0);
   readonly #rests = new Map<number, Rest>();
@@ -145,7 +172,8 @@ class Sums implements Totals {
   }
 
   add(group: number, operand: Operand): number {
-    const [cells, at] = [this.#cells, 3 * group];
+    const cells = this.#cells;
+    const at = 3 * group;
     if (typeof operand === 'number' && addUnits(cells, at, operand)) return 0;
     const text = String(operand);
     if (text !== lastAddend.text) lastAddend = addendOf(text);
@@ -161,7 +189,8 @@ class Sums implements Totals {
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {
     const cells = this.#cells;
     let pair = 0;
-    // This loop is unrolled: it loads the numbers of four rows before it updates any sum. That takes a third less time than a simple loop.
+    // This loop is unrolled: it loads the numbers of four rows before it updates any sum. That takes a third less time
+    // than a simple loop.
     for (; pair + 3 < count; pair += 4) {
       const a = offsets[pair]!;
       const b = offsets[pair + 1]!;
@@ -214,9 +243,13 @@ class Sums implements Totals {
     return valueTextOf(Number.isFinite(Number(exact)) ? Number(exact) : exact);
   }
 
-  /** Moves the part of the group's sum that is kept in a double into its bigint part. Returns the bigint part, which is then the whole sum. */
+  /**
+   * Moves the part of the group's sum that is kept in a double into its bigint part. Returns the bigint part, which is
+   * then the whole sum.
+   */
   #flushToRest(group: number): Rest {
-    const [cells, at] = [this.#cells, 3 * group];
+    const cells = this.#cells;
+    const at = 3 * group;
     const rest = getOrAdd(this.#rests, group, () => new Rest());
     if (cells[at] !== 0) rest.add(BigInt(cells[at]!), powersOfTen.indexOf(cells[at + 1]!));
     cells[at] = 0;
@@ -227,9 +260,15 @@ class Sums implements Totals {
 class Extremes implements Totals {
   /** Is 1 for `$max` and -1 for `$min`. */
   readonly #sign: number;
-  /** For each group, the maximum or minimum of those values that are exact doubles. It is multiplied by `#sign`, so that larger is always better. */
+  /**
+   * For each group, the maximum or minimum of those values that are exact doubles. It is multiplied by `#sign`, so that
+   * larger is always better.
+   */
   #numbers: Float64Array = new Float64Array(0);
-  /** For each group, the maximum or minimum of the values that are not in `#numbers`, encoded as in value-texts.ts. It is empty if there are none. */
+  /**
+   * For each group, the maximum or minimum of the values that are not in `#numbers`, encoded as in value-texts.ts. It
+   * is empty if there are none.
+   */
   readonly #texts: string[] = [];
 
   constructor(isMax: boolean) {
@@ -250,10 +289,11 @@ class Extremes implements Totals {
   }
 
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {
-    const [best, sign] = [this.#numbers, this.#sign];
+    const best = this.#numbers;
+    const sign = this.#sign;
     for (let first = 0; first < count; first += 4) {
-      // Few rows change their group's maximum or minimum. So test four rows at once, and skip all four if none of them can change it. That makes this loop
-      // twice as fast.
+      // Few rows change their group's maximum or minimum. So test four rows at once, and skip all four if none of them
+      // can change it. That makes this loop twice as fast.
       const mayChange =
         first + 3 >= count ||
         numbers[offsets[first]!]! * sign > best[groups[first]!]! ||

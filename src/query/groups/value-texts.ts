@@ -6,8 +6,9 @@ import { numberText, tags } from '../../formats/sort-text.ts';
 import { comparableText, readableText, timeForms } from '../../formats/times/time.ts';
 import { groupLimits } from './limits.ts';
 
-// Groups keep values as *value texts*: the value's sortable encoding, plus a character that says which form of time it is, if any. A response's JSON
-// is made from this text, so it does not depend on which row came first, or how that row spells the value.
+// Groups keep values as *value texts*: the value's sortable encoding, plus a character that says which form of time it
+// is, if any. A response's JSON is made from this text, so it does not depend on which row came first, or how that row
+// spells the value.
 
 const noMark = '\x00';
 const zonedMark = String.fromCharCode(timeForms.indexOf('zoned') + 1);
@@ -16,8 +17,9 @@ export const nullValue = nullText + noMark;
 const infiniteExponent = 32_001;
 
 /**
- * Encodes the JSON value at `at` as a string by which groups are identified and sorted. Equal values get equal strings, and the strings sort as the values do.
- * A string that would be longer than `groupLimits.valueBytes` may be cut short after that limit.
+ * Encodes the JSON value at `at` as a string by which groups are identified and sorted. Equal values get equal strings,
+ * and the strings sort as the values do. A string that would be longer than `groupLimits.valueBytes` may be cut short
+ * after that limit.
  */
 export function valueTextAt(document: Document, at: number): string {
   return textAt(document, at, groupLimits.valueBytes + 1) + String.fromCharCode(timeMarkAt(document, at));
@@ -32,8 +34,8 @@ export function valueTextOfTime(nanos: bigint): string {
 }
 
 /**
- * Returns a field's value in the sortable encoding that groups use, or undefined if the field is missing. If the path leads through an array, the values in all
- * items are combined into one array, as in MongoDB's `$group`.
+ * Returns a field's value in the sortable encoding that groups use, or undefined if the field is missing. If the path
+ * leads through an array, the values in all items are combined into one array, as in MongoDB's `$group`.
  */
 export function wholeValue(path: Path, reached: Reached): string | undefined {
   const { document, at, depth } = path.throughItems(reached);
@@ -55,8 +57,8 @@ export function jsonOfValue(text: string): string {
 }
 
 /**
- * Decodes a number's sortable encoding to the nearest double. Any other value gives -Infinity if it sorts before all numbers, and Infinity if it
- * sorts after them. Returns undefined if the text may have been truncated.
+ * Decodes a number's sortable encoding to the nearest double. Any other value gives -Infinity if it sorts before all
+ * numbers, and Infinity if it sorts after them. Returns undefined if the text may have been truncated.
  */
 export function nearestOf(text: string): number | undefined {
   if (text < tags.below) return Number.NEGATIVE_INFINITY;
@@ -101,7 +103,8 @@ class SortTextReader {
   }
 
   #member(): string {
-    // An object's member is encoded as one byte for the kind of its value, then its name, and then its value. Skip that first byte.
+    // An object's member is encoded as one byte for the kind of its value, then its name, and then its value. Skip that
+    // first byte.
     this.#at += 1;
     return `${this.#string()}:${this.value()}`;
   }

@@ -48,7 +48,10 @@ export interface Evidence {
   readonly names: FieldNames;
 }
 
-/** An operator such as `$eq` or `$gt`, with its constants. It can match only values that are comparable with one of those constants. */
+/**
+ * An operator such as `$eq` or `$gt`, with its constants. It can match only values that are comparable with one of
+ * those constants.
+ */
 interface Comparison {
   readonly needsText: boolean;
   /** Whether the constant is a relative time (`$now`), which only times can be compared with. */
@@ -79,17 +82,26 @@ const timeExamples = new Map([
 /** Finds out from a sample of values whether the conditions on one field can match at all. */
 export class FieldCheck {
   readonly #path: Path;
-  /** Whether the filter's conditions on the checked field reject a row that lacks this field. It is true for `{"$gt":5}`, and false for `{"$ne":5}`. */
+  /**
+   * Whether the filter's conditions on the checked field reject a row that lacks this field. It is true for
+   * `{"$gt":5}`, and false for `{"$ne":5}`.
+   */
   readonly #needsField: boolean;
   readonly #mayBeUnset: boolean;
   /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
   readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
-  /** The filter's comparisons that no sampled value could have matched so far, because the values were of another kind, such as text instead of numbers. */
+  /**
+   * The filter's comparisons that no sampled value could have matched so far, because the values were of another kind,
+   * such as text instead of numbers.
+   */
   #unmet: readonly Comparison[];
   #isPresent = false;
   /** Names the kinds of values that were seen in the field, such as "numbers". */
   readonly #held = new Set<string>();
-  /** The types of values that were tried already. All values of one type are comparable with the same constants, so only the first one is tried. */
+  /**
+   * The types of values that were tried already. All values of one type are comparable with the same constants, so only
+   * the first one is tried.
+   */
   readonly #tried = new Set<string>();
 
   constructor({ path, json, expr, type, mayBeUnset = false }: CheckedField) {
@@ -108,8 +120,9 @@ export class FieldCheck {
           constants: checked.map((item) => [item, new Constant(type?.constant(item, isBound) ?? item, true, isBound)]),
         };
       });
-    // `#unmet` lists the comparisons that cause a hint unless a sampled row has a value of a comparable kind. Leave out comparisons with `null`: they also
-    // match rows that lack the field, so they can match whatever kinds of values the field holds.
+    // `#unmet` lists the comparisons that cause a hint unless a sampled row has a value of a comparable kind. Leave out
+    // comparisons with `null`: they also match rows that lack the field, so they can match whatever kinds of values the
+    // field holds.
     this.#unmet = comparisons.filter(
       ({ constants }) => constants.length > 0 && constants.every(([, { kind }]) => kind !== kinds.null),
     );
@@ -126,8 +139,9 @@ export class FieldCheck {
   }
 
   /**
-   * Whether the caller should collect the field names of the sampled rows. Two hints need those names. One suggests a similar name for an unknown field. The
-   * other warns that `category=bikes,price<5` was read as a single condition, and must know whether `price` is a field.
+   * Whether the caller should collect the field names of the sampled rows. Two hints need those names. One suggests a
+   * similar name for an unknown field. The other warns that `category=bikes,price<5` was read as a single condition,
+   * and must know whether `price` is a field.
    */
   get needsNames(): boolean {
     return !this.#isPresent || this.#joined !== undefined;
@@ -166,8 +180,9 @@ export class FieldCheck {
       return { code: 'field_unknown', field, message: lack + question, suggestions };
     }
     const joined = this.#joined;
-    // Warn if a constant seems to contain a second condition, as `bikes price<5` does. URLs and similar texts often look like that with `&`, `,` or `;` in
-    // place of the space. In those cases, warn only if the second condition names an existing field.
+    // Warn if a constant seems to contain a second condition, as `bikes price<5` does. URLs and similar texts often
+    // look like that with `&`, `,` or `;` in place of the space. In those cases, warn only if the second condition
+    // names an existing field.
     if (joined !== undefined && (joined.separator.trim() === '' || names.has(joined.field))) {
       const message = `${shown(joined.text)} was read as one value of ${shown(field)}. If it has a condition on ${shown(joined.field)}, give that separately.`;
       return { code: 'conditions_joined', field, message };
@@ -193,8 +208,8 @@ export class FieldCheck {
 }
 
 /**
- * Names the kinds of values in a field, such as "numbers and text". Arrays and null are named only if the field has nothing else: filters compare an
- * array's items, and null does not explain a mismatch.
+ * Names the kinds of values in a field, such as "numbers and text". Arrays and null are named only if the field has
+ * nothing else: filters compare an array's items, and null does not explain a mismatch.
  */
 function heldText(held: ReadonlySet<string>): string {
   const telling = [...held].filter((each) => each !== 'null' && each !== 'arrays').sort();
@@ -205,10 +220,12 @@ function heldText(held: ReadonlySet<string>): string {
 function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean): string {
   if (held === 'objects') return ' Name a field inside, after a dot.';
   if (needsText) return ' $prefix and $contains find only text.';
-  if (held === 'text' && kind === kinds.number)
+  if (held === 'text' && kind === kinds.number) {
     return ` Write "${constant}" to compare texts, among which "10" comes before "9", or give the field the type number in the table's setting "types".`;
-  if (held === 'numbers' && /^"\d{4}-\d\d/.test(constant))
+  }
+  if (held === 'numbers' && /^"\d{4}-\d\d/.test(constant)) {
     return ' If the numbers are times, give the field a type such as epoch_ms in the table\'s setting "types".';
+  }
   const isQuoted =
     (held === 'numbers' && /^"-?\d+(\.\d+)?"$/.test(constant)) ||
     (held === 'true or false' && /^"(true|false)"$/.test(constant));

@@ -20,7 +20,10 @@ const itemsMax = 4;
 /** At most this many members and items of one document are read. */
 const stepsMax = 2_000;
 const suggestionsMax = 3;
-/** Limits the work of one search for similar names to a few milliseconds. Each edit distance counts as the product of the two names' lengths. */
+/**
+ * Limits the work of one search for similar names to a few milliseconds. Each edit distance counts as the product of
+ * the two names' lengths.
+ */
 const editWorkMax = 100_000;
 
 /** The names of the fields in some documents, as a filter would write them. */
@@ -38,10 +41,14 @@ export class FieldNames {
     return this.#names.has(name);
   }
 
-  /** Returns the names that the user may have meant: those with other punctuation or capitals, at another level, or with a typo. */
+  /**
+   * Returns the names that the user may have meant: those with other punctuation or capitals, at another level, or with
+   * a typo.
+   */
   like(name: string): string[] {
     if (name.length > nameLengthMax) return [];
-    const [wanted, wantedEnd] = [bare(name), bare(lastPart(name))];
+    const wanted = bare(name);
+    const wantedEnd = bare(lastPart(name));
     const editsMax = Math.min(2, Math.floor(lastPart(name).length / 3));
     let work = 0;
     const distanceOf = (known: string): number => {
@@ -69,8 +76,9 @@ export class FieldNames {
       this.#addInside(inner, inner.start, above, level);
     } else if (bytes[start] === openBracket) {
       let item = firstItem(bytes, start, end);
-      for (let i = 0; i < itemsMax && item !== missing && this.#goesOn(); i += 1, item = nextItem(bytes, item, end))
+      for (let i = 0; i < itemsMax && item !== missing && this.#goesOn(); i += 1, item = nextItem(bytes, item, end)) {
         this.#addInside(document, item, above, level + 1);
+      }
     } else if (bytes[start] === openBrace) {
       for (let member = firstItem(bytes, start, end); member !== missing && this.#goesOn(); ) {
         const nameEnd = skipString(bytes, member, end);

@@ -5,7 +5,10 @@ import { isClock, timeForms } from '../../formats/times/time.ts';
 import type { Grouping } from '../groups/grouping.ts';
 import type { Hint } from './field-check.ts';
 
-/** Advice for the user when a sum has skipped values that are not numbers. The keys name the kinds of skipped values. Nodes send these names to each other. */
+/**
+ * Advice for the user when a sum has skipped values that are not numbers. The keys name the kinds of skipped values.
+ * Nodes send these names to each other.
+ */
 const adviceByKind = {
   text: ' A number in quotes is text, unless the field has the type number in the table\'s setting "types".',
   arrays: ' The items of an array are not added up, but a path such as "items.0.price" names one.',
@@ -15,8 +18,8 @@ const adviceByKind = {
 } as const;
 
 /**
- * Advice for the user when a query groups by time, as with `"every":"1h"`, and finds values that are not points in time. The keys name the kinds of values
- * found.
+ * Advice for the user when a query groups by time, as with `"every":"1h"`, and finds values that are not points in
+ * time. The keys name the kinds of values found.
  */
 const timeAdviceByKind = {
   numbers:
@@ -29,8 +32,8 @@ const timeAdviceByKind = {
 } as const;
 
 /**
- * Advice for the user when a query groups by ranges of numbers, as with `"every":10`, and finds values that are not numbers. The keys name the kinds of values
- * found.
+ * Advice for the user when a query groups by ranges of numbers, as with `"every":10`, and finds values that are not
+ * numbers. The keys name the kinds of values found.
  */
 const widthAdviceByKind = {
   text: ' A number in quotes is text, unless the setting "types" calls the field a number.',
@@ -41,14 +44,20 @@ const widthAdviceByKind = {
   booleans: '',
 } as const;
 
-/** Names the kind of a value that is in no range of an `every`. Returns undefined if the value is missing, null, "" or []. */
+/**
+ * Names the kind of a value that is in no range of an `every`. Returns undefined if the value is missing, null, "" or
+ * [].
+ */
 export function unrangedKindOf(document: Document, at: number): string | undefined {
   if (kindAt(document, at) === kinds.number) return 'numbers';
   const form = timeForms[timeMarkAt(document, at) - 1];
   return form !== undefined && isClock(form) ? 'times of day' : passedKindOf({ document, at, depth: 0 });
 }
 
-/** Names the kind of a value that a sum skips, such as "text". Returns undefined if the value needs no hint: it is a number, missing, null, "" or []. */
+/**
+ * Names the kind of a value that a sum skips, such as "text". Returns undefined if the value needs no hint: it is a
+ * number, missing, null, "" or [].
+ */
 export function passedKindOf({ document, at }: Reached): keyof typeof adviceByKind | undefined {
   if (at === missing) return undefined;
   const { bytes, end } = document;
@@ -67,8 +76,8 @@ export function passedKindOf({ document, at }: Reached): keyof typeof adviceByKi
 }
 
 /**
- * Returns hints about values that a grouping query could not use, such as text in a `$sum`. `passed` names the kinds of those values. It has one set for each
- * aggregate in `values`, followed by one set for each field in `by`.
+ * Returns hints about values that a grouping query could not use, such as text in a `$sum`. `passed` names the kinds of
+ * those values. It has one set for each aggregate in `values`, followed by one set for each field in `by`.
  */
 export function passedOverHints({ by, ranges, values }: Grouping, passed: readonly ReadonlySet<string>[]): Hint[] {
   const ofValues = values.flatMap(({ operator, path }, member) =>
@@ -92,7 +101,8 @@ function hintsOn(
 ): Hint[] {
   const met = Object.entries(advices).filter(([kind]) => passed.has(kind));
   if (path === undefined || met.length === 0) return [];
-  const [names, advice] = [met.map(([kind]) => kind).join(' and '), met.map(([, each]) => each).join('')];
+  const names = met.map(([kind]) => kind).join(' and ');
+  const advice = met.map(([, each]) => each).join('');
   const message = `${effect} the rows in which ${shown(path.name)} leads to ${names}.${advice}`;
   return [{ code, field: path.name, message }];
 }

@@ -7,15 +7,19 @@ import { type Document, missing, quote } from '../../formats/json/bytes.ts';
 import { type FieldFilter, operatorsIn } from '../filter.ts';
 import type { Hint } from './field-check.ts';
 
-/** Checks one value of a field. Returns a hint if the value has a problem, true if later values need no check, and false to go on. */
+/**
+ * Checks one value of a field. Returns a hint if the value has a problem, true if later values need no check, and false
+ * to go on.
+ */
 export type TypeCheck = (document: Document, at: number) => Hint | boolean;
 
 /** Matches a date with a time of day, and captures the separator between them and the zone. */
 const dateAndClock = /^\d{4}-\d\d-\d\d([T ])\d\d[\d:.,]* ?(Z|UTC|GMT|[+-][\d:]+)?$/i;
 
 /**
- * Returns a check that warns of a value that does not fit the field's configured type, because range filters and sums leave such values out. Missing fields,
- * null and empty strings cause no warning, because they hold no data that could be left out.
+ * Returns a check that warns of a value that does not fit the field's configured type, because range filters and sums
+ * leave such values out. Missing fields, null and empty strings cause no warning, because they hold no data that could
+ * be left out.
  */
 export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
   const hint = (problem: string): Hint => ({
@@ -25,22 +29,26 @@ export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
   });
   return (document, at) => {
     const kind = kindAt(document, at);
-    if (at === missing || kind === kinds.null || (kind === kinds.string && document.bytes[at + 1] === quote))
+    if (at === missing || kind === kinds.null || (kind === kinds.string && document.bytes[at + 1] === quote)) {
       return false;
-    if (type.isTime ? timeMarkAt(document, at) === 0 : kind !== kinds.number)
+    }
+    if (type.isTime ? timeMarkAt(document, at) === 0 : kind !== kinds.number) {
       return hint(`do not fit its type ${type.name}, so ranges and sums leave them out, and they sort and group apart`);
+    }
     const meant = largerUnitOf(type, momentAt(document, at));
     return meant !== undefined && hint(`look like ${meant}, but its type ${type.name} makes them times early in 1970`);
   };
 }
 
 /**
- * Guesses whether a field's type has the wrong unit, such as `epoch_ms` for numbers that count seconds since 1970. `moment` is a stored number read as a time
- * in the configured unit. Returns a type with a coarser unit in which the same number is a time of this century, or undefined if there is none.
+ * Guesses whether a field's type has the wrong unit, such as `epoch_ms` for numbers that count seconds since 1970.
+ * `moment` is a stored number read as a time in the configured unit. Returns a type with a coarser unit in which the
+ * same number is a time of this century, or undefined if there is none.
  */
 function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
   const own = epochDigits.get(name) ?? 0;
-  // A number that is read in the wrong unit rarely falls on a whole minute. So assume that a time on a whole minute is correct, such as a birthday in 1970.
+  // A number that is read in the wrong unit rarely falls on a whole minute. So assume that a time on a whole minute is
+  // correct, such as a birthday in 1970.
   if (moment % 60_000 === 0) return undefined;
   for (const [other, digits] of epochDigits) {
     const seconds = moment * 10 ** (own - digits - 3);
@@ -50,9 +58,9 @@ function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
 }
 
 /**
- * Returns a check that warns if a filter compares times as plain text although they are written differently. The stored time and the filter's bound must have
- * the same zone, and the same character (`T` or a space) after the date. Otherwise their text order is not their time order. Returns undefined if no bound of
- * the filter has a time of day.
+ * Returns a check that warns if a filter compares times as plain text although they are written differently. The stored
+ * time and the filter's bound must have the same zone, and the same character (`T` or a space) after the date.
+ * Otherwise their text order is not their time order. Returns undefined if no bound of the filter has a time of day.
  */
 export function textTimeCheck({ path: { name: field }, json }: FieldFilter): TypeCheck | undefined {
   // Every query runs this code, and few have a time as a bound, so a cheap pattern is tried first.
@@ -70,7 +78,10 @@ export function textTimeCheck({ path: { name: field }, json }: FieldFilter): Typ
   };
 }
 
-/** Returns the string operands of `$gt`, `$gte`, `$lt` and `$lte` in the JSON of a field's operators, including those inside `$not`. */
+/**
+ * Returns the string operands of `$gt`, `$gte`, `$lt` and `$lte` in the JSON of a field's operators, including those
+ * inside `$not`.
+ */
 function boundsIn(json: string): string[] {
   return (operatorsIn(json) ?? []).flatMap(([name, value]) => {
     if (name === '$not') return boundsIn(value);
@@ -79,8 +90,8 @@ function boundsIn(json: string): string[] {
 }
 
 /**
- * Returns the character after a time's date (`T` or a space), followed by the time's offset from UTC. Two times compare correctly as texts only if they agree
- * in both.
+ * Returns the character after a time's date (`T` or a space), followed by the time's offset from UTC. Two times compare
+ * correctly as texts only if they agree in both.
  */
 function separatorAndZoneOf(time: string): string {
   const [, separator, zone = ''] = dateAndClock.exec(time)!;

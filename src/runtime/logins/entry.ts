@@ -6,8 +6,8 @@ import { highestLimits } from '../user-limits.ts';
 const firstCharacter = /^(?:[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|.)/s;
 
 /**
- * Returns the name, rights and limits of a client that has logged in with a JWT. `lines` are the access file's rules for JWTs. The client gets the rights of
- * every rule that matches the JWT's claims.
+ * Returns the name, rights and limits of a client that has logged in with a JWT. `lines` are the access file's rules
+ * for JWTs. The client gets the rights of every rule that matches the JWT's claims.
  */
 export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[]): Entry {
   const { issuer, claims } = login;
@@ -24,16 +24,18 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
       return [];
     }),
   );
-  // Percent-encode the user's name to ASCII. Nodes of all releases store a write's author with one byte for each character, so two names that are not ASCII
-  // could otherwise be stored as the same author.
+  // Percent-encode the user's name to ASCII. Nodes of all releases store a write's author with one byte for each
+  // character, so two names that are not ASCII could otherwise be stored as the same author.
   const user = String(claims.sub).replace(/[^ -$&-~]+/g, encodeURIComponent);
-  // The slash keeps this name from colliding with the name of a token in the access file, because those names cannot contain one.
+  // The slash keeps this name from colliding with the name of a token in the access file, because those names cannot
+  // contain one.
   return { name: `${issuer}/${user}`, key, grants, limits: highestLimits(matching), login, lack };
 }
 
 /**
- * Checks the access file's rules for JWTs (`lines`), and returns a warning for each issuer, table or view that they name but that is not configured. `names`
- * lists the configured tables and views. The embedded broker omits `names`, and only the issuers are checked then.
+ * Checks the access file's rules for JWTs (`lines`), and returns a warning for each issuer, table or view that they
+ * name but that is not configured. `names` lists the configured tables and views. The embedded broker omits `names`,
+ * and only the issuers are checked then.
  */
 export function warningsOf(
   lines: readonly JwtLine[],
@@ -41,8 +43,9 @@ export function warningsOf(
   names?: readonly string[],
 ): string[] {
   const warnings = lines.flatMap(({ condition: { issuer }, grants }) => {
-    if (!issuers.some(({ name }) => name === issuer))
+    if (!issuers.some(({ name }) => name === issuer)) {
       return `ACCESS_FILE has lines for issuer "${issuer}", which grant nothing: add it to "issuers" in CONFIG_FILE`;
+    }
     return grants
       .filter(({ table }) => table !== undefined && names?.includes(table) === false)
       .map(
@@ -62,16 +65,19 @@ function matches(claims: Claims, { claim, value }: Condition): boolean {
 }
 
 /**
- * Builds a part of a key prefix: the claim's value, followed by the separator `after`. Returns undefined if the value is unusable, or if the prefix could
- * match another user's keys. For example, the value `a:b` with the separator `:` would match keys of user `a`.
+ * Builds a part of a key prefix: the claim's value, followed by the separator `after`. Returns undefined if the value
+ * is unusable, or if the prefix could match another user's keys. For example, the value `a:b` with the separator `:`
+ * would match keys of user `a`.
  */
 function prefixPartOf(value: unknown, after: string): string | undefined {
   const text = Number.isSafeInteger(value) ? String(value) : value;
-  // Refuse unpaired UTF-16 surrogates. UTF-8 encodes them all as the same replacement character, so different values would get the same prefix.
+  // Refuse unpaired UTF-16 surrogates. UTF-8 encodes them all as the same replacement character, so different values
+  // would get the same prefix.
   if (typeof text !== 'string' || text === '' || /\p{Cs}/u.test(text)) return undefined;
   const bytes = Buffer.from(text).toString('latin1');
   const [separator] = firstCharacter.exec(after)!;
-  // The claim's value goes into a key prefix, where the character `separator` marks its end. Refuse a value that contains the separator. If the separator is a
-  // quote, as in a JSON key, refuse a backslash too: it could escape the quote, and the prefix would then match other users' keys.
+  // The claim's value goes into a key prefix, where the character `separator` marks its end. Refuse a value that
+  // contains the separator. If the separator is a quote, as in a JSON key, refuse a backslash too: it could escape the
+  // quote, and the prefix would then match other users' keys.
   return bytes.includes(separator) || (separator === '"' && bytes.includes('\\')) ? undefined : bytes + after;
 }

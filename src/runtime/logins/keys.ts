@@ -10,20 +10,32 @@ import { type IssuerSettings, maySupplyKeys } from './settings.ts';
 
 export type PublicKey = Readonly<JsonWebKey & { kid?: string }>;
 
-/** An issuer's signing keys are fetched this often. So a withdrawn key is accepted for at most this long, provided that the issuer is reachable. */
+/**
+ * An issuer's signing keys are fetched this often. So a withdrawn key is accepted for at most this long, provided that
+ * the issuer is reachable.
+ */
 const refreshEveryMs = 5 * 60_000;
 /** JWTs whose signing key is unknown cause at most one fetch of the issuer's keys in this time. */
 const cooldownMs = 5_000;
 const fetchTimeoutMs = 5_000;
 const responseBytesMax = 256 * 1024;
 
-/** The public keys of one issuer, from its file or by OIDC discovery. The known keys remain in use while the issuer is down. */
+/**
+ * The public keys of one issuer, from its file or by OIDC discovery. The known keys remain in use while the issuer is
+ * down.
+ */
 export class IssuerKeys {
-  /** The issuer's signing keys, indexed by their JSON text. That text still identifies a key after the keys are reloaded. */
+  /**
+   * The issuer's signing keys, indexed by their JSON text. That text still identifies a key after the keys are
+   * reloaded.
+   */
   all: ReadonlyMap<string, PublicKey> = new Map();
   /** Whether the last fetch has failed. The issuer may then have keys that `all` lacks. */
   hasFailed = false;
-  /** The issuer's token endpoint, from which the console gets its tokens. Some providers have it on another host than the issuer. */
+  /**
+   * The issuer's token endpoint, from which the console gets its tokens. Some providers have it on another host than
+   * the issuer.
+   */
   tokenUrl = '';
   troubles: readonly Trouble[] = [];
   readonly #settings: IssuerSettings;
@@ -79,11 +91,11 @@ export class IssuerKeys {
   }
 
   /**
-   * Fetches the issuer's signing keys again, after no known key has verified a JWT. Never rejects. Each such fetch starts a cooldown, during which calls
-   * normally return without fetching.
+   * Fetches the issuer's signing keys again, after no known key has verified a JWT. Never rejects. Each such fetch
+   * starts a cooldown, during which calls normally return without fetching.
    *
-   * Pass `mayBeNew` if the JWT may be signed with a newly published key: it was issued recently, and its key id is unknown. Such a call waits for the cooldown
-   * to end and then fetches, unless the last fetch failed.
+   * Pass `mayBeNew` if the JWT may be signed with a newly published key: it was issued recently, and its key id is
+   * unknown. Such a call waits for the cooldown to end and then fetches, unless the last fetch failed.
    */
   async lookForNew(mayBeNew: boolean): Promise<void> {
     const cooling = this.#cooling.running;
@@ -107,7 +119,9 @@ export class IssuerKeys {
     });
   }
 
-  /** Fetches the issuer's OIDC discovery document, and returns the URL of its signing keys (JWKS). Also sets `tokenUrl`. */
+  /**
+   * Fetches the issuer's OIDC discovery document, and returns the URL of its signing keys (JWKS). Also sets `tokenUrl`.
+   */
   async #discover(): Promise<string> {
     const { url } = this.#settings;
     const found = JSON.parse(await this.#get(`${url.replace(/\/$/, '')}/.well-known/openid-configuration`));
@@ -143,7 +157,10 @@ function keysIn(text: string): Map<string, PublicKey> {
   throw new Error('expected a JWKS with public keys, or public keys in PEM format');
 }
 
-/** Parses a JWKS, and returns its public signing keys. It drops private fields, and ignores keys of unknown types, as RFC 7517 asks. */
+/**
+ * Parses a JWKS, and returns its public signing keys. It drops private fields, and ignores keys of unknown types, as
+ * RFC 7517 asks.
+ */
 function keysOfSet(text: string): Map<string, PublicKey> {
   try {
     const listed = JSON.parse(text).keys as JsonWebKey[];

@@ -10,15 +10,27 @@ import { IssuerKeys } from './keys.ts';
 import type { IssuerSettings } from './settings.ts';
 import { expiredToken, type Issuer, invalidToken, jwtBytesMax, type Signed, verifyJwt } from './verify.ts';
 
-/** A token or certificate that a client has presented. A connection keeps this object, so it also keeps the result of `verify`. */
+/**
+ * A token or certificate that a client has presented. A connection keeps this object, so it also keeps the result of
+ * `verify`.
+ */
 export interface Token {
-  /** The id by which the client is looked up in the access file: the token's hash, or the `certificateKey` of the certificate. */
+  /**
+   * The id by which the client is looked up in the access file: the token's hash, or the `certificateKey` of the
+   * certificate.
+   */
   readonly key: string;
-  /** The user name that the client gave, if any. It must match the name on the token's line in the access file. A JWT is accepted with any name. */
+  /**
+   * The user name that the client gave, if any. It must match the name on the token's line in the access file. A JWT is
+   * accepted with any name.
+   */
   readonly name?: string | undefined;
   /** The token's text, if it looks like a JWT. For any other token, only the hash is kept. */
   readonly jwt?: string;
-  /** The result of verifying the JWT. It keeps a connection or stream logged in even if the JWT is evicted from the cache. Only `Logins` uses this field. */
+  /**
+   * The result of verifying the JWT. It keeps a connection or stream logged in even if the JWT is evicted from the
+   * cache. Only `Logins` uses this field.
+   */
   outcome?: Verified | BitacoraError | undefined;
 }
 
@@ -35,15 +47,18 @@ export interface LoginsOptions {
 interface Verified extends Signed {
   readonly bytes: number;
   /**
-   * Caches the client's name and rights (`entry`), as computed from this JWT's claims and from the access file's rules for JWTs (`lines`). They are computed
-   * again when the rules change.
+   * Caches the client's name and rights (`entry`), as computed from this JWT's claims and from the access file's rules
+   * for JWTs (`lines`). They are computed again when the rules change.
    */
   made?: { readonly lines: readonly JwtLine[]; readonly entry: Entry };
 }
 
 const bytesBesideClaims = 1_500;
 const checkEveryMs = 1_000;
-/** The most requests that may wait for a verification. Beyond that, a JWT with an unknown key gets 503 at once, so that strangers cannot fill the memory. */
+/**
+ * The most requests that may wait for a verification. Beyond that, a JWT with an unknown key gets 503 at once, so that
+ * strangers cannot fill the memory.
+ */
 const waitingMax = 1_000;
 
 export function tokenOf(secret: string | Buffer, name?: string): Token {
@@ -53,7 +68,10 @@ export function tokenOf(secret: string | Buffer, name?: string): Token {
   return text.startsWith('e') && text.includes('.') ? { key, name, jwt: text, outcome: undefined } : { key, name };
 }
 
-/** Finds a client's rights by its token. They come from the token's own line in the access file or, for a JWT, from all lines that match its claims. */
+/**
+ * Finds a client's rights by its token. They come from the token's own line in the access file or, for a JWT, from all
+ * lines that match its claims.
+ */
 export class Logins {
   readonly #options: LoginsOptions;
   #issuers: readonly Issuer[];
@@ -90,8 +108,9 @@ export class Logins {
   }
 
   /**
-   * Replaces the issuers. Logins from a removed or changed issuer become invalid. `changeRest` applies the caller's other changes first. Throws a
-   * `FatalError`, and changes nothing, if a file of keys cannot be used or if `changeRest` throws one.
+   * Replaces the issuers. Logins from a removed or changed issuer become invalid. `changeRest` applies the caller's
+   * other changes first. Throws a `FatalError`, and changes nothing, if a file of keys cannot be used or if
+   * `changeRest` throws one.
    */
   changeIssuers(settings: readonly IssuerSettings[], changeRest?: () => void): void {
     const trustOf = ({ name, url, audience, keysFile, allowHttp }: IssuerSettings): string =>
@@ -109,8 +128,8 @@ export class Logins {
   }
 
   /**
-   * Verifies a JWT, and stores the result in `token.outcome`. Await it before calling `find`. Returns undefined if there is nothing to verify. Never
-   * rejects.
+   * Verifies a JWT, and stores the result in `token.outcome`. Await it before calling `find`. Returns undefined if
+   * there is nothing to verify. Never rejects.
    */
   verify(token: Token): Promise<void> | undefined {
     const { key, jwt } = token;
@@ -129,8 +148,8 @@ export class Logins {
   }
 
   /**
-   * Returns the name and rights of the client that has this token, or undefined if the token is not valid. Rights can change, so call this for each request,
-   * even on an open connection.
+   * Returns the name and rights of the client that has this token, or undefined if the token is not valid. Rights can
+   * change, so call this for each request, even on an open connection.
    */
   find(token: Token): Entry | undefined {
     const { list } = this.#options;
@@ -143,8 +162,9 @@ export class Logins {
       token.outcome = verified;
     }
     const lines = list.jwtLines;
-    if (verified.made?.lines !== lines)
+    if (verified.made?.lines !== lines) {
       verified.made = { lines, entry: entryOfLogin(token.key, verified.login, lines) };
+    }
     return verified.made.entry;
   }
 
@@ -163,7 +183,10 @@ export class Logins {
     return hasExpired ? expiredToken() : invalidToken('This node no longer trusts its issuer or its key.');
   }
 
-  /** Calls `onEnd` when the JWT expires, or when its issuer or key is no longer trusted. The call is never synchronous. Returns a function that cancels it. */
+  /**
+   * Calls `onEnd` when the JWT expires, or when its issuer or key is no longer trusted. The call is never synchronous.
+   * Returns a function that cancels it.
+   */
   whenEnded(token: Token, onEnd: (error: BitacoraError) => void): () => void {
     const { clock } = this.#options;
     let cancel: () => void;
@@ -205,8 +228,8 @@ export class Logins {
   }
 
   /**
-   * Warns of lines in ACCESS_FILE that name an issuer or table that CONFIG_FILE lacks. This is only a warning, because when a user edits both files, one of
-   * them is always reloaded first.
+   * Warns of lines in ACCESS_FILE that name an issuer or table that CONFIG_FILE lacks. This is only a warning, because
+   * when a user edits both files, one of them is always reloaded first.
    */
   #warnOfIdleLines(): void {
     const { list, names, logger } = this.#options;

@@ -32,8 +32,8 @@ export interface Signed {
 }
 
 /**
- * Verifies a JWT. Rejects with `login_required` or `issuer_unavailable`, and never quotes the token. If `mayWait` is false, it uses only the keys that are
- * already known, and does not wait for a fetch.
+ * Verifies a JWT. Rejects with `login_required` or `issuer_unavailable`, and never quotes the token. If `mayWait` is
+ * false, it uses only the keys that are already known, and does not wait for a fetch.
  */
 export async function verifyJwt(
   jwt: string,
@@ -46,11 +46,13 @@ export async function verifyJwt(
   let header: { readonly alg?: string; readonly kid?: string };
   let claims: Claims;
   try {
-    [header, claims] = [jose.decodeProtectedHeader(jwt), jose.decodeJwt(jwt)];
+    header = jose.decodeProtectedHeader(jwt);
+    claims = jose.decodeJwt(jwt);
   } catch {
     throw invalidToken('It is not a signed JWT.');
   }
-  // Refuse "crit", because it can enable the extension "b64". The signature would then cover other claims than those that were decoded here.
+  // Refuse "crit", because it can enable the extension "b64". The signature would then cover other claims than those
+  // that were decoded here.
   if (!algorithms.includes(header.alg!) || 'crit' in header) {
     throw invalidToken(`A JWT must have no "crit", and be signed with one of ${algorithms.join(', ')}.`);
   }
@@ -59,7 +61,8 @@ export async function verifyJwt(
     const cause = `The token names the issuer ${quoted(claims.iss)}.`;
     throw invalidToken('Its claim "iss" is not the url of an issuer of this node.', cause);
   }
-  // Check the claims before the signature, so that expired tokens and those of other applications do not make the node fetch the issuer's keys.
+  // Check the claims before the signature, so that expired tokens and those of other applications do not make the node
+  // fetch the issuer's keys.
   const login = loginOf(claims, issuer, clock.nowMs());
   const { keys } = issuer;
   const tried = new Set<string>();
@@ -72,11 +75,12 @@ export async function verifyJwt(
     return undefined;
   };
   const isKnown = header.kid !== undefined && [...keys.all.values()].some(({ kid }) => kid === header.kid);
-  // Decide whether the token may be signed with a key that the issuer published after the node last fetched its keys. Only a recently issued token can be.
-  // The margin allows for an issuer whose clock is behind.
+  // Decide whether the token may be signed with a key that the issuer published after the node last fetched its keys.
+  // Only a recently issued token can be. The margin allows for an issuer whose clock is behind.
   const mayBeNew = !isKnown && Number(claims.iat ?? Number.POSITIVE_INFINITY) * 1_000 > clock.nowMs() - 2 * skewMs;
   let signer = await findSigner();
-  // Wait for a fetch in progress. If that does not find the key, fetch again, because it may have begun before the issuer published the key.
+  // Wait for a fetch in progress. If that does not find the key, fetch again, because it may have begun before the
+  // issuer published the key.
   if (mayWait) signer ??= (await keys.fetched?.then(findSigner)) ?? (await keys.lookForNew(mayBeNew).then(findSigner));
   if (signer !== undefined) return { login, keys, signer };
   if (isKnown || (mayWait && !keys.hasFailed)) throw invalidToken('No key of its issuer has signed it.');
@@ -95,7 +99,8 @@ function loginOf(claims: Claims, { name, audience }: IssuerSettings, nowMs: numb
   if (![exp, nbf, iat].every(Number.isFinite)) {
     throw invalidToken('It needs the claim "exp". That claim, "nbf" and "iat" must be numbers.');
   }
-  // The claim "sub" must be short and printable, because it is copied into log lines, errors and the headers of records.
+  // The claim "sub" must be short and printable, because it is copied into log lines, errors and the headers of
+  // records.
   if (typeof sub !== 'string' || !/^[^\p{Cc}\p{Cs}]+$/u.test(sub) || Buffer.byteLength(sub) > 255) {
     throw invalidToken('Its claim "sub" must be a printable text of 1 to 255 bytes.');
   }

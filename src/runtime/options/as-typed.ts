@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 
 /*
- * Settings may arrive with characters that a shell would have removed. `docker --env-file` leaves quotes, and files from Windows leave a BOM and a
- * carriage return. A value is tidied only if it cannot be used as it is.
+ * Settings may arrive with characters that a shell would have removed. `docker --env-file` leaves quotes, and files
+ * from Windows leave a BOM and a carriage return. A value is tidied only if it cannot be used as it is.
  */
 
 /** Returns the text without surrounding white space, BOM and quotes. */
@@ -17,8 +17,8 @@ function isQuoted(text: string): boolean {
 }
 
 /**
- * Returns the path that the user meant. That is `path` itself, unless it does not exist and a cleaned-up form does. The cleaned-up form has no surrounding
- * quotes or white space, and has a leading `~` expanded to the home folder.
+ * Returns the path that the user meant. That is `path` itself, unless it does not exist and a cleaned-up form does. The
+ * cleaned-up form has no surrounding quotes or white space, and has a leading `~` expanded to the home folder.
  */
 export function existingPath(path: string): string {
   const meant = tidied(path).replace(/^~(?=$|[\\/])/, homedir);
@@ -26,8 +26,8 @@ export function existingPath(path: string): string {
 }
 
 /**
- * Whether an ordinary setting may contain a secret by mistake, and so must not be shown. Examples are a URL with a login or a query, a private key in
- * place of its path, and a line of a file that was joined with the next line.
+ * Whether an ordinary setting may contain a secret by mistake, and so must not be shown. Examples are a URL with a
+ * login or a query, a private key in place of its path, and a line of a file that was joined with the next line.
  */
 export function mayHaveSecret(text: string): boolean {
   const follows = (first: string, then: string): boolean =>
@@ -45,7 +45,10 @@ export function shownValue(text: string): string {
   return mayHaveSecret(text) ? '(hidden)' : JSON.stringify(text);
 }
 
-/** Lists the probable mistakes in a setting, such as "quotes around it", for a warning. The result never includes the text itself. */
+/**
+ * Lists the probable mistakes in a setting, such as "quotes around it", for a warning. The result never includes the
+ * text itself.
+ */
 export function oddities(text: string, isPath: boolean): string[] {
   const found: ReadonlyArray<readonly [boolean, string]> = [
     [isQuoted(text.trim()), 'quotes around it'],

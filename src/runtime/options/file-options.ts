@@ -6,7 +6,10 @@ import { type FileVariable, parseValue, suggestion } from './read-options.ts';
 import { variablePrefix } from './variable-names.ts';
 import type { YamlValue } from './yaml-file.ts';
 
-/** Indexes options by their names in a configuration file, such as `apiPort` for `API_PORT`. A secret gets a second entry, whose name ends in `File`. */
+/**
+ * Indexes options by their names in a configuration file, such as `apiPort` for `API_PORT`. A secret gets a second
+ * entry, whose name ends in `File`.
+ */
 export function byFileName(options: readonly Option[]): ReadonlyMap<string, Option> {
   const all = options.flatMap((option) => {
     const inFile = { env: `${option.env}_FILE`, type: filePath, help: `File with the value of ${option.env}.` };
@@ -40,8 +43,8 @@ export function takesPairs({ placeholder }: OptionType<unknown>): boolean {
 }
 
 /**
- * Validates an entry of a configuration file, and converts it to the text that the option's environment variable would have. Relative paths are resolved
- * against `folder`. Throws a `FatalError`.
+ * Validates an entry of a configuration file, and converts it to the text that the option's environment variable would
+ * have. Relative paths are resolved against `folder`. Throws a `FatalError`.
  */
 export function variableOf(option: Option, entry: YamlValue, folder: string): FileVariable {
   const typed = textOf(option.type, entry);

@@ -23,8 +23,8 @@ export function recordingReads<T>(files: FileContents, make: () => T): T {
 }
 
 /**
- * Reads the text file that an option names. If `path` is itself PEM text, it is returned as it is. Throws a `FatalError` if the file is unreadable or
- * empty.
+ * Reads the text file that an option names. If `path` is itself PEM text, it is returned as it is. Throws a
+ * `FatalError` if the file is unreadable or empty.
  */
 export function readOptionFile(env: string, path: string): string {
   return path.includes(pemStart) ? path : optionText(env, path, readOptionBytes(env, path));
@@ -46,7 +46,10 @@ export function readOptionBytes(env: string, path: string): Buffer {
   }
 }
 
-/** Decodes the file that an option names. Throws a `FatalError` if it is empty, because an empty secret or CA list would silently turn a check off. */
+/**
+ * Decodes the file that an option names. Throws a `FatalError` if it is empty, because an empty secret or CA list would
+ * silently turn a check off.
+ */
 export function optionText(env: string, path: string, bytes: Buffer): string {
   const text = decodeLoosely(bytes);
   if (text.trim() !== '') return text;

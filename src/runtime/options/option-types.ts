@@ -11,7 +11,8 @@ export interface OptionType<T> {
   /** Returns undefined if the text is not valid. */
   parse(text: string): T | undefined;
   /**
-   * Returns a specific error message for an invalid text, such as what to write instead. If it returns undefined, the error only describes the valid values.
+   * Returns a specific error message for an invalid text, such as what to write instead. If it returns undefined, the
+   * error only describes the valid values.
    */
   explain?(text: string): string | undefined;
   readonly isPath?: true;
@@ -24,17 +25,18 @@ export interface Option<T = unknown> {
   readonly type: OptionType<T>;
   readonly help: string;
   /**
-   * The name of the environment variable. Users may also write it with the prefix `BITACORA_`. If other programs may use the same name, give a new option a
-   * name that includes the prefix. Only the prefixed variable is then read.
+   * The name of the environment variable. Users may also write it with the prefix `BITACORA_`. If other programs may
+   * use the same name, give a new option a name that includes the prefix. Only the prefixed variable is then read.
    */
   readonly env?: string;
   /**
-   * Set this for a newly added option whose environment variable other programs also use. Users may have set it for those programs, and an upgrade must not
-   * make the node fail. So an invalid value only causes a warning, and counts as unset.
+   * Set this for a newly added option whose environment variable other programs also use. Users may have set it for
+   * those programs, and an upgrade must not make the node fail. So an invalid value only causes a warning, and counts
+   * as unset.
    *
-   * An invalid value is still an error if it was clearly meant for bitacora: if it is set under the option's other name, `BITACORA_NAME`, or is one typo away
-   * from one of the type's `choices`. For an option that guards access or data, set this only if its type has `choices`. Otherwise a typo would turn the guard
-   * off.
+   * An invalid value is still an error if it was clearly meant for bitacora: if it is set under the option's other
+   * name, `BITACORA_NAME`, or is one typo away from one of the type's `choices`. For an option that guards access or
+   * data, set this only if its type has `choices`. Otherwise a typo would turn the guard off.
    */
   readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */
@@ -51,11 +53,20 @@ export interface Option<T = unknown> {
   readonly many?: true;
   /** The word after the flag is its value even if it begins with one dash, as in `--sort -price`. */
   readonly mayBeginWithDash?: true;
-  /** The value comes from the variable, or from the file that NAME_FILE names. A flag is refused, because everybody on the machine can see it. */
+  /**
+   * The value comes from the variable, or from the file that NAME_FILE names. A flag is refused, because everybody on
+   * the machine can see it.
+   */
   readonly secret?: true;
-  /** Keeps the option's value out of error messages, because it may contain a password by mistake. Options that are marked `secret` are hidden anyway. */
+  /**
+   * Keeps the option's value out of error messages, because it may contain a password by mistake. Options that are
+   * marked `secret` are hidden anyway.
+   */
   readonly hidden?: true;
-  /** Set if the option names a file with settings for other options. It reads that file, or throws a `FatalError`. Flags and variables override the file. */
+  /**
+   * Set if the option names a file with settings for other options. It reads that file, or throws a `FatalError`. Flags
+   * and variables override the file.
+   */
   readonly readSettings?: (path: string) => SettingsFile;
 }
 
@@ -91,12 +102,15 @@ export const filePath: OptionType<string> = {
 };
 
 /**
- * The path of a folder, used exactly as typed. `filePath` removes stray quotes around a path if only the unquoted path exists. That test would not work for a
- * folder, which may not have been created yet.
+ * The path of a folder, used exactly as typed. `filePath` removes stray quotes around a path if only the unquoted path
+ * exists. That test would not work for a folder, which may not have been created yet.
  */
 export const folderPath: OptionType<string> = { ...text(/^.+$/s, 'path of a folder', 'FOLDER'), isPath: true };
 
-/** A password: any text without NUL. No server accepts that character, and it usually means that the password's file is in UTF-16. */
+/**
+ * A password: any text without NUL. No server accepts that character, and it usually means that the password's file is
+ * in UTF-16.
+ */
 export const password: OptionType<string> = text(/^[^\0]+$/, 'non-empty text');
 
 /** Whether the value is empty, or is only the quotes of `NAME=""` or the carriage return of a file from Windows. */
@@ -152,7 +166,10 @@ export const httpUrl: OptionType<string> = {
       : undefined,
 };
 
-/** Parses `INDEX/TOTAL`, such as `0/3`. The index counts from 0. It may follow a name, as in `bitacora-1/3`, so the name of a StatefulSet's pod works. */
+/**
+ * Parses `INDEX/TOTAL`, such as `0/3`. The index counts from 0. It may follow a name, as in `bitacora-1/3`, so the name
+ * of a StatefulSet's pod works.
+ */
 export const nodeOfSeveral: OptionType<{ readonly index: number; readonly total: number }> = {
   label: 'a node and how many there are, from 0/3 to 2/3; bitacora-1/3 is 1/3',
   placeholder: 'I/N',
@@ -179,7 +196,10 @@ export function listOf<T>(value: string, parse: (entry: string) => T | undefined
   return entries.includes(undefined) ? undefined : (entries as T[]);
 }
 
-/** The pattern of a topic's name. It allows the invalid names "." and "..": excluding them needs a look-ahead, which Helm cannot read in a JSON Schema. */
+/**
+ * The pattern of a topic's name. It allows the invalid names "." and "..": excluding them needs a look-ahead, which
+ * Helm cannot read in a JSON Schema.
+ */
 export const topicPattern = '^[A-Za-z0-9._-]{1,241}$';
 
 export const topicName: OptionType<string> = text(
@@ -198,7 +218,10 @@ export const topicList: OptionType<readonly [string, ...string[]]> = {
   },
 };
 
-/** Parses `VALUE`, `TABLE:VALUE,TABLE:VALUE`, or both. A value without a table applies to all other tables, and is stored under the empty name. */
+/**
+ * Parses `VALUE`, `TABLE:VALUE,TABLE:VALUE`, or both. A value without a table applies to all other tables, and is
+ * stored under the empty name.
+ */
 export function eachTopic<T>(type: OptionType<T>): OptionType<ReadonlyMap<string, T>> {
   return {
     label: `${type.label}; for single tables TABLE:VALUE, several separated by commas`,
@@ -256,7 +279,10 @@ export type SecurityProtocol = (typeof securityProtocols)[number];
 
 const securityProtocol = oneOf(...securityProtocols);
 
-/** Splits `SASL_SSL://host:port` into protocol and address. If the entry does not begin with a known protocol, all of it is returned as the address. */
+/**
+ * Splits `SASL_SSL://host:port` into protocol and address. If the entry does not begin with a known protocol, all of it
+ * is returned as the address.
+ */
 export function splitProtocol(entry: string): { protocol: SecurityProtocol | undefined; address: string } {
   const [, name = '', rest = ''] = /^(\w+):\/\/(.*)$/.exec(entry) ?? [];
   const protocol = securityProtocol.parse(name);

@@ -45,7 +45,10 @@ export function milliseconds(min: number, max: number): OptionType<number> {
   };
 }
 
-/** Converts `500ms`, `1.5s` or `1h30m` to milliseconds. Returns undefined if a unit is missing or unknown, or if `ms` has a fraction. */
+/**
+ * Converts `500ms`, `1.5s` or `1h30m` to milliseconds. Returns undefined if a unit is missing or unknown, or if `ms`
+ * has a fraction.
+ */
 export function durationMs(value: string): number | undefined {
   let totalMs = 0;
   let length = 0;
@@ -60,7 +63,10 @@ export function durationMs(value: string): number | undefined {
   return length > 0 && length === value.length ? totalMs : undefined;
 }
 
-/** Explains why a number with a comma is refused: `1,500` is one and a half in some countries, and fifteen hundred in others. */
+/**
+ * Explains why a number with a comma is refused: `1,500` is one and a half in some countries, and fifteen hundred in
+ * others.
+ */
 export function explainComma(value: string): string | undefined {
   if (!/^\d+,\d/.test(value)) return undefined;
   return 'a comma may separate thousands or decimals: leave it out, or write a decimal point';

@@ -41,16 +41,21 @@ export function flagsOf(name: string, option: Option | Switch): string[] {
 export interface ReadOptions<O> {
   readonly values: ValuesOf<O>;
   readonly positionals: readonly string[];
-  /** Warnings about values that look like mistakes but are used as they are, and about the ignored settings of a file. */
+  /**
+   * Warnings about values that look like mistakes but are used as they are, and about the ignored settings of a file.
+   */
   readonly warnings: readonly string[];
   /**
-   * A copy of the environment in which each option's variable has the value that took effect, even if a flag or a file set it. Reading the options from this
-   * copy gives the same values.
+   * A copy of the environment in which each option's variable has the value that took effect, even if a flag or a file
+   * set it. Reading the options from this copy gives the same values.
    */
   readonly variables: NodeJS.ProcessEnv;
   /** Where each value comes from, by the name of its option. Defaults are absent. */
   readonly sources: ReadonlyMap<string, string>;
-  /** The variable names of the options that were set by a flag or in the environment, rather than by a file or a default. */
+  /**
+   * The variable names of the options that were set by a flag or in the environment, rather than by a file or a
+   * default.
+   */
   readonly given: ReadonlySet<string>;
 }
 
@@ -66,7 +71,10 @@ export function readPositionals(options: Options, argv: readonly string[]): read
   return readFlags(options, argv).positionals;
 }
 
-/** Reads a single option that is needed before the others can be read. Returns its value and the flag or variable that set it, or undefined if it is unset. */
+/**
+ * Reads a single option that is needed before the others can be read. Returns its value and the flag or variable that
+ * set it, or undefined if it is unset.
+ */
 export function readOption(
   options: Options,
   name: string,
@@ -81,9 +89,9 @@ export function readOption(
 }
 
 /**
- * Reads options from the flags, the environment and `file`, in that order of precedence. A variable with the prefix `BITACORA_` overrides one without it.
- * An empty variable counts as unset. An invalid flag throws a `UsageError`, and an invalid variable a `FatalError`. The message is one line that says what
- * is wrong and what was expected.
+ * Reads options from the flags, the environment and `file`, in that order of precedence. A variable with the prefix
+ * `BITACORA_` overrides one without it. An empty variable counts as unset. An invalid flag throws a `UsageError`, and
+ * an invalid variable a `FatalError`. The message is one line that says what is wrong and what was expected.
  */
 export function readOptions<const O extends Options>(
   options: O,
@@ -109,10 +117,11 @@ export function readOptions<const O extends Options>(
       throw new UsageError(`${flag} would show the secret to everybody on this machine: set ${secretPlaces(option)}`);
     }
     const flagged = texts.map((text) => parseValue(option, { source: flag, texts: [text] }, warnings));
-    // A flag may be repeated only if its option takes many values, or can also be set by an environment variable. In the second case the last flag wins,
-    // because scripts append a flag to override such a setting.
-    if (flagged.length > 1 && !option.many && !option.env)
+    // A flag may be repeated only if its option takes many values, or can also be set by an environment variable. In
+    // the second case the last flag wins, because scripts append a flag to override such a setting.
+    if (flagged.length > 1 && !option.many && !option.env) {
       throw new UsageError(`${flag} is given ${flagged.length} times`);
+    }
     if (option.env) dropPrefix(option.env, option, environment, variables);
     if (option.env && texts.length > 0) {
       variables[option.env] = texts.at(-1);
@@ -149,7 +158,10 @@ export function readOptions<const O extends Options>(
   return { values: values as ValuesOf<O>, positionals, warnings, variables, sources, given };
 }
 
-/** Returns the values that a settings file gives to the options in `unset`, which nothing else has set. `source` is the variable that names the file. */
+/**
+ * Returns the values that a settings file gives to the options in `unset`, which nothing else has set. `source` is the
+ * variable that names the file.
+ */
 function inSettingsFile(
   source: string,
   { settings, ignored }: SettingsFile,
@@ -162,7 +174,8 @@ function inSettingsFile(
   for (const [env, setting] of settings) {
     const [name, option] = unset.find(([, each]) => each.env === env) ?? [];
     if (name !== undefined && option !== undefined) {
-      // Hide the value in errors. Its line may have been joined with the next one by mistake, and that line may have a secret.
+      // Hide the value in errors. Its line may have been joined with the next one by mistake, and that line may have a
+      // secret.
       values[name] = parseValue(
         { ...option, hidden: true },
         { source: `${setting.name} in ${source}`, texts: [setting.text] },
@@ -191,8 +204,8 @@ interface Setting {
 }
 
 /**
- * If an option is set as `BITACORA_NAME`, renames that variable to `NAME` in `variables`, so that later code has to check only one name. For a secret, it also
- * renames `BITACORA_NAME_FILE` to `NAME_FILE`.
+ * If an option is set as `BITACORA_NAME`, renames that variable to `NAME` in `variables`, so that later code has to
+ * check only one name. For a secret, it also renames `BITACORA_NAME_FILE` to `NAME_FILE`.
  */
 function dropPrefix(env: string, option: Option, environment: NodeJS.ProcessEnv, variables: NodeJS.ProcessEnv): void {
   if (nameIn(environment, env, option) === env) return;
@@ -212,7 +225,8 @@ function inEnvironment(option: Option, environment: NodeJS.ProcessEnv, warnings:
     parseValue(option, setting, []);
     return setting;
   } catch (error) {
-    // A value that is one letter away from a valid choice is probably a typo. Report it as an error, instead of ignoring it as another program's value.
+    // A value that is one letter away from a valid choice is probably a typo. Report it as an error, instead of
+    // ignoring it as another program's value.
     if (option.type.choices?.some((choice) => editsBetween(word, choice) < 2)) throw error;
     warnings.push(foreignWarning(env, (error as Error).message));
     return undefined;
@@ -252,9 +266,10 @@ function secretIn(source: string, path: string, warnings: string[]): Setting {
   const bytes = readOptionBytes(source, found);
   warnings.push(...warningsAbout(source, found, true));
   const decoded = optionText(source, found, bytes).replace(/^[\r\n]+|[\r\n]+$/g, '');
-  // Return two candidates for the secret, of which the first valid one is used. The first is the file's exact text without its last line break. The second is
-  // decoded (from UTF-16, for example) and has no blank lines around it. The exact text comes first because other nodes may sign their requests with it, and a
-  // cleaned-up secret would not match theirs.
+  // Return two candidates for the secret, of which the first valid one is used. The first is the file's exact text
+  // without its last line break. The second is decoded (from UTF-16, for example) and has no blank lines around it. The
+  // exact text comes first because other nodes may sign their requests with it, and a cleaned-up secret would not match
+  // theirs.
   return { source: `the text in ${source}`, texts: [bytes.toString('utf8').replace(/\r?\n$/, ''), decoded] };
 }
 
@@ -305,8 +320,8 @@ export function withoutDashedValues(options: Options, argv: readonly string[]): 
 }
 
 /**
- * Parses an option's value, or throws if it is invalid. It first tries the text as typed, and then without surrounding white space and quotes. So a value that
- * is valid as typed is never changed.
+ * Parses an option's value, or throws if it is invalid. It first tries the text as typed, and then without surrounding
+ * white space and quotes. So a value that is valid as typed is never changed.
  */
 export function parseValue(
   { type, env, secret, hidden }: Option,
@@ -317,7 +332,8 @@ export function parseValue(
   for (const text of [...texts, tidy]) {
     const value = type.parse(text);
     if (value === undefined) continue;
-    // Warn only for options that have a variable. The other flags carry data, such as a key, in which quotes or spaces may be intended.
+    // Warn only for options that have a variable. The other flags carry data, such as a key, in which quotes or spaces
+    // may be intended.
     if (value === text && env !== undefined) warnings.push(...warningsAbout(source, text, type.isPath === true));
     return value;
   }
@@ -350,7 +366,10 @@ export function suggestion(word: string, known: readonly string[]): string {
   return best.length === 0 ? '' : `; did you mean ${best.join(' or ')}?`;
 }
 
-/** Returns the edit distance: how many letters must be inserted, removed, replaced or swapped with the next (optimal string alignment). */
+/**
+ * Returns the edit distance: how many letters must be inserted, removed, replaced or swapped with the next (optimal
+ * string alignment).
+ */
 export function editsBetween(from: string, to: string): number {
   let before: number[] = [];
   let row = Array.from({ length: to.length + 1 }, (_, column) => column);

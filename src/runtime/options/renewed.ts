@@ -13,7 +13,10 @@ export interface RenewalLog {
 
 const checkEveryMs = 1_000;
 
-/** A value that is built from files, such as certificates, and is rebuilt when they change. If rebuilding fails, the previous value stays in use. */
+/**
+ * A value that is built from files, such as certificates, and is rebuilt when they change. If rebuilding fails, the
+ * previous value stays in use.
+ */
 export class Renewed<T> {
   readonly #name: string;
   readonly #make: (previous: T | undefined) => T;
@@ -24,8 +27,9 @@ export class Renewed<T> {
   #fault: string | undefined;
 
   /**
-   * `name` describes the value in log lines, as a plural such as "credentials for Kafka". `make` builds the value. It must read its files through
-   * option-files.ts, which records the files to watch. The constructor throws if the first call of `make` does.
+   * `name` describes the value in log lines, as a plural such as "credentials for Kafka". `make` builds the value. It
+   * must read its files through option-files.ts, which records the files to watch. The constructor throws if the first
+   * call of `make` does.
    */
   constructor(name: string, make: (previous: T | undefined) => T, log: RenewalLog) {
     this.#name = name;
@@ -46,8 +50,8 @@ export class Renewed<T> {
   }
 
   /**
-   * Returns the value, after rebuilding it if the files have changed. The files are checked only once in a synchronous run of code. So a caller that reads
-   * a certificate and then its key gets a matching pair.
+   * Returns the value, after rebuilding it if the files have changed. The files are checked only once in a synchronous
+   * run of code. So a caller that reads a certificate and then its key gets a matching pair.
    */
   get current(): T {
     if (this.#isChecked) return this.#value;
@@ -60,8 +64,9 @@ export class Renewed<T> {
   }
 
   /**
-   * Starts to check the files every second, so that an error is logged before the value is needed. A change counts only when two checks in a row find it,
-   * because the first check may come when only one of two related files has been updated.
+   * Starts to check the files every second, so that an error is logged before the value is needed. A change counts only
+   * when two checks in a row find it, because the first check may come when only one of two related files has been
+   * updated.
    */
   watch(clock: Clock): void {
     const check = async (hadChanged: boolean): Promise<void> => {

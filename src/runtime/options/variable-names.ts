@@ -12,17 +12,23 @@ export function variablesOf(env: string, { secret }: Pick<Option, 'secret'>): st
   return secret ? [env, `${env}_FILE`] : [env];
 }
 
-/** The name under which the environment has the option: the prefixed one if that is set, and otherwise the plain one. */
+/**
+ * The name under which the environment has the option: the prefixed one if that is set, and otherwise the plain one.
+ */
 export function nameIn(environment: NodeJS.ProcessEnv, env: string, option: Pick<Option, 'secret'> = {}): string {
   const isSet = (name: string): boolean => {
     const text = environment[name] ?? '';
-    // Ignore the variables that Kubernetes generates. For a service named bitacora-api, it gives each pod BITACORA_API_PORT=tcp://10.0.0.1:80.
+    // Ignore the variables that Kubernetes generates. For a service named bitacora-api, it gives each pod
+    // BITACORA_API_PORT=tcp://10.0.0.1:80.
     return !isEmptyAsTyped(text) && !(name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(text));
   };
   return variablesOf(prefixed(env), option).some(isSet) ? prefixed(env) : env;
 }
 
-/** Returns the warning that an invalid variable is ignored, because it may be meant for another program. `reason` is a sentence without its period. */
+/**
+ * Returns the warning that an invalid variable is ignored, because it may be meant for another program. `reason` is a
+ * sentence without its period.
+ */
 export function foreignWarning(env: string, reason: string): string {
   return `${reason}. ${env} is ignored, because it may be meant for another program. If it is meant for bitacora, correct it and name it ${prefixed(env)}`;
 }

@@ -10,7 +10,10 @@ const repeatedCharactersMax = 4 * fileCharactersMax;
 
 const quoteIt = 'put the value in single quotes';
 
-/** Replacements for some error messages of the YAML library. The originals either quote the file, which may contain secrets, or do not say what to do. */
+/**
+ * Replacements for some error messages of the YAML library. The originals either quote the file, which may contain
+ * secrets, or do not say what to do.
+ */
 const faults: Partial<Record<Yaml.ErrorCode, string>> = {
   BAD_DQ_ESCAPE: `a backslash in double quotes begins an escape: ${quoteIt}`,
   BAD_SCALAR_START: `YAML reserves the first character of this value: ${quoteIt}`,
@@ -64,7 +67,10 @@ function aliasTargets(yaml: typeof Yaml, document: Yaml.Document): Parsed['targe
   return targets;
 }
 
-/** A value in a YAML file. `text`, `items` and `entries` throw a `FatalError` that names the line if the value is not of the kind that they read. */
+/**
+ * A value in a YAML file. `text`, `items` and `entries` throw a `FatalError` that names the line if the value is not of
+ * the kind that they read.
+ */
 export class YamlValue {
   readonly name: string;
   /** Where the value stands, such as `bitacora.yaml, line 3`. */
@@ -109,8 +115,8 @@ export class YamlValue {
   }
 
   /**
-   * Returns the entries of a map in the order of the file. Aliases may expand to only 4 MiB in total. With `apart`, each entry gets that limit for itself,
-   * so any number of entries may share an anchor.
+   * Returns the entries of a map in the order of the file. Aliases may expand to only 4 MiB in total. With `apart`,
+   * each entry gets that limit for itself, so any number of entries may share an anchor.
    */
   entries({ apart = false } = {}): YamlValue[] {
     this.#expect('map', 'entries of the form "name: value"');
@@ -119,7 +125,8 @@ export class YamlValue {
       if (!this.#parsed.yaml.isScalar(key)) throw this.fault(`${this.name} has an entry whose name is not text`);
       const parsed = apart ? { ...this.#parsed, repeatedCharacters: 0 } : this.#parsed;
       const entry = new YamlValue(parsed, String(key.value ?? ''), value, key.range[0]);
-      // Detect a name that is joined to its value, as in `password:abc`. The error shows only the name, because the rest may be a secret.
+      // Detect a name that is joined to its value, as in `password:abc`. The error shows only the name, because the
+      // rest may be a secret.
       const [, joined] = (mayHaveSecret(entry.name) ? /^([\w.-]*)/ : /^(\w*)[:=]/).exec(entry.name) ?? [];
       if (joined !== undefined) throw entry.fault(`write a colon and a space after "${joined}"`);
       if (entry.name === '<<') throw entry.fault('merging with << is not supported: write the settings out');

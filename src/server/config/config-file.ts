@@ -37,13 +37,22 @@ const sections = ['tables', 'views', 'issuers'];
 export interface ConfigFile extends FileContent {
   readonly path: string;
   readonly watched: WatchedFiles;
-  /** The variable names of the options that a flag or an environment variable sets. The file's values for these options are ignored. */
+  /**
+   * The variable names of the options that a flag or an environment variable sets. The file's values for these options
+   * are ignored.
+   */
   readonly overridden: ReadonlySet<string>;
-  /** Returns the options that the node would have if it started with its current flags and variables, and with `content` as its file. */
+  /**
+   * Returns the options that the node would have if it started with its current flags and variables, and with `content`
+   * as its file.
+   */
   valuesWith(content: FileContent): ValuesOf<typeof options>;
 }
 
-/** Reads the options from the command line and the environment. If `flags` includes CONFIG_FILE and it is set, also reads that file. */
+/**
+ * Reads the options from the command line and the environment. If `flags` includes CONFIG_FILE and it is set, also
+ * reads that file.
+ */
 export function readWithFile<const O extends Options>(
   flags: O,
   argv: readonly string[],
@@ -55,8 +64,9 @@ export function readWithFile<const O extends Options>(
   const path = named.value as string;
   const watched = new WatchedFiles({ [env]: path });
   const text = watched.texts[0]!;
-  // Other programs also use an environment variable named CONFIG_FILE. So ignore the file, with a warning, if it has none of bitacora's options. Do not extend
-  // this to a file that is missing: it might have set ACCESS_FILE, and the node would then start without access control.
+  // Other programs also use an environment variable named CONFIG_FILE. So ignore the file, with a warning, if it has
+  // none of bitacora's options. Do not extend this to a file that is missing: it might have set ACCESS_FILE, and the
+  // node would then start without access control.
   if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
     const read = readWithoutForeign(flags, argv, { ...environment, [env]: undefined }, undefined);
     const warning = foreignWarning(env, `${path} has none of bitacora's options`);
@@ -68,7 +78,10 @@ export function readWithFile<const O extends Options>(
   return { ...read, file: { ...content, path, watched, overridden: read.given, valuesWith } };
 }
 
-/** Reads the options from the flags, the environment and the file's `content`. It ignores variables meant for other programs, and warns of each. */
+/**
+ * Reads the options from the flags, the environment and the file's `content`. It ignores variables meant for other
+ * programs, and warns of each.
+ */
 function readWithoutForeign<const O extends Options>(
   flags: O,
   argv: readonly string[],
@@ -108,7 +121,10 @@ export function parseConfigFile(path: string, text: string): FileContent {
   return { variables, issuers, views, tables };
 }
 
-/** Returns the file's issuers. Throws a `FatalError` if there are issuers but no access file, because everybody would then have all rights. */
+/**
+ * Returns the file's issuers. Throws a `FatalError` if there are issuers but no access file, because everybody would
+ * then have all rights.
+ */
 export function issuersOf(file: ConfigFile | undefined, accessFile: string | undefined): FileContent['issuers'] {
   if (file?.issuers.length && accessFile === undefined) {
     throw new FatalError(`${file.path} has issuers, whose tokens get their rights from ACCESS_FILE: set that too`);

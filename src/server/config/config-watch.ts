@@ -9,11 +9,15 @@ import { type ConfigFile, type FileContent, parseConfigFile } from './config-fil
 const ignored = 'CONFIG_FILE has changed but cannot be used, so the node goes on as before';
 const needsRestart = 'CONFIG_FILE has changes that need a restart of the node';
 
-/** Watches CONFIG_FILE, and passes changes of its tables and issuers to the running node. It logs the other changes, which need a restart. */
+/**
+ * Watches CONFIG_FILE, and passes changes of its tables and issuers to the running node. It logs the other changes,
+ * which need a restart.
+ */
 export class ConfigWatch implements TableSource {
   /**
-   * Called after each change of the file, to apply its issuers. The callback must first call `changeTables`, which applies the file's tables. Either step may
-   * refuse the file by throwing, and this order keeps the issuers unchanged if the tables are refused.
+   * Called after each change of the file, to apply its issuers. The callback must first call `changeTables`, which
+   * applies the file's tables. Either step may refuse the file by throwing, and this order keeps the issuers unchanged
+   * if the tables are refused.
    */
   onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void): void => changeTables();
   readonly #file: ConfigFile;
@@ -26,7 +30,10 @@ export class ConfigWatch implements TableSource {
   /** The options whose accepted changes wait for a restart. */
   #waiting: readonly string[] = [];
 
-  /** `resolve` returns the tables that the running node would serve with the file's new content, or throws a `FatalError`. */
+  /**
+   * `resolve` returns the tables that the running node would serve with the file's new content, or throws a
+   * `FatalError`.
+   */
   constructor(file: ConfigFile, tables: TableList, resolve: (content: FileContent) => TableList) {
     this.#file = file;
     this.#resolve = resolve;
@@ -95,7 +102,10 @@ export class ConfigWatch implements TableSource {
     if (names.length > 0) logger.info(`flags or variables win over these options of CONFIG_FILE: ${names.join(', ')}`);
   }
 
-  /** Lists the changed options that take effect only after a restart. It returns only their names, because values may be secrets. */
+  /**
+   * Lists the changed options that take effect only after a restart. It returns only their names, because values may be
+   * secrets.
+   */
   #needingRestart({ variables, tables }: FileContent): string[] {
     const { variables: atStart, overridden } = this.#file;
     const changed = [...new Set([...atStart.keys(), ...variables.keys()])]
@@ -106,7 +116,10 @@ export class ConfigWatch implements TableSource {
   }
 }
 
-/** Watches CONFIG_FILE for `bitacora broker`, and calls `change` with the issuers of each new version. `change` may refuse them by throwing a `FatalError`. */
+/**
+ * Watches CONFIG_FILE for `bitacora broker`, and calls `change` with the issuers of each new version. `change` may
+ * refuse them by throwing a `FatalError`.
+ */
 export function watchIssuers(
   { path, watched }: ConfigFile,
   clock: Clock,
@@ -130,8 +143,8 @@ export function watchIssuers(
 }
 
 /**
- * Throws a `FatalError` if the file looks half written. Truncated YAML often still parses, so this checks whether the new text has lost the final
- * "..." line or ends in the middle of a line.
+ * Throws a `FatalError` if the file looks half written. Truncated YAML often still parses, so this checks whether the
+ * new text has lost the final "..." line or ends in the middle of a line.
  */
 function checkEnd(path: string, before: string, text: string): void {
   const endMarker = /\n\.\.\.\s*$/;

@@ -68,7 +68,10 @@ export type Config = Omit<
   readonly nodeId: string;
 };
 
-/** Checks the options that depend on each other, and derives the rest of the configuration. Throws a `FatalError` with a one-line message. */
+/**
+ * Checks the options that depend on each other, and derives the rest of the configuration. Throws a `FatalError` with a
+ * one-line message.
+ */
 export function nodeConfig(values: Values, file?: ConfigFile): Config {
   const { apiHost, apiPort, peers, zookeeperHost, avroPort = apiPort + avroPortOffset } = values;
   if (!values.allowAnonymous && values.accessFile === undefined && !isLoopback(apiHost)) {
@@ -93,8 +96,8 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   if (peers !== undefined && zookeeperHost !== undefined) {
     throw new FatalError('PEERS and ZOOKEEPER_HOST are both set: nodes find each other in one way only, so unset one');
   }
-  // If this node has access control and other machines can reach it, it looks for peers only if CLUSTER_SECRET is set. Without that secret, anybody could
-  // register as a peer, and would be sent the keys that clients look up.
+  // If this node has access control and other machines can reach it, it looks for peers only if CLUSTER_SECRET is set.
+  // Without that secret, anybody could register as a peer, and would be sent the keys that clients look up.
   const isAlone = !isLoopback(apiHost) && values.accessFile !== undefined && values.clusterSecret === undefined;
   if (isAlone && zookeeperHost !== undefined) {
     throw new FatalError(
@@ -138,7 +141,8 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   const inUrl = nodename.includes(':') ? `[${nodename}]` : nodename;
   const nodeId = canonicalHostPort(`${inUrl}:${apiPort}`);
   const avroSocket = canonicalHostPort(`${inUrl}:${avroPort}`);
-  // The default node name may be the machine's host name, which can be invalid in a URL, for example if it has only digits.
+  // The default node name may be the machine's host name, which can be invalid in a URL, for example if it has only
+  // digits.
   if (nodeId === undefined || avroSocket === undefined) {
     throw new FatalError(`other nodes cannot connect to a host named ${JSON.stringify(nodename)}: set NODENAME`);
   }
@@ -152,8 +156,8 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     tableSource:
       file &&
       new ConfigWatch(file, tables, (content) => {
-        // CONFIG_FILE has been edited while the node runs. Validate the new content as a start would: `nodeConfig` throws if it is invalid. The user thus
-        // learns of a mistake now, and not when the next start fails.
+        // CONFIG_FILE has been edited while the node runs. Validate the new content as a start would: `nodeConfig`
+        // throws if it is invalid. The user thus learns of a mistake now, and not when the next start fails.
         nodeConfig(file.valuesWith(content), { ...file, ...content });
         return checked(file.tables === undefined ? tables : tableList(values, file, content.tables), content.views);
       }),
@@ -209,7 +213,10 @@ function shardOf({ shard, replicas }: Values): Shard | undefined {
   return new Shard(index, total, replicas ?? Math.min(2, total));
 }
 
-/** Returns the options on which all nodes of a cluster must agree, by their variable names. `tables` are the node's current tables. */
+/**
+ * Returns the options on which all nodes of a cluster must agree, by their variable names. `tables` are the node's
+ * current tables.
+ */
 export function sharedSettings(config: Config, tables: TableList = config.tables): Record<string, string> {
   const { valueBytesMax, shard, schemaFiles } = config;
   const schemas = tables.flatMap((table) => fingerprintsOf(table, schemaFiles).map((each) => `${table.name}:${each}`));

@@ -15,7 +15,9 @@ export interface FileTable {
   readonly places: Partial<Record<keyof TableSettings, string>>;
 }
 
-/** One view, as the section `views` of CONFIG_FILE defines it, with the name of its table and its location in the file. */
+/**
+ * One view, as the section `views` of CONFIG_FILE defines it, with the name of its table and its location in the file.
+ */
 export interface FileView {
   readonly table: string;
   readonly place: string;

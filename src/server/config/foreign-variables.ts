@@ -1,6 +1,7 @@
-// This file detects environment variables that were set for other programs. Names such as SINCE and INDEXES are common, and earlier releases of bitacora did
-// not read them. Such a variable is ignored if it makes no sense with the node's other options, as SINCE does if there is no table of records. Otherwise it is
-// read as usual, and an invalid value stops the start.
+// This file detects environment variables that were set for other programs. Names such as SINCE and INDEXES are common,
+// and earlier releases of bitacora did not read them. Such a variable is ignored if it makes no sense with the node's
+// other options, as SINCE does if there is no table of records. Otherwise it is read as usual, and an invalid value
+// stops the start.
 import { indexesProblem } from '../../query/index-list.ts';
 import { tidied } from '../../runtime/options/as-typed.ts';
 import { isEmptyAsTyped } from '../../runtime/options/option-types.ts';
@@ -25,8 +26,9 @@ const rules = {
     values.keep === 'rows' || tables?.some(({ own }) => own.keep === 'rows')
       ? undefined
       : 'KEEP_FIELDS is only for tables that keep rows (KEEP=rows)',
-  // A DEFAULT_TABLE that names no table of this node may be meant for another program. Ignore it only if KAFKA_TOPIC names a single topic. With several topics,
-  // or with `tables` in CONFIG_FILE, it may instead name a mistyped or removed table, and ignoring it could send writes to the wrong table.
+  // A DEFAULT_TABLE that names no table of this node may be meant for another program. Ignore it only if KAFKA_TOPIC
+  // names a single topic. With several topics, or with `tables` in CONFIG_FILE, it may instead name a mistyped or
+  // removed table, and ignoring it could send writes to the wrong table.
   defaultTable: (text: string, { values: { kafkaTopic }, tables }: Context) =>
     tables !== undefined || kafkaTopic.length > 1 || kafkaTopic[0] === text
       ? undefined
@@ -47,8 +49,9 @@ const rules = {
 };
 
 /**
- * Removes the environment variables that were evidently set for another program, such as SINCE on a node that has no table of records. `file` is the content of
- * CONFIG_FILE. Returns the remaining environment, and a warning for each removed variable.
+ * Removes the environment variables that were evidently set for another program, such as SINCE on a node that has no
+ * table of records. `file` is the content of CONFIG_FILE. Returns the remaining environment, and a warning for each
+ * removed variable.
  */
 export function withoutForeign(
   flags: Options,
@@ -75,8 +78,9 @@ export function withoutForeign(
 }
 
 /**
- * Returns whether the text is another program's configuration file: it has settings, and none of them resembles one of bitacora's option `names`. A
- * name with one typo still resembles the option, so that a bitacora file with typos is not ignored.
+ * Returns whether the text is another program's configuration file: it has settings, and none of them resembles one of
+ * bitacora's option `names`. A name with one typo still resembles the option, so that a bitacora file with typos is not
+ * ignored.
  */
 export function isForeignFile(text: string, names: readonly string[]): boolean {
   const bare = (name: string): string => name.toLowerCase().replace(/[^a-z0-9]/g, '');
@@ -85,7 +89,8 @@ export function isForeignFile(text: string, names: readonly string[]): boolean {
   const settings = new Set(
     [...content.matchAll(/(?<![\w.-])([\w.-]{1,64})["']?[ \t]*[:=]/g)].map(([, name]) => bare(name!)),
   );
-  // Allow one typo, but only in option names of more than five letters. Short names such as "keep" and "rows" are one letter away from many words.
+  // Allow one typo, but only in option names of more than five letters. Short names such as "keep" and "rows" are one
+  // letter away from many words.
   const resembles = (name: string, setting: string): boolean =>
     name === setting ||
     (name.length > 5 && Math.abs(name.length - setting.length) < 2 && editsBetween(setting, name) < 2);

@@ -26,7 +26,10 @@ import { registryOptions } from './registry-options.ts';
 import { sqlOptions } from './sql-options.ts';
 import { typeEntries } from './type-settings.ts';
 
-/** Accepts any text, because OpenTelemetry’s variables must never stop a node. `traceSettings` warns if the text is not a URL. */
+/**
+ * Accepts any text, because OpenTelemetry’s variables must never stop a node. `traceSettings` warns if the text is not
+ * a URL.
+ */
 const collectorUrl = text(/^.+$/s, 'URL', 'URL');
 
 /** Every option of a node. `--help` and docs/CONFIGURATION.md are generated from this table. */

@@ -115,7 +115,10 @@ const optionBySetting = {
   apicurioId: 'schemaRegistryApicurioId',
 } as const satisfies Record<keyof RegistryConnection, keyof Values>;
 
-/** Returns the connection to the schema registry, or undefined if none is configured. Throws a `FatalError` with a one-line message. */
+/**
+ * Returns the connection to the schema registry, or undefined if none is configured. Throws a `FatalError` with a
+ * one-line message.
+ */
 export function registryConnection(values: Values): RegistryConnection | undefined {
   const { schemaRegistryUrl: url, schemaRegistryUsername: username, schemaRegistryPassword: password } = values;
   if ((username === undefined) !== (password === undefined)) {
@@ -123,8 +126,9 @@ export function registryConnection(values: Values): RegistryConnection | undefin
   }
   const given = Object.entries(optionBySetting).filter(([, name]) => values[name] !== undefined);
   if (given.length === 0) return undefined;
-  if (url === undefined)
+  if (url === undefined) {
     throw new FatalError(`${registryOptions[given[0]![1]].env} is set: set SCHEMA_REGISTRY_URL too`);
+  }
   if (values.schemaRegistryCaFile !== undefined && !urlsOf({ url }).every((each) => each.startsWith('https:'))) {
     throw new FatalError(
       'SCHEMA_REGISTRY_CA_FILE is set, but SCHEMA_REGISTRY_URL does not begin with https: correct one',

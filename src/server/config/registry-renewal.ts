@@ -7,7 +7,10 @@ import { registryConnection, registryOptions } from './registry-options.ts';
 
 const options = { ...registryOptions, kafkaConfigFile: kafkaOptions.kafkaConfigFile };
 
-/** Returns a connection to the registry that `environment` names. It picks up renewed certificates and secrets from their files. */
+/**
+ * Returns a connection to the registry that `environment` names. It picks up renewed certificates and secrets from
+ * their files.
+ */
 export function renewedRegistry(environment: NodeJS.ProcessEnv, log: RenewalLog): RegistryConnection {
   const read = (previous: RegistryConnection | undefined): RegistryConnection => {
     const next = { ...registryConnection(readOptions(options, [], environment).values)! };

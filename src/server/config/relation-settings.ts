@@ -38,8 +38,8 @@ export function readRelations(entry: YamlValue): string | undefined {
 }
 
 /**
- * Converts a YAML value to JSON. If `hasConstants` is true, as in a filter, unquoted numbers and booleans keep their type. Otherwise they become
- * strings, because a value such as `2024` is then the name of a field or a table.
+ * Converts a YAML value to JSON. If `hasConstants` is true, as in a filter, unquoted numbers and booleans keep their
+ * type. Otherwise they become strings, because a value such as `2024` is then the name of a field or a table.
  */
 export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): string {
   if (depth > depthMax) throw value.fault(`${value.name} is nested too deeply`);
@@ -52,9 +52,10 @@ export function jsonOf(value: YamlValue, hasConstants: boolean, depth: number): 
 }
 
 function memberOf(entry: YamlValue, hasConstants: boolean, depth: number): string {
-  // Keep numbers and booleans as such only under the settings `where` and `limit`. Elsewhere, a value such as 2024 is the name of a table or field, and must
-  // become a string. Settings are at even depths, and the names that users give to relations are at odd depths: in `{ orders: { limit: 5 } }`, `orders` has
-  // depth 1 and `limit` depth 2. So a relation that is named "limit" does not count.
+  // Keep numbers and booleans as such only under the settings `where` and `limit`. Elsewhere, a value such as 2024 is
+  // the name of a table or field, and must become a string. Settings are at even depths, and the names that users give
+  // to relations are at odd depths: in `{ orders: { limit: 5 } }`, `orders` has depth 1 and `limit` depth 2. So a
+  // relation that is named "limit" does not count.
   const isTyped = hasConstants || (depth % 2 === 0 && (entry.name === 'where' || entry.name === 'limit'));
   return `${JSON.stringify(entry.name)}:${jsonOf(entry, isTyped, depth)}`;
 }

@@ -15,8 +15,9 @@ type Values = ValuesOf<typeof options>;
 const formatOptions = ['valueFormat', 'keyFormat'] as const;
 
 /**
- * Builds and validates the settings of all tables: those `listed` in CONFIG_FILE, or else one for each topic of KAFKA_TOPIC. The node's options are
- * the defaults, and the default table comes first. Throws a `FatalError` for invalid settings.
+ * Builds and validates the settings of all tables: those `listed` in CONFIG_FILE, or else one for each topic of
+ * KAFKA_TOPIC. The node's options are the defaults, and the default table comes first. Throws a `FatalError` for
+ * invalid settings.
  */
 export function tableList(values: Values, file: ConfigFile | undefined, listed = file?.tables): TableList {
   if (listed !== undefined && file?.overridden.has(options.kafkaTopic.env)) {
@@ -62,18 +63,21 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
   for (const [at, { name, rows, orderedIndex }] of tables.entries()) {
     const { own, places } = listed?.[at] ?? {};
     const idle = (['since', 'memoryMax'] as const).find((setting) => rows === 'keys' && own?.[setting] !== undefined);
-    if (idle !== undefined)
+    if (idle !== undefined) {
       throw new FatalError(`${places![idle]}: ${idle} needs "rows: records": add that, or remove it`);
+    }
     if (rows === 'keys') continue;
     const refusal = `table "${name}" has records as rows, and so`;
-    if (values.shard !== undefined)
+    if (values.shard !== undefined) {
       throw new FatalError(`${refusal} cannot be split: serve it on a node without SHARD`);
+    }
     if (orderedIndex === 'off') throw new FatalError(`${refusal} needs ORDERED_INDEX=on`);
     if (own?.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);
   }
   for (const { name, indexes, columns, orderedIndex } of tables) {
-    if (columns.length > 0 && orderedIndex === 'off')
+    if (columns.length > 0 && orderedIndex === 'off') {
       throw new FatalError(`table "${name}" cannot have its columns: queries need ORDERED_INDEX=on`);
+    }
     const isUseless = indexes.length > 0 && orderedIndex === 'off';
     const problem = isUseless ? 'queries need ORDERED_INDEX=on' : indexesProblem(indexes);
     if (problem !== undefined) throw new FatalError(`table "${name}" cannot have its indexes: ${problem}`);
@@ -123,8 +127,8 @@ function defaultsOf(values: Values, name: string): TableSettings {
 }
 
 /**
- * Returns the settings from a table's entry in CONFIG_FILE that take effect. A key or value format is left out if a flag or a variable sets it for
- * this table by name, because that overrides the file.
+ * Returns the settings from a table's entry in CONFIG_FILE that take effect. A key or value format is left out if a
+ * flag or a variable sets it for this table by name, because that overrides the file.
  */
 export function ownSettings(
   values: Values,

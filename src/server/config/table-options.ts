@@ -33,7 +33,10 @@ export interface TableOption<T = unknown> {
   fallback(values: Values, table: string): T;
 }
 
-/** The settings that an entry of `tables` in CONFIG_FILE may have. The manual and the JSON Schema are generated from this object. */
+/**
+ * The settings that an entry of `tables` in CONFIG_FILE may have. The manual and the JSON Schema are generated from
+ * this object.
+ */
 export const tableOptions = {
   topic: single(topicName, (_, table) => table, 'Topic of the table. Default: the name of the table.'),
   keyFormat: single<FormatName>(
@@ -107,7 +110,10 @@ function likeNode<Name extends keyof Values>(name: Name, help: string): TableOpt
   return single(options[name].type as OptionType<Values[Name]>, (values) => values[name], help);
 }
 
-/** Returns a table's format from the parsed KEY_FORMAT or VALUE_FORMAT. The entry with the empty name applies to tables without their own entry. */
+/**
+ * Returns a table's format from the parsed KEY_FORMAT or VALUE_FORMAT. The entry with the empty name applies to tables
+ * without their own entry.
+ */
 export function formatOf(formats: ReadonlyMap<string, FormatName>, table: string): FormatName {
   return formats.get(table) ?? formats.get('') ?? 'auto';
 }

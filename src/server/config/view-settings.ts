@@ -33,8 +33,9 @@ export function readViews(listed: YamlValue | undefined): FileView[] {
 
 function readView(view: YamlValue): FileView {
   const { name, place } = view;
-  if (topicName.parse(name) === undefined)
+  if (topicName.parse(name) === undefined) {
     throw view.fault(`a view cannot be named ${JSON.stringify(name)}: use 1 to 241 of A-Z a-z 0-9 . _ -`);
+  }
   const known = Object.keys(members);
   const entries = new Map(view.entries().map((entry) => [entry.name, entry]));
   for (const [member, entry] of entries) {
@@ -47,7 +48,8 @@ function readView(view: YamlValue): FileView {
       .get(member)
       ?.items()
       .map((item) => item.text()) ?? [];
-  const [table, where] = [entries.get('table')?.text(), entries.get('where')];
+  const table = entries.get('table')?.text();
+  const where = entries.get('where');
   if (table === undefined || !entries.has('fields')) throw view.fault(`view "${name}" needs "table" and "fields"`);
   const settings = {
     name,
@@ -58,7 +60,10 @@ function readView(view: YamlValue): FileView {
   return { table, place, settings };
 }
 
-/** Validates the views, and returns the tables with their views attached. Throws a `FatalError` for a view that the node cannot serve. */
+/**
+ * Validates the views, and returns the tables with their views attached. Throws a `FatalError` for a view that the node
+ * cannot serve.
+ */
 export function withViews(tables: TableList, views: readonly FileView[], isSharded: boolean): TableList {
   for (const { table, place, settings } of views) {
     const problem = isSharded
@@ -74,16 +79,20 @@ export function withViews(tables: TableList, views: readonly FileView[], isShard
   }) as unknown as TableList;
 }
 
-/** Checks whether the table can have the view, and returns undefined if it can. Otherwise it returns the reason, or throws it as a `BitacoraError`. */
+/**
+ * Checks whether the table can have the view, and returns undefined if it can. Otherwise it returns the reason, or
+ * throws it as a `BitacoraError`.
+ */
 function problemOf(settings: ViewSettings, tableName: string, tables: TableList): string | undefined {
-  // In the access file, tables, views and the embedded broker's topics share one namespace. A right to the view would therefore also apply to a
-  // table or topic of the same name.
+  // In the access file, tables, views and the embedded broker's topics share one namespace. A right to the view would
+  // therefore also apply to a table or topic of the same name.
   const rival = tables.find(({ name, topic }) => settings.name === name || settings.name === topic);
   if (rival !== undefined) return `Table "${rival.name}" or its topic has that name. Rename the view.`;
   const table = tables.find(({ name }) => name === tableName);
   if (table === undefined) return `There is no table ${JSON.stringify(tableName)}. Name one that this node serves.`;
-  if (table.rows === 'records' && settings.fields.includes('$record'))
+  if (table.rows === 'records' && settings.fields.includes('$record')) {
     return '"$record" has the whole value of some records, with all hidden fields. Name its parts, such as "$record.time".';
+  }
   const { tested } = new NamedView(settings);
   const read = [...new Set([...settings.fields, ...tested])];
   const item = read.find((name) => Path.of(name).indexes.some((index, depth) => depth > 0 && index >= 0));

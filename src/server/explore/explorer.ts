@@ -21,8 +21,8 @@ export interface Explorer {
   /** The console's address, with the token. */
   readonly link: string;
   /**
-   * A single-use link that redirects to `link`. The browser is started with this link, because other users of the machine can see the browser's
-   * arguments, and must not learn the token.
+   * A single-use link that redirects to `link`. The browser is started with this link, because other users of the
+   * machine can see the browser's arguments, and must not learn the token.
    */
   readonly linkForOnce: string;
   /** The address for clients of PostgreSQL, with the token. It is undefined without a SQL port. */
@@ -35,8 +35,8 @@ export interface Explorer {
 const host = '127.0.0.1';
 
 /**
- * Serves the console for all topics of a Kafka. It changes nothing in Kafka, because its client is read-only, and it writes nothing to disk.
- * Rejects with a `FatalError` if Kafka does not list its topics, or the port cannot be opened.
+ * Serves the console for all topics of a Kafka. It changes nothing in Kafka, because its client is read-only, and it
+ * writes nothing to disk. Rejects with a `FatalError` if Kafka does not list its topics, or the port cannot be opened.
  */
 export async function startExplorer(options: ExplorerOptions): Promise<Explorer> {
   const parts = explorerParts(options);
@@ -69,7 +69,10 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
       onUse: (name) => open.use(name),
     },
     access,
-    ...{ host, port: options.port ?? options.defaultPort, anyHost: false, allowedOrigins: [] },
+    host,
+    port: options.port ?? options.defaultPort,
+    anyHost: false,
+    allowedOrigins: [],
     identity: {
       get id() {
         return isListening ? address() : host;
@@ -84,7 +87,9 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
       },
     },
     facts: { version: packageVersion(), settings: {}, maxMessageBytes: maxMessageBytesFor(valueBytesMax), memory },
-    ...{ clock, logger, metrics },
+    clock,
+    logger,
+    metrics,
   });
   const { sqlPort } = config;
   const postgres =

@@ -7,7 +7,10 @@ import type { Opening, Wishes } from './topics.ts';
 
 export type { Opening, Wishes };
 
-/** Runs SQL on Kafka's topics inside this process, without opening a port. Results have the same JSON as those of /rpc/sql. */
+/**
+ * Runs SQL on Kafka's topics inside this process, without opening a port. Results have the same JSON as those of
+ * /rpc/sql.
+ */
 export interface LocalSql {
   /** Lists the topics that Kafka had at the start. */
   readonly topicNames: readonly string[];

@@ -14,7 +14,10 @@ export interface StdioOptions extends PartsOptions {
   onTopics(names: readonly string[]): void;
 }
 
-/** Serves all topics of a Kafka cluster over MCP until the input ends or the signal aborts. Rejects with a `FatalError` if the topics cannot be listed. */
+/**
+ * Serves all topics of a Kafka cluster over MCP until the input ends or the signal aborts. Rejects with a `FatalError`
+ * if the topics cannot be listed.
+ */
 export async function serveTopics(options: StdioOptions): Promise<void> {
   const { input, logger, signal } = options;
   const { open, sql, clock, topicNames, stop } = explorerParts(options);
@@ -42,7 +45,10 @@ export async function serveTopics(options: StdioOptions): Promise<void> {
   }
 }
 
-/** Yields each input line after `messageOf` has rewritten it. A line that is not JSON becomes an empty line, which the SDK skips. */
+/**
+ * Yields each input line after `messageOf` has rewritten it. A line that is not JSON becomes an empty line, which the
+ * SDK skips.
+ */
 async function* messagesIn(input: Readable): AsyncGenerator<string> {
   let rest = '';
   // `readline` would also end a line at U+2028, which JSON allows in a string.

@@ -22,13 +22,13 @@ interface Open<About> {
 }
 
 /**
- * The most tables that may be open. The limit exists because each table has its own connections to the brokers, and polls its end offsets every two
- * seconds.
+ * The most tables that may be open. The limit exists because each table has its own connections to the brokers, and
+ * polls its end offsets every two seconds.
  */
 export const tablesMax = 32;
 /**
- * Tables are closed once memory use exceeds this fraction of the memory limit. It is low enough to take effect before tables of records begin to drop
- * records, and before queries run out of room for their cached columns.
+ * Tables are closed once memory use exceeds this fraction of the memory limit. It is low enough to take effect before
+ * tables of records begin to drop records, and before queries run out of room for their cached columns.
  */
 const tablesShare = 0.7;
 
@@ -38,8 +38,8 @@ const readOnly = new BitacoraError(
 );
 
 /**
- * The tables that are open in `bitacora explore`. The caller can attach data of the type `About` to each. When memory is short, the least recently
- * used table is closed.
+ * The tables that are open in `bitacora explore`. The caller can attach data of the type `About` to each. When memory
+ * is short, the least recently used table is closed.
  */
 export class OpenTables<About> {
   readonly tables = new Tables([]);
@@ -76,7 +76,10 @@ export class OpenTables<About> {
     return names;
   }
 
-  /** Opens a table. If it is already open with the same settings and has not failed, it is kept. Otherwise its topic is read anew. */
+  /**
+   * Opens a table. If it is already open with the same settings and has not failed, it is kept. Otherwise its topic is
+   * read anew.
+   */
   open(settings: TableSettings, about: About): void {
     const { name } = settings;
     const { logger } = this.#options;
@@ -97,8 +100,8 @@ export class OpenTables<About> {
       whyWait: undefined,
       holdWrites: undefined,
       refuseWrites: () => readOnly,
-      // A full memory does not stop `bitacora explore`, and neither does a fatal error of one table (`onFatal`). That table's status reports the problem, and
-      // the other tables keep working.
+      // A full memory does not stop `bitacora explore`, and neither does a fatal error of one table (`onFatal`). That
+      // table's status reports the problem, and the other tables keep working.
       onMemoryFull: () => {},
       onFatal: ({ message }) => logger.error(`topic "${name}" cannot be shown: ${message}`),
     });
@@ -133,8 +136,8 @@ export class OpenTables<About> {
   }
 
   /**
-   * Closes the least recently used tables while memory is short. `store` is the store that is growing. Returns false if its topic would not fit into
-   * memory even alone, so that its table should stop reading instead.
+   * Closes the least recently used tables while memory is short. `store` is the store that is growing. Returns false if
+   * its topic would not fit into memory even alone, so that its table should stop reading instead.
    */
   #makeRoom(store: unknown): boolean {
     const { memory } = this.#options;
@@ -151,8 +154,9 @@ export class OpenTables<About> {
   }
 
   /**
-   * Whether the topic would not fit into memory even if all other tables were closed. It extrapolates from the part that has been read. It returns false
-   * until the table fills a quarter of the memory, because keys that are overwritten later make an earlier estimate unreliable.
+   * Whether the topic would not fit into memory even if all other tables were closed. It extrapolates from the part
+   * that has been read. It returns false until the table fills a quarter of the memory, because keys that are
+   * overwritten later make an earlier estimate unreliable.
    */
   #cannotFitAlone({ table, settings }: Reading): boolean {
     const { bytesMax } = this.#options.memory;

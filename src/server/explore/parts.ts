@@ -16,8 +16,8 @@ import { unopenedTopics } from './unopened.ts';
 
 export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   /**
-   * A node's configuration, from which `explore` takes its connection settings and limits. The node's ports, list of tables and cluster settings do
-   * not apply.
+   * A node's configuration, from which `explore` takes its connection settings and limits. The node's ports, list of
+   * tables and cluster settings do not apply.
    */
   readonly config: Config;
   readonly connection: KafkaConnection;
@@ -25,10 +25,15 @@ export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   readonly logger: Logger;
 }
 
-/** By default, `explore` gets this fraction of the memory that a node would get, because it shares its machine with a browser and other programs. */
+/**
+ * By default, `explore` gets this fraction of the memory that a node would get, because it shares its machine with a
+ * browser and other programs.
+ */
 const shareOfNode = 1 / 3;
 
-/** Creates all parts of `explore` except its servers. They change nothing in Kafka, because their client is read-only. */
+/**
+ * Creates all parts of `explore` except its servers. They change nothing in Kafka, because their client is read-only.
+ */
 export function explorerParts(options: PartsOptions) {
   const { connection, logger, wishesFor } = options;
   const clock = systemClock;
@@ -45,10 +50,13 @@ export function explorerParts(options: PartsOptions) {
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
-  // A node runs a separate SQL process for each set of rights, and divides SQL's memory among them. All clients of `explore` have the same rights, so it needs
-  // only one process, which gets all of that memory.
+  // A node runs a separate SQL process for each set of rights, and divides SQL's memory among them. All clients of
+  // `explore` have the same rights, so it needs only one process, which gets all of that memory.
   const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
-  /** Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an example of how to name a broker. */
+  /**
+   * Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an
+   * example of how to name a broker.
+   */
   const topicNames = (usage: string): Promise<readonly string[]> =>
     kafka.topicNames().catch((error: unknown) => {
       const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);

@@ -15,8 +15,9 @@ export interface RouteParts {
   readonly open: OpenTables<Opening>;
   readonly command: SharedCommand;
   /**
-   * Exchanges a one-time code (`ticket`) for a login to the console. The code is in the link that `explore` opens in the browser. Returns the console's URL,
-   * which includes the access token only if the code is right and has not been used before.
+   * Exchanges a one-time code (`ticket`) for a login to the console. The code is in the link that `explore` opens in
+   * the browser. Returns the console's URL, which includes the access token only if the code is right and has not been
+   * used before.
    */
   redeem(ticket: string | undefined): string;
 }
@@ -33,7 +34,10 @@ const text: Parameter<string | undefined> = {
 };
 const topicQuery = new Query({ topic: text });
 
-/** Returns the routes that `bitacora explore` adds to a node's API for the console. docs/contributors/EXPLORE.md describes them. */
+/**
+ * Returns the routes that `bitacora explore` adds to a node's API for the console. docs/contributors/EXPLORE.md
+ * describes them.
+ */
 export function exploreRoutes({ topics, open, command, redeem }: RouteParts): Record<string, Route> {
   const described = (id: string, summary: string, mediaType = json) =>
     ({ id, summary, needs: 'login', returns: { mediaType, statuses: { 200: summary } }, errors: [] }) as const;
@@ -115,7 +119,10 @@ function topicOf({ values: { topic = '' } }: Call<{ readonly topic: string | und
   throw invalid('"topic" must be the name of a topic: 1 to 249 of A-Z a-z 0-9 . _ -');
 }
 
-/** Parses the settings in a request to open a topic. They have the same meaning as in CONFIG_FILE. A setting that is null counts as left out. */
+/**
+ * Parses the settings in a request to open a topic. They have the same meaning as in CONFIG_FILE. A setting that is
+ * null counts as left out.
+ */
 function wishesOf(body: Buffer | undefined): Wishes {
   if (body === undefined || body.length === 0) return {};
   const members = memberTexts(objectInBody(body, '{"rows":"records"}'), wishNames, 'the body');
@@ -133,8 +140,9 @@ function wishesOf(body: Buffer | undefined): Wishes {
 }
 
 function typesIn(given: unknown): TypeList {
-  if (typeof given !== 'object' || Array.isArray(given))
+  if (typeof given !== 'object' || Array.isArray(given)) {
     throw invalid('"types" must be an object such as {"ts":"time"}.');
+  }
   const problem = typesProblem(given as TypeList);
   if (problem !== undefined) throw invalid(`"types" cannot be used: ${problem}.`);
   return given as TypeList;

@@ -3,11 +3,17 @@ import type { Config } from '../config/config.ts';
 
 export interface SharedCommand {
   readonly words: readonly string[];
-  /** Whether a colleague must add a login or TLS settings to the shared command line. The running `explore` has some, but they are never shared. */
+  /**
+   * Whether a colleague must add a login or TLS settings to the shared command line. The running `explore` has some,
+   * but they are never shared.
+   */
   readonly needsLogin: boolean;
 }
 
-/** Returns the command with which a colleague can explore the same Kafka. It has the addresses and the schema path, but no credentials. */
+/**
+ * Returns the command with which a colleague can explore the same Kafka. It has the addresses and the schema path, but
+ * no credentials.
+ */
 export function sharedCommand(config: Config): SharedCommand {
   const { kafka, schemaRegistryUrl, schemaPath } = config;
   const registries = schemaRegistryUrl?.split(',').map((url) => url.replace(/(?<=\/\/).*@|[?#].*/gs, ''));

@@ -12,7 +12,10 @@ import type { OpenTables } from './open-tables.ts';
 
 /** The settings that a user has chosen. The others are guessed. */
 export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows' | 'types'>> {
-  /** How far back a table of records reaches. For a table of keys, it is ignored if `isOnlyForRecords` is true, and is an error otherwise. */
+  /**
+   * How far back a table of records reaches. For a table of keys, it is ignored if `isOnlyForRecords` is true, and is
+   * an error otherwise.
+   */
   readonly since?: { readonly text: string; readonly ms: number; readonly isOnlyForRecords?: boolean };
 }
 
@@ -29,7 +32,10 @@ export interface TopicsOptions {
   readonly open: OpenTables<Opening>;
   /** The most memory that one table of records may take. */
   readonly recordsBytesMax: number;
-  /** Returns the user's settings for a topic that a SQL statement opens. Without this callback, all settings are guessed. */
+  /**
+   * Returns the user's settings for a topic that a SQL statement opens. Without this callback, all settings are
+   * guessed.
+   */
   readonly wishesFor?: ((topic: string) => Wishes) | undefined;
 }
 
@@ -42,8 +48,8 @@ export interface ShownTopic extends Pick<ListedTopic, 'name' | 'partitions' | 'r
 export class Topics {
   readonly #options: TopicsOptions;
   /**
-   * For each topic, the promise of the last request to open or close it. The next request waits for that promise, so requests take effect in the
-   * user's order.
+   * For each topic, the promise of the last request to open or close it. The next request waits for that promise, so
+   * requests take effect in the user's order.
    */
   readonly #turns = new Map<string, Promise<unknown>>();
 
@@ -69,7 +75,10 @@ export class Topics {
     return { keys: [...formatNames, ...ofFiles], values: [...valueFormatNames, ...ofFiles] };
   }
 
-  /** Opens the topic as a table, and guesses the settings that `wishes` leaves out. Resolves once the table has begun to read the topic. */
+  /**
+   * Opens the topic as a table, and guesses the settings that `wishes` leaves out. Resolves once the table has begun to
+   * read the topic.
+   */
   open(topic: string, wishes: Wishes): Promise<Opening> {
     return this.#inTurn(topic, () => this.#open(topic, wishes));
   }
@@ -88,7 +97,11 @@ export class Topics {
   yaml(): string {
     const { config, open } = this.#options;
     const tables = open.all.map(({ table, about: { settings, since, envelopeRatio } }) => ({
-      ...{ name: table.name, topic: table.topic, ...settings, since: since?.ms, envelopeRatio },
+      name: table.name,
+      topic: table.topic,
+      ...settings,
+      since: since?.ms,
+      envelopeRatio,
     }));
     if (tables.length === 0) throw new BitacoraError('table_unknown', 'No table is open. Open a topic first.');
     return suggestedYaml(config, tables);
@@ -108,8 +121,9 @@ export class Topics {
     const { config, kafka, registry } = this.#options;
     const { schemaFiles } = config;
     try {
-      for (const name of [chosen.keyFormat ?? '', chosen.valueFormat ?? ''].filter(isFileFormatName))
+      for (const name of [chosen.keyFormat ?? '', chosen.valueFormat ?? ''].filter(isFileFormatName)) {
         fileTypeOf(name, schemaFiles);
+      }
     } catch (error) {
       throw invalid(`A format cannot be used: ${(error as Error).message}.`);
     }

@@ -18,7 +18,9 @@ interface UnopenedParts {
 const namesLastMs = 2_000;
 const lookEveryMs = 20;
 
-/** Returns the object through which SQL lists Kafka's topics, and opens a topic as a table when a statement names it. */
+/**
+ * Returns the object through which SQL lists Kafka's topics, and opens a topic as a table when a statement names it.
+ */
 export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): Unopened {
   let listed = { names: [] as readonly string[], untilMs: 0 };
   return {
@@ -44,8 +46,9 @@ export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): U
           throw new BitacoraError('not_caught_up', detail);
         }
         const { state, reason } = table.status();
-        if (state === 'refused')
+        if (state === 'refused') {
           throw new BitacoraError('topic_unusable', `The topic "${name}" cannot be read: ${reason}`);
+        }
         if (table.isReadyHere) return;
         await pause(clock, lookEveryMs, signal);
       }

@@ -28,7 +28,10 @@ export interface GuessedSettings {
   readonly keyFormat: FormatName;
   readonly valueFormat: FormatName;
   readonly rows: 'keys' | 'records';
-  /** Set if the table has a row for each key although Kafka deletes the topic's old records, so that rows can disappear with age. */
+  /**
+   * Set if the table has a row for each key although Kafka deletes the topic's old records, so that rows can disappear
+   * with age.
+   */
   readonly allowRetention?: true;
   /** The types of fields, as the user gave them or else as guessed. They are absent if none were given or guessed. */
   readonly types?: TypeList;
@@ -39,7 +42,10 @@ export interface GuessOptions {
   readonly topic: string;
   readonly registry: SchemaRegistry | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
-  /** The settings that the user has chosen. They replace the guessed ones in the result, and the remaining settings are guessed to fit them. */
+  /**
+   * The settings that the user has chosen. They replace the guessed ones in the result, and the remaining settings are
+   * guessed to fit them.
+   */
   readonly settings?: {
     readonly [Name in 'keyFormat' | 'valueFormat' | 'rows' | 'types']?: GuessedSettings[Name] | undefined;
   };
@@ -48,7 +54,10 @@ export interface GuessOptions {
 
 export interface Guess {
   readonly settings: GuessedSettings;
-  /** Describes the keys for people, such as `Avro`, `binary` or `mixed (JSON, text)`. It is `none` if no record has a key. */
+  /**
+   * Describes the keys for people, such as `Avro`, `binary` or `mixed (JSON, text)`. It is `none` if no record has a
+   * key.
+   */
   readonly keyKind: string;
   readonly valueKind: string;
   /** The number of records that the guess rests on. */
@@ -56,8 +65,8 @@ export interface Guess {
   /** Sentences about what is uncertain or cannot be decoded, and what to do. */
   readonly notes: readonly string[];
   /**
-   * How many times larger the stored values, such as Debezium's change events, are than the rows inside them. It is set only if the setting `keep: rows`
-   * would save enough memory.
+   * How many times larger the stored values, such as Debezium's change events, are than the rows inside them. It is set
+   * only if the setting `keep: rows` would save enough memory.
    */
   readonly envelopeRatio?: number | undefined;
   /** The JSON of the newest entries, as a table with `settings` shows them. */
@@ -66,7 +75,10 @@ export interface Guess {
 
 const measuredValues = 16;
 
-/** Guesses the table settings for a topic, such as its formats, from its newest records. It writes nothing to Kafka. Rejects with a `BitacoraError`. */
+/**
+ * Guesses the table settings for a topic, such as its formats, from its newest records. It writes nothing to Kafka.
+ * Rejects with a `BitacoraError`.
+ */
 export async function guessTopic({
   kafka,
   topic,
@@ -90,7 +102,8 @@ export async function guessTopic({
   const rows =
     given.rows ?? (policiesOf(description).includes('compact') || (isDebezium && hasKeys) ? 'keys' : 'records');
   const keyFormat = given.keyFormat ?? key.format;
-  // For Debezium's change events in a table of records, choose `connect`. It shows the whole event, which is more useful there than the changed row alone.
+  // For Debezium's change events in a table of records, choose `connect`. It shows the whole event, which is more
+  // useful there than the changed row alone.
   const valueFormat = given.valueFormat ?? (isDebezium && rows === 'records' ? 'connect' : value.format);
   const retention = rows === 'keys' ? retentionNotice(description) : undefined;
 
@@ -98,8 +111,8 @@ export async function guessTopic({
   const notes = [
     records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
-    // Include the notes from guessing the key format and the value format. Omit them if the user has already chosen a type from the schema files as that
-    // format, because they would only explain how to find such a type.
+    // Include the notes from guessing the key format and the value format. Omit them if the user has already chosen a
+    // type from the schema files as that format, because they would only explain how to find such a type.
     ...(isFileFormatName(given.keyFormat ?? '') ? [] : key.notes),
     ...(isFileFormatName(given.valueFormat ?? '') ? [] : value.notes),
     isPolicyUnknown &&
@@ -129,9 +142,14 @@ export async function guessTopic({
   };
 }
 
-/** Guesses the types of fields from the values. Call it after `previewOf`, which fetches the schemas that the newest records name. */
+/**
+ * Guesses the types of fields from the values. Call it after `previewOf`, which fetches the schemas that the newest
+ * records name.
+ */
 async function guessTypes(format: Format, records: readonly SampledRecord[]): Promise<GuessedTypes> {
-  const [guess, reader, pace] = [new TypeGuess(), new DocumentReader(format), paced()];
+  const guess = new TypeGuess();
+  const reader = new DocumentReader(format);
+  const pace = paced();
   for (const value of bytesOf(records, 'value')) {
     await pace();
     const document = reader.of(value);

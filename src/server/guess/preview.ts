@@ -12,12 +12,15 @@ import { takesEmptyKey } from '../../table/table.ts';
 const entriesMax = 50;
 const charactersMax = 1024 * 1024;
 /**
- * How long the preview waits for the schema registry. Guessing the formats has already fetched the schemas that the records name by id, so at most the latest
- * schema of a registry subject is still missing.
+ * How long the preview waits for the schema registry. Guessing the formats has already fetched the schemas that the
+ * records name by id, so at most the latest schema of a registry subject is still missing.
  */
 const schemasWithinMs = 2_000;
 
-/** Returns the JSON of the first entries that a table would show for `records`, up to `entriesMax` entries. The records must be sorted newest first. */
+/**
+ * Returns the JSON of the first entries that a table would show for `records`, up to `entriesMax` entries. The records
+ * must be sorted newest first.
+ */
 export async function previewOf(
   records: readonly SampledRecord[],
   options: TableFormatOptions,
@@ -26,8 +29,9 @@ export async function previewOf(
   const format = rows === 'keys' ? tableFormat(options) : recordsFormat(options);
   const { registry } = options;
   const shown = records.slice(0, entriesMax);
-  if (registry !== undefined)
+  if (registry !== undefined) {
     await withDeadline(Promise.all(shown.map((each) => prepare(each, format))), schemasWithinMs, registry.clock);
+  }
   const entries: string[] = [];
   const seen = new Set<string>();
   const pace = paced();
@@ -54,8 +58,8 @@ function prepare(record: SampledRecord, format: TableFormat): Promise<unknown> |
 }
 
 /**
- * Returns the JSON of the record's entry in a table of keys, and adds its key to `seen`. Returns undefined if the record is not a row, such as a
- * tombstone, or if `seen` already has the key from a newer record.
+ * Returns the JSON of the record's entry in a table of keys, and adds its key to `seen`. Returns undefined if the
+ * record is not a row, such as a tombstone, or if `seen` already has the key from a newer record.
  */
 function keyEntry({ key, value, headers }: SampledRecord, format: TableFormat, seen: Set<string>): string | undefined {
   if (key === null || (key.length === 0 && !takesEmptyKey(format))) return undefined;
@@ -73,7 +77,9 @@ function recordEntry(record: SampledRecord, format: TableFormat): string {
   return `{${format.key.members(row.slice(0, rowKeyBytes))},${format.value.members(row, contentType)}}`;
 }
 
-/** Encodes the record as a table of records stores it. The result is a latin1 string, with one character for each byte. */
+/**
+ * Encodes the record as a table of records stores it. The result is a latin1 string, with one character for each byte.
+ */
 function rowOf({ key, value, headers, partition, offset, timestampMs }: SampledRecord): string {
   const head = Buffer.alloc(headBytes);
   const json = Buffer.from(headers === undefined ? '' : headersJson(headers));

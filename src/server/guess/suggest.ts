@@ -27,7 +27,10 @@ export interface SuggestedTable
   readonly allowRetention?: boolean | undefined;
   /** How far back a table of records reaches, in milliseconds. */
   readonly since?: number | undefined;
-  /** Set if this table cannot be served. The suggested configuration file then has a comment with this reason in place of the table's settings. */
+  /**
+   * Set if this table cannot be served. The suggested configuration file then has a comment with this reason in place
+   * of the table's settings.
+   */
   readonly problem?: string | undefined;
 }
 
@@ -39,12 +42,15 @@ const timeUnits = [
   ['ms', 1],
 ] as const;
 
-/** Returns the text of a CONFIG_FILE that serves these tables. It omits secrets, and names their variables in comments. */
+/**
+ * Returns the text of a CONFIG_FILE that serves these tables. It omits secrets, and names their variables in comments.
+ */
 export function suggestedYaml(config: SuggestConfig, tables: readonly SuggestedTable[]): string {
   const topics = new Set(tables.flatMap(({ topic, problem }) => (problem === undefined ? topic : [])));
   const judged = tables.map((table) => ({ ...table, problem: table.problem ?? whyNotServed(table, topics) }));
-  // Topic names that end in `-members` are reserved, because nodes use such topics to find each other. Listing the nodes in `peers` turns that off and frees
-  // the names. So the suggested file must set `peers` if one of its tables has such a topic.
+  // Topic names that end in `-members` are reserved, because nodes use such topics to find each other. Listing the
+  // nodes in `peers` turns that off and frees the names. So the suggested file must set `peers` if one of its tables
+  // has such a topic.
   const needsPeers = judged.some(({ topic, problem }) => problem === undefined && topic.endsWith(membersSuffix));
   const peers = `peers: ${options.apiHost.default}:${options.apiPort.default}`;
   const lines = [
@@ -136,7 +142,10 @@ function tableLines(table: SuggestedTable): string[] {
   ];
 }
 
-/** Returns a YAML comment of one line. It replaces control characters and line breaks, because the text may quote a server. */
+/**
+ * Returns a YAML comment of one line. It replaces control characters and line breaks, because the text may quote a
+ * server.
+ */
 function comment(text: string): string {
   return `  # ${text.replace(/[\p{C}\p{Zl}\p{Zp}]+/gu, ' ')}`;
 }
@@ -146,7 +155,10 @@ function duration(ms: number): string {
   return `${ms / size}${unit}`;
 }
 
-/** Formats a name for YAML. It quotes names such as `007` and `on`, which other YAML readers, such as Helm, take for numbers or booleans. */
+/**
+ * Formats a name for YAML. It quotes names such as `007` and `on`, which other YAML readers, such as Helm, take for
+ * numbers or booleans.
+ */
 function nameScalar(name: string): string {
   return /^(?![a-z])|^(y|n|yes|no|on|off|true|false)$/i.test(name) ? JSON.stringify(name) : scalar(name);
 }

@@ -7,23 +7,32 @@ import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
 import type { Answer, Postgres } from './postgres.ts';
 
-/** Matches identifiers such as `pg_attribute` and `columns`. A statement that uses one of them asks PostgreSQL's catalogue which columns a table has. */
+/**
+ * Matches identifiers such as `pg_attribute` and `columns`. A statement that uses one of them asks PostgreSQL's
+ * catalogue which columns a table has.
+ */
 const aboutColumns =
   /^(pg_(attribute|attrdef|constraint|index|indexes)|relnatts|(rel)?hasindex(es)?|has_column_privilege|pg_get_serial_sequence|columns|column_\w+|\w+_column_\w+|\w+_constraints|constraint_\w+)$/;
 /** Matches the functions and types that take a table's name as input, such as `regclass` and `pg_table_size`. */
 const aboutTables = /^((to_)?reg(class|type)|has_\w+_privilege|pg_\w+_size|\w+_to_xml\w*|\w+_description)$/;
 /**
- * The number of a file that does not exist. Stand-in tables point to it, so a statement that reads one fails instead of finding no rows. PostgreSQL
- * opens a table's file when it plans the statement.
+ * The number of a file that does not exist. Stand-in tables point to it, so a statement that reads one fails instead of
+ * finding no rows. PostgreSQL opens a table's file when it plans the statement.
  */
 const missingFile = 4_000_000_000;
 /** Tables are created in batches of this size, because a transaction can hold only a limited number of locks. */
 const tablesAtOnce = 50;
 
-/** Keeps an empty stand-in table in PGlite for each table that this process's clients may read, and answers statements on the catalogue. */
+/**
+ * Keeps an empty stand-in table in PGlite for each table that this process's clients may read, and answers statements
+ * on the catalogue.
+ */
 export class Catalogue {
   readonly #postgres: Postgres;
-  /** Holds the definition of each table's columns, by `shortName`. A definition is empty while the columns are not known. */
+  /**
+   * Holds the definition of each table's columns, by `shortName`. A definition is empty while the columns are not
+   * known.
+   */
   readonly #defined = new Map<string, string>();
   readonly #systemNames: ReadonlySet<Cell>;
   readonly #typeNames = new Map<string, string>();
@@ -39,7 +48,10 @@ export class Catalogue {
     return schema === undefined ? this.#systemNames.has(name) : /^(pg_catalog|information_schema)$/.test(schema);
   }
 
-  /** Returns what PGlite must know about our tables to answer a catalogue statement: nothing, their names, or their columns too. */
+  /**
+   * Returns what PGlite must know about our tables to answer a catalogue statement: nothing, their names, or their
+   * columns too.
+   */
   needsOf({ relations, words }: Route): 'nothing' | 'names' | 'columns' {
     const has = (pattern: RegExp): boolean => [...words].some((word) => pattern.test(word));
     if (has(aboutColumns)) return 'columns';
@@ -58,7 +70,10 @@ export class Catalogue {
     while (missing.length > 0) this.#create(missing.splice(0, tablesAtOnce));
   }
 
-  /** Replaces the columns of a stand-in table, and creates the table if needed. The table keeps its OID, and its columns are numbered from 1 again. */
+  /**
+   * Replaces the columns of a stand-in table, and creates the table if needed. The table keeps its OID, and its columns
+   * are numbered from 1 again.
+   */
   define({ name: fullName, columns }: TableShape): void {
     const name = shortName(fullName);
     const additions = columns.map((column) => `add ${quoted(column.name)} ${column.type}`);
@@ -79,9 +94,9 @@ export class Catalogue {
   }
 
   /**
-   * Selects the tables whose columns must be defined in PGlite before a catalogue statement runs. All tables that the node has in memory (`isOpen`) are
-   * selected. `explore` also lists topics as tables before it has read them. Such a table is selected only if its name or OID appears in the statement's
-   * constants or parameters.
+   * Selects the tables whose columns must be defined in PGlite before a catalogue statement runs. All tables that the
+   * node has in memory (`isOpen`) are selected. `explore` also lists topics as tables before it has read them. Such a
+   * table is selected only if its name or OID appears in the statement's constants or parameters.
    */
   concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): ListedTable[] {
     if (tables.every(({ isOpen }) => isOpen)) return [...tables];
@@ -129,14 +144,18 @@ export class Catalogue {
 }
 
 /**
- * Returns a statement that sets which data file PostgreSQL uses for an empty stand-in table. A stand-in normally points to a missing file, so that reading it
- * fails instead of finding no rows. Before altering or dropping the table, pass the string `'oid'`, which restores its real file.
+ * Returns a statement that sets which data file PostgreSQL uses for an empty stand-in table. A stand-in normally points
+ * to a missing file, so that reading it fails instead of finding no rows. Before altering or dropping the table, pass
+ * the string `'oid'`, which restores its real file.
  */
 function withFile(name: string, file: number | 'oid'): string {
   return `update pg_class set relfilenode = ${file} where oid = 'public.${quoted(name)}'::regclass`;
 }
 
-/** Returns the possible readings of a parameter as text. A binary parameter of 4 or 8 bytes is also read as a number, because it may be an OID. */
+/**
+ * Returns the possible readings of a parameter as text. A binary parameter of 4 or 8 bytes is also read as a number,
+ * because it may be an OID.
+ */
 function readingsOf(cell: Cell): string[] {
   const bytes = Buffer.from(cell ?? '');
   const isNumber = typeof cell !== 'string' && (bytes.length === 4 || bytes.length === 8);

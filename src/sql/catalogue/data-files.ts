@@ -5,7 +5,8 @@ import { dirname, join } from 'node:path';
 import { crc32c } from '../../runtime/crc32c.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 
-// PGlite takes seconds to create a database, so its data files are cached. The cache file is a tar archive, followed by the archive's checksum.
+// PGlite takes seconds to create a database, so its data files are cached. The cache file is a tar archive, followed by
+// the archive's checksum.
 
 const checksumBytes = 4;
 

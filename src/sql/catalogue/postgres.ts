@@ -22,18 +22,24 @@ interface Reply {
 }
 
 const { serialize } = protocol;
-/** Selects PostgreSQL's built-in locale. With PGlite's C library, `upper` would change the letter ß, which PostgreSQL on Linux leaves as it is. */
+/**
+ * Selects PostgreSQL's built-in locale. With PGlite's C library, `upper` would change the letter ß, which PostgreSQL on
+ * Linux leaves as it is.
+ */
 const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
 /** PostgreSQL's logging is turned off, because the log would contain the clients' statements. */
 const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB', 'jit=off'];
-/** Matches the only volatile functions that a client's statement may call. The others change the session or the database, wait, or run further statements. */
+/**
+ * Matches the only volatile functions that a client's statement may call. The others change the session or the
+ * database, wait, or run further statements.
+ */
 const harmlessVolatile =
   '^(random(_normal)?|array_(sample|shuffle)|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|pg_is_in_recovery|pg_lock_status|pg_stat_get_.*|pg_partition_(tree|ancestors)|pg_sequence_last_value|pg_(\\w*collation|database_collation)_actual_version|pg_jit_available|pg_advisory_unlock_all)$';
 /**
- * Statements that redefine the size functions to return NULL. The originals would report the sizes of our empty stand-in tables. The planner inlines
- * the new bodies, so they also apply inside views.
+ * Statements that redefine the size functions to return NULL. The originals would report the sizes of our empty
+ * stand-in tables. The planner inlines the new bodies, so they also apply inside views.
  */
 const sizeFunctions =
   `relation_size(regclass) relation_size(regclass,text) total_relation_size(regclass) table_size(regclass)
@@ -41,8 +47,8 @@ const sizeFunctions =
     .split(/\s+/)
     .map((each) => `create or replace function pg_catalog.pg_${each} returns bigint stable return null::bigint;`);
 /**
- * Replaces `set_config` with a version that accepts only the two calls that asyncpg and pgAdmin make on connecting. Neither call changes a setting's
- * value.
+ * Replaces `set_config` with a version that accepts only the two calls that asyncpg and pgAdmin make on connecting.
+ * Neither call changes a setting's value.
  */
 const setConfig = `alter function set_config rename to real_set_config;
   create function pg_catalog.set_config(text, text, boolean) returns text language plpgsql as $$ begin
@@ -50,9 +56,9 @@ const setConfig = `alter function set_config rename to real_set_config;
     raise feature_not_supported using message = 'The function set_config is not supported.', hint = 'Use SET.';
   end $$;`;
 /**
- * The SQL that prepares PGlite's database.
- * It includes a workaround for psql 15 and 16, which read the columns `daticulocale` and `colliculocale`. PostgreSQL has renamed those since.
- * Functions with the old names replace them, because PostgreSQL reads `d.name` as the call `name(d)` if there is no such column.
+ * The SQL that prepares PGlite's database. It includes a workaround for psql 15 and 16, which read the columns
+ * `daticulocale` and `colliculocale`. PostgreSQL has renamed those since. Functions with the old names replace them,
+ * because PostgreSQL reads `d.name` as the call `name(d)` if there is no such column.
  */
 const setUp = `create role reader;
   create function pg_catalog.deparse(text, oid) returns text language internal strict as 'pg_get_expr';
@@ -65,8 +71,8 @@ const setUp = `create role reader;
   ${setConfig}`;
 
 /**
- * PostgreSQL inside this process, with empty tables. All calls are synchronous, so statements that run at the same time cannot
- * disturb each other, and DuckDB can call a function here for each chunk of rows.
+ * PostgreSQL inside this process, with empty tables. All calls are synchronous, so statements that run at the same time
+ * cannot disturb each other, and DuckDB can call a function here for each chunk of rows.
  */
 export class Postgres {
   readonly #database: PGlite;
@@ -75,7 +81,8 @@ export class Postgres {
 
   constructor(database: PGlite, onBroken: () => void) {
     this.#database = database;
-    // PGlite ignores a crash, such as a stack overflow in V8, and continues with the next message. So we wrap its main loop to detect crashes.
+    // PGlite ignores a crash, such as a stack overflow in V8, and continues with the next message. So we wrap its main
+    // loop to detect crashes.
     const module = database.Module;
     const step = module._PostgresMainLoopOnce;
     module._PostgresMainLoopOnce = () => {
@@ -92,7 +99,10 @@ export class Postgres {
     };
   }
 
-  /** Starts PGlite and prepares its database. `onBroken` is called if a statement leaves PostgreSQL in an unknown state. After that, all calls throw. */
+  /**
+   * Starts PGlite and prepares its database. `onBroken` is called if a statement leaves PostgreSQL in an unknown state.
+   * After that, all calls throw.
+   */
   static async start(onBroken: () => void = () => {}): Promise<Postgres> {
     const file = await cacheFile();
     const kept = await readCache(file);
@@ -113,14 +123,17 @@ export class Postgres {
     this.#send([], serialize.query(text));
   }
 
-  /** Runs one statement under the read-only database role `reader`, and returns all of its rows. Throws a `SqlError`. */
+  /**
+   * Runs one statement under the read-only database role `reader`, and returns all of its rows. Throws a `SqlError`.
+   */
   rows({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Cell[][] {
     this.#use('reader', settings);
     return this.#run(text, parameterTypes, parameters, binary).rows;
   }
 
   /**
-   * Runs a client's statement under the read-only database role `reader`, and returns its columns and rows. The result is limited in size. Throws a `SqlError`.
+   * Runs a client's statement under the read-only database role `reader`, and returns its columns and rows. The result
+   * is limited in size. Throws a `SqlError`.
    */
   answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Answer {
     this.#use('reader', settings);
@@ -145,7 +158,9 @@ export class Postgres {
     return this.#describe(text, parameterTypes);
   }
 
-  /** Converts a part of an `Analysis.tree` back to SQL. The part must be an expression without columns or subqueries. */
+  /**
+   * Converts a part of an `Analysis.tree` back to SQL. The part must be an expression without columns or subqueries.
+   */
   deparse(tree: string, settings?: Settings): string {
     this.#use('none', settings);
     return this.#run('select pg_catalog.deparse($1, 0)', [], [tree], []).rows[0]![0] as string;
@@ -181,7 +196,8 @@ export class Postgres {
     binary: readonly boolean[],
     rest: readonly Uint8Array[] = [serialize.execute({})],
   ): Reply {
-    // The protocol library can only request one format, text or binary, for all columns. To choose per column, we replace the end of its Bind message.
+    // The protocol library can only request one format, text or binary, for all columns. To choose per column, we
+    // replace the end of its Bind message.
     const bound = serialize.bind({ values: values as (string | Uint8Array | null)[] });
     const forms = Buffer.alloc(2 + 2 * binary.length);
     forms.writeUInt16BE(binary.length);
@@ -246,7 +262,8 @@ function cellsOf(body: Buffer, binary: readonly boolean[]): Cell[] {
 function* columnsOf(body: Buffer): Generator<ResultColumn> {
   for (let at = 2; at < body.length; ) {
     const end = body.indexOf(0, at);
-    const [typeOid, typeSize] = [body.readUInt32BE(end + 7), body.readInt16BE(end + 11)];
+    const typeOid = body.readUInt32BE(end + 7);
+    const typeSize = body.readInt16BE(end + 11);
     yield { name: body.toString('utf8', at, end), typeOid, typeSize, typeModifier: body.readInt32BE(end + 13) };
     at = end + 19;
   }

@@ -3,10 +3,15 @@ import type { Batch } from '../link.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Cell } from '../statement.ts';
 
-/** A batch ends once it reaches this size. The node handles a whole batch in one turn of its event loop, so a larger one would delay other requests. */
+/**
+ * A batch ends once it reaches this size. The node handles a whole batch in one turn of its event loop, so a larger one
+ * would delay other requests.
+ */
 const batchSizeMax = 256 * 1024;
 const rowSizeMax = 8 * 1024 * 1024;
-/** Each cell adds this much to a batch's size, because a cell costs the node about as much time as this many characters. */
+/**
+ * Each cell adds this much to a batch's size, because a cell costs the node about as much time as this many characters.
+ */
 const cellSize = 16;
 
 /** Regroups the chunks of a result into batches of limited size, which are sent to the node. */

@@ -42,8 +42,9 @@ export type DuckResult = Omit<Rows, 'close'> & Omit<ResultHead, 'columns'>;
 /** Node.js, PGlite and DuckDB's code take about this much memory. */
 const baseBytes = 448 * 2 ** 20;
 /**
- * DuckDB's memory limit is set to this share of what remains of the process's memory after `baseBytes`. DuckDB does not count all the memory that it uses, so
- * it needs a margin to report its own error before the watchdog kills the process.
+ * DuckDB's memory limit is set to this share of what remains of the process's memory after `baseBytes`. DuckDB does not
+ * count all the memory that it uses, so it needs a margin to report its own error before the watchdog kills the
+ * process.
  */
 const countedShare = 0.75;
 /**
@@ -91,9 +92,10 @@ export class Duck {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         throw error;
       });
-    // Opening the tables copies their rows into DuckDB, and begins a transaction. The copying need not wait for the translator from PostgreSQL's SQL
-    // (`Dialect`) to start. But the translator registers functions in DuckDB when it starts, and an earlier transaction cannot see them. So copy the rows now,
-    // end that transaction, and open the tables again once the translator has started.
+    // Opening the tables copies their rows into DuckDB, and begins a transaction. The copying need not wait for the
+    // translator from PostgreSQL's SQL (`Dialect`) to start. But the translator registers functions in DuckDB when it
+    // starts, and an earlier transaction cannot see them. So copy the rows now, end that transaction, and open the
+    // tables again once the translator has started.
     if (!this.#hasStarted) {
       await (await openTables()).close();
       await this.started;
@@ -101,7 +103,8 @@ export class Duck {
     const open = await openTables();
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
-      // Do not await anything between defining the tables and `dialect.run`. Another statement could redefine their columns before this one is analysed.
+      // Do not await anything between defining the tables and `dialect.run`. Another statement could redefine their
+      // columns before this one is analysed.
       for (const table of open.tables) define(table);
       const named = open.tables.map((table) => ({ ...table, name: shortName(table.name) }));
       return dialect.run(statement, named, open.connection);
@@ -167,8 +170,9 @@ function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => P
   let replies: Promise<FeedReply[]>;
   const ask: Ask = async (request) => {
     const index = waiting.push(request) - 1;
-    if (index === 0)
+    if (index === 0) {
       replies = Promise.resolve().then(() => task.ask({ kind: 'feed', tables, requests: waiting.splice(0) }));
+    }
     return (await replies)[index]!;
   };
   return work(ask).finally(() => task.enter('working'));

@@ -81,7 +81,10 @@ export class Engine {
     return shown;
   }
 
-  /** Calls `work` with the full names of the statement's tables. A table that the client may not read is reported as missing. */
+  /**
+   * Calls `work` with the full names of the statement's tables. A table that the client may not read is reported as
+   * missing.
+   */
   async #withTables<T>(route: Route, task: Task, work: (tables: string[]) => Promise<T>): Promise<T> {
     const mayBeSystem = route.relations.some(({ schema, name }) => schema !== undefined || name.startsWith('pg_'));
     const catalogue = mayBeSystem ? (await this.#parts).catalogue : undefined;
@@ -99,8 +102,9 @@ export class Engine {
         throw new SqlError({ state: '42P01', message, hint, position: positionOf(route, relation) });
       });
     };
-    // Most statements can use their table names as written, which saves a round trip to the node for its list of tables. The list is needed to expand a
-    // shortened name, which contains `~`. It is also needed to choose the error for a statement that names another schema than `public`, or a system table.
+    // Most statements can use their table names as written, which saves a round trip to the node for its list of
+    // tables. The list is needed to expand a shortened name, which contains `~`. It is also needed to choose the error
+    // for a statement that names another schema than `public`, or a system table.
     const areNamesFinal = system === undefined && own.every((each) => isPublic(each) && !each.name.includes('~'));
     const tables = areNamesFinal || own.length === 0 ? own.map(({ name }) => name) : await fullNames();
     if (system !== undefined && own.length > 0) {
@@ -116,7 +120,8 @@ export class Engine {
   async #describe(statement: Statement, route: Route, tables: string[], task: Task): Promise<NamedDescription> {
     const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task);
     const { postgres, catalogue } = await this.#parts;
-    // PostgreSQL resolves constants such as 'orders'::regclass while it parses, so the tables must exist even to describe the statement.
+    // PostgreSQL resolves constants such as 'orders'::regclass while it parses, so the tables must exist even to
+    // describe the statement.
     if (tables.length === 0 && catalogue.needsOf(route) !== 'nothing') catalogue.list(await tablesFor(task));
     for (const shape of shapes) catalogue.define(shape);
     try {
@@ -155,8 +160,9 @@ export class Engine {
   }
 
   async #runInPostgres(statement: Statement, route: Route, task: Task): Promise<Replies['run']> {
-    // Do not run the statement before this process has sent `ready` to the node, because the node starts the statement's timer only after that message. PGlite
-    // blocks the process, so a statement that began sooner would hold up the message, and run without a time limit.
+    // Do not run the statement before this process has sent `ready` to the node, because the node starts the
+    // statement's timer only after that message. PGlite blocks the process, so a statement that began sooner would hold
+    // up the message, and run without a time limit.
     await this.started;
     const { catalogue } = await this.#parts;
     const needs = catalogue.needsOf(route);
@@ -209,8 +215,8 @@ function cached<T>(cache: Map<string, T>, text: string, make: () => T): T {
 }
 
 /**
- * Converts the columns that the client wants in binary form, in place, using PGlite. It skips the types in `binaryForms`, which the SQL port converts
- * faster.
+ * Converts the columns that the client wants in binary form, in place, using PGlite. It skips the types in
+ * `binaryForms`, which the SQL port converts faster.
  */
 function toBinary(rows: Cell[][], columns: readonly ResultColumn[], binary: readonly boolean[], parts: Parts): void {
   for (const [index, { typeOid }] of columns.entries()) {

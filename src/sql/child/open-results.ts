@@ -60,9 +60,9 @@ export class OpenResults {
   }
 
   /**
-   * Closes idle results that hold memory, and returns whether there were any. It prefers those that hold outdated copies
-   * of tables. Otherwise it closes all idle results if sorts, joins and groups take much memory, because DuckDB reports
-   * that memory only as a total.
+   * Closes idle results that hold memory, and returns whether there were any. It prefers those that hold outdated
+   * copies of tables. Otherwise it closes all idle results if sorts, joins and groups take much memory, because DuckDB
+   * reports that memory only as a total.
    */
   async #closeIdle(): Promise<boolean> {
     if (this.#idle.length === 0) return false;

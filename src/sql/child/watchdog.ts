@@ -17,11 +17,12 @@ const program = `
   }, ${lookEveryMs});`;
 
 /**
- * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its node is gone. The check needs its own thread, because
- * PGlite blocks the main thread.
+ * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its node is gone. The check
+ * needs its own thread, because PGlite blocks the main thread.
  */
 export function startWatchdog(bytesMax: number, parentId: number): void {
   new Worker(program, { eval: true, workerData: { bytesMax, parentId } }).unref();
-  // Ask Linux to kill this process rather than the node when memory runs out. Other systems lack the file, so errors are ignored.
+  // Ask Linux to kill this process rather than the node when memory runs out. Other systems lack the file, so errors
+  // are ignored.
   writeFile('/proc/self/oom_score_adj', '1000').catch(() => {});
 }

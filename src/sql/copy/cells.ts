@@ -1,8 +1,8 @@
 import { type ColumnType, storedType } from './shape.ts';
 
 /**
- * Says how a column's values are written as text for DuckDB. `epochMs` is a `timestamptz` written as milliseconds since 1970.
- * Other times with a zone are written in UTC, and bytes in base64.
+ * Says how a column's values are written as text for DuckDB. `epochMs` is a `timestamptz` written as milliseconds
+ * since 1970. Other times with a zone are written in UTC, and bytes in base64.
  */
 export type CellType = ColumnType | 'epochMs';
 
@@ -11,8 +11,9 @@ const nullMark = 1;
 const noBytes = Buffer.alloc(0);
 
 /**
- * Buffers the values of one column for DuckDB. A *cell* is the text of one row's value. All cells are joined into one text, which DuckDB later splits and
- * casts, because calling DuckDB for each value would take much longer. Each cell ends with a NUL, which no SQL value contains.
+ * Buffers the values of one column for DuckDB. A *cell* is the text of one row's value. All cells are joined into one
+ * text, which DuckDB later splits and casts, because calling DuckDB for each value would take much longer. Each cell
+ * ends with a NUL, which no SQL value contains.
  */
 export class Cells {
   #bytes = noBytes;
@@ -36,7 +37,9 @@ export class Cells {
     this.#finish(at + this.#bytes.write(text, at));
   }
 
-  /** Sets a cell to one number, or to two joined by a hyphen. The numbers must be safe integers that are not negative. */
+  /**
+   * Sets a cell to one number, or to two joined by a hyphen. The numbers must be safe integers that are not negative.
+   */
   putIntegers(row: number, first: number, second?: number): void {
     const start = this.#begin(row, 33);
     const end = writeDigits(first, this.#bytes, start);
@@ -62,10 +65,15 @@ export class Cells {
   }
 
   clear(): void {
-    [this.#bytes, this.#end, this.#count] = [noBytes, 0, 0];
+    this.#bytes = noBytes;
+    this.#end = 0;
+    this.#count = 0;
   }
 
-  /** Fills skipped rows with NULL, reserves `length` bytes for the cell of `row`, and returns the offset at which that cell begins. */
+  /**
+   * Fills skipped rows with NULL, reserves `length` bytes for the cell of `row`, and returns the offset at which that
+   * cell begins.
+   */
   #begin(row: number, length: number): number {
     const needed = this.#end + 2 * (row - this.#count) + length + 1;
     if (needed > this.#bytes.length) {
@@ -114,7 +122,10 @@ export function valueSql(cell: string, type: CellType): string {
     : value;
 }
 
-/** Returns the cells from `take` as SQL literals. For a few rows, DuckDB plans literals much faster than the SQL of `valueSql`. */
+/**
+ * Returns the cells from `take` as SQL literals. For a few rows, DuckDB plans literals much faster than the SQL of
+ * `valueSql`.
+ */
 export function literalsSql(cells: Buffer, type: CellType): string[] {
   return cells
     .toString()
@@ -128,7 +139,8 @@ export function literalsSql(cells: Buffer, type: CellType): string[] {
 
 function castSql(text: string, type: CellType): string {
   if (type === 'epochMs') return `make_timestamptz(1000 * ${text}::bigint)`;
-  // Convert through microseconds. A direct cast to `timestamptz` is slow, and would use the time zone of the DuckDB instance.
+  // Convert through microseconds. A direct cast to `timestamptz` is slow, and would use the time zone of the DuckDB
+  // instance.
   if (type === 'timestamptz') return `make_timestamptz(epoch_us(${text}::timestamp))`;
   return type === 'bytea' ? `from_base64(${text}::text)` : `${text}::${storedType(type)}`;
 }

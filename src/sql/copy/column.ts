@@ -29,7 +29,10 @@ const kinds = {
   clock: 1 << 12,
   /** The bit for a time value that is more precise than a microsecond. */
   fineTime: 1 << 13,
-  /** The bit for a time value that SQL's time types cannot hold: its year or hour is out of range, or it is a time of day with a zone. */
+  /**
+   * The bit for a time value that SQL's time types cannot hold: its year or hour is out of range, or it is a time of
+   * day with a zone.
+   */
   oddTime: 1 << 14,
 } as const;
 
@@ -42,13 +45,16 @@ const families = { number: numberKinds, time: dayKinds, string: textKinds, boole
 /** Maps each type of a schema, except decimals, to its kind of value. */
 const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
   ...kinds,
-  ...{ int: kinds.number, long: kinds.number, double: kinds.float },
-  ...{ jsonText: kinds.nested, zonedClock: kinds.oddTime },
+  int: kinds.number,
+  long: kinds.number,
+  double: kinds.float,
+  jsonText: kinds.nested,
+  zonedClock: kinds.oddTime,
 };
 
 /**
- * A kind of value (number, text and so on) is *rare* in a column if at most this many rows have it. The column tracks those rows, so that its type can narrow
- * again once they are all gone.
+ * A kind of value (number, text and so on) is *rare* in a column if at most this many rows have it. The column tracks
+ * those rows, so that its type can narrow again once they are all gone.
  */
 const rareRowsMax = 100;
 const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
@@ -56,13 +62,19 @@ const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
 /**
- * Receives the events of a `Column`. The listener remembers the rows whose kind of value (number, text and so on) is rare in the column, so that the column's
- * SQL type can narrow again when they are gone.
+ * Receives the events of a `Column`. The listener remembers the rows whose kind of value (number, text and so on) is
+ * rare in the column, so that the column's SQL type can narrow again when they are gone.
  */
 export interface ColumnListener {
-  /** Reports that the current row has a kind of value that few rows have in this column. The listener must call `column.forget(kind)` when the row is gone. */
+  /**
+   * Reports that the current row has a kind of value that few rows have in this column. The listener must call
+   * `column.forget(kind)` when the row is gone.
+   */
   foundRare(column: Column, kind: number): void;
-  /** Reports that the column's type has changed so that the values converted so far are invalid. All rows must then be copied again. */
+  /**
+   * Reports that the column's type has changed so that the values converted so far are invalid. All rows must then be
+   * copied again.
+   */
   lostCells(): void;
 }
 
@@ -78,11 +90,14 @@ export class Column {
   type: ColumnType = 'text';
   /** Counts the rows that have had the field. */
   rowCount = 0;
-  /** The serial number of the last parsed row that had this field. It serves to detect a field that occurs twice in one row. */
+  /**
+   * The serial number of the last parsed row that had this field. It serves to detect a field that occurs twice in one
+   * row.
+   */
   lastRow = -1;
   /**
-   * These two predict the fields of the next row, to speed up parsing. `next` is the column whose field followed this one last time. `writtenName` is
-   * this field's name as the JSON spells it.
+   * These two predict the fields of the next row, to speed up parsing. `next` is the column whose field followed this
+   * one last time. `writtenName` is this field's name as the JSON spells it.
    */
   next: Column | undefined;
   writtenName: Buffer | undefined;
@@ -92,12 +107,15 @@ export class Column {
   #schema: DeclaredFields | undefined;
   #declared: DeclaredType | undefined;
   #kinds = 0;
-  /** A bit set of the kinds of value that more than `rareRowsMax` rows have in this column. Rows with any other kind are counted in `#rareCounts`. */
+  /**
+   * A bit set of the kinds of value that more than `rareRowsMax` rows have in this column. Rows with any other kind are
+   * counted in `#rareCounts`.
+   */
   #commonKinds = 0;
   readonly #rareCounts = new Map<number, number>();
   /**
-   * The text to send to DuckDB for the value being processed, such as a string with its escapes resolved. It is undefined if the value's bytes can be copied
-   * straight from the JSON. The method `#kindOf` sets it as a side effect.
+   * The text to send to DuckDB for the value being processed, such as a string with its escapes resolved. It is
+   * undefined if the value's bytes can be copied straight from the JSON. The method `#kindOf` sets it as a side effect.
    */
   #text: string | undefined;
 
@@ -110,8 +128,8 @@ export class Column {
   }
 
   /**
-   * Returns why the column has fallen back to the SQL type `text` or `json`. Returns undefined if the type needs no explanation, such as `json` for objects or
-   * for values of several kinds.
+   * Returns why the column has fallen back to the SQL type `text` or `json`. Returns undefined if the type needs no
+   * explanation, such as `json` for objects or for values of several kinds.
    */
   get whyWidened(): string | undefined {
     const has = (some: number): boolean => (this.#kinds & some) !== 0;
@@ -155,7 +173,10 @@ export class Column {
     this.#retype();
   }
 
-  /** Updates the column's type to fit the value in `document.bytes[start, end)`. If `row` is not negative, it also buffers the value under that row number. */
+  /**
+   * Updates the column's type to fit the value in `document.bytes[start, end)`. If `row` is not negative, it also
+   * buffers the value under that row number.
+   */
   take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, row: number): void {
     if (document.bytes[start] === 0x6e) return;
     const converted = this.#setting?.convert(document, start);
@@ -170,7 +191,8 @@ export class Column {
     const { bytes } = value;
     if (type === 'json') this.#putJson(document, start, end, declared, row);
     else if (type === 'text' && (kind & textKinds) === 0) {
-      // The column is text, but this value is not. If the setting `types` declares the field a time, store the readable time, not the count since 1970.
+      // The column is text, but this value is not. If the setting `types` declares the field a time, store the readable
+      // time, not the count since 1970.
       const json = this.#setting?.name === 'time' ? jsonOf(document, start, end) : jsonOf(value, from, to);
       cells.putText(row, json.startsWith('"') ? (JSON.parse(json) as string) : json);
     } else if (this.#text !== undefined) cells.putText(row, this.#text);
@@ -183,13 +205,19 @@ export class Column {
     addToCount(this.#rareCounts, kind, -1);
   }
 
-  /** Resets the counts of how many rows have each kind of value. Call it before all rows are read again. The column keeps its type. */
+  /**
+   * Resets the counts of how many rows have each kind of value. Call it before all rows are read again. The column
+   * keeps its type.
+   */
   forgetRows(): void {
     this.#commonKinds = 0;
     this.#rareCounts.clear();
   }
 
-  /** Narrows the type of a `text` or `json` column if the rows that widened it are gone. Call it only after the column has seen all rows. */
+  /**
+   * Narrows the type of a `text` or `json` column if the rows that widened it are gone. Call it only after the column
+   * has seen all rows.
+   */
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
@@ -218,8 +246,9 @@ export class Column {
   }
 
   /**
-   * Returns which kind of value (number, text and so on) the column is expected to hold, as a bit of `kinds`. The answer comes from the schema and the setting
-   * `types`, and defaults to text. It decides the SQL type while the column is null in all rows.
+   * Returns which kind of value (number, text and so on) the column is expected to hold, as a bit of `kinds`. The
+   * answer comes from the schema and the setting `types`, and defaults to text. It decides the SQL type while the
+   * column is null in all rows.
    */
   #expectedKind(): number {
     const declared = this.#declared ?? 'text';
@@ -255,8 +284,9 @@ export class Column {
         return kinds.float;
       }
     }
-    if (first !== quote && declared === 'double')
+    if (first !== quote && declared === 'double') {
       return fitsFloat(bytes.toString('latin1', start, end), 64) ? kinds.float : kinds.hugeNumber;
+    }
     if (first !== quote) {
       const form = this.#numbers.see(bytes, start, end);
       if (form === 'exponent') this.#text = plainNumber(bytes.toString('latin1', start, end));
@@ -274,9 +304,9 @@ export class Column {
   }
 
   /**
-   * Classifies the time value in `bytes[start, end)` as a date, a timestamp and so on, and returns the bit for that kind of value.
-   * The node sends decoded rows in an internal form of JSON. A time there is a string whose first byte says which form of time it is. The rest of the string is
-   * the time as sortable text.
+   * Classifies the time value in `bytes[start, end)` as a date, a timestamp and so on, and returns the bit for that
+   * kind of value. The node sends decoded rows in an internal form of JSON. A time there is a string whose first byte
+   * says which form of time it is. The rest of the string is the time as sortable text.
    */
   #timeKindOf(bytes: Buffer, start: number, end: number): number {
     const form = timeForms[bytes[start + 1]! - 1]!;
@@ -306,7 +336,10 @@ export function isExact(type: ColumnType): boolean {
   return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
 }
 
-/** Returns true if the value can be copied as it is, because `jsonOf` would not change it. It may also return false for some such values. */
+/**
+ * Returns true if the value can be copied as it is, because `jsonOf` would not change it. It may also return false for
+ * some such values.
+ */
 function isCompactJson(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
   for (let at = start; at < end; at += 1) {
     const byte = bytes[at]!;
@@ -318,7 +351,10 @@ function isCompactJson(bytes: Buffer, start: number, end: number, isTyped: boole
   return true;
 }
 
-/** Returns the value's JSON without white space. Times and infinities are converted from their internal form to the form that clients see. */
+/**
+ * Returns the value's JSON without white space. Times and infinities are converted from their internal form to the form
+ * that clients see.
+ */
 export function jsonOf({ bytes, isTyped }: Document, start: number, end: number): string {
   return replaceTokens(bytes.toString('utf8', start, end), (token) => {
     if (token.charCodeAt(0) <= 0x20) return '';

@@ -7,7 +7,10 @@ import type { Ask } from './messages.ts';
 import type { CopiedTable, TableShape } from './shape.ts';
 import { disconnect, type Snapshot, Snapshots } from './snapshots.ts';
 
-/** The tables that one statement has opened in DuckDB. Its connection sees them as they were at that time, even if later statements update them. */
+/**
+ * The tables that one statement has opened in DuckDB. Its connection sees them as they were at that time, even if later
+ * statements update them.
+ */
 export interface OpenTables extends Snapshot {
   readonly tables: readonly CopiedTable[];
   readonly positions: Readonly<Record<string, readonly number[]>>;
@@ -19,8 +22,8 @@ export interface OpenTables extends Snapshot {
 const noticesMax = 20;
 
 /**
- * Keeps DuckDB's copies of the node's tables, which all statements of one SQL process share. The `signal` of a method aborts its wait while another statement
- * is copying.
+ * Keeps DuckDB's copies of the node's tables, which all statements of one SQL process share. The `signal` of a method
+ * aborts its wait while another statement is copying.
  */
 export class Copies {
   readonly #snapshots: Snapshots;
@@ -30,7 +33,10 @@ export class Copies {
     this.#snapshots = new Snapshots(instance);
   }
 
-  /** Returns the columns of the tables. If a table is not copied yet, its rows are read to infer the columns, but are not stored. */
+  /**
+   * Returns the columns of the tables. If a table is not copied yet, its rows are read to infer the columns, but are
+   * not stored.
+   */
   async shapes(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<TableShape[]> {
     const shapes: TableShape[] = [];
     for (const name of names) shapes.push(await this.#withCopy(name, ask, signal, async (copy) => copy.shape));
@@ -38,8 +44,8 @@ export class Copies {
   }
 
   /**
-   * Updates the copies of the tables, and opens them for one statement. With `key`, there must be one table. Only its rows with that `_key` are then
-   * fetched, and the table is not copied.
+   * Updates the copies of the tables, and opens them for one statement. With `key`, there must be one table. Only its
+   * rows with that `_key` are then fetched, and the table is not copied.
    */
   async open(names: readonly string[], ask: Ask, key?: string, signal?: AbortSignal): Promise<OpenTables> {
     try {
@@ -69,8 +75,9 @@ export class Copies {
   }
 
   /**
-   * Brings DuckDB's copies of the tables up to date, and opens them for one statement. If memory runs out, it drops the idle copies of other tables from
-   * DuckDB, and tries once more. The table that ran out of memory is then copied afresh, which also frees the space of its deleted rows.
+   * Brings DuckDB's copies of the tables up to date, and opens them for one statement. If memory runs out, it drops the
+   * idle copies of other tables from DuckDB, and tries once more. The table that ran out of memory is then copied
+   * afresh, which also frees the space of its deleted rows.
    */
   async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
     const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);
@@ -88,8 +95,8 @@ export class Copies {
   }
 
   /**
-   * Updates the copies of the tables, and begins a DuckDB transaction on them. Returns undefined if the node has ended its stream of rows (feed) for one of
-   * the tables. The caller must then try again.
+   * Updates the copies of the tables, and begins a DuckDB transaction on them. Returns undefined if the node has ended
+   * its stream of rows (feed) for one of the tables. The caller must then try again.
    */
   async #tryToOpen(
     names: readonly string[],
@@ -101,14 +108,17 @@ export class Copies {
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
     const copies = sorted.map((name) => this.#copy(name));
     const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, true);
-    // Update DuckDB's copies of several tables in two rounds. The first round locks one table at a time, and does the slow work of fetching its rows. The
-    // second locks all tables together and opens the transaction. With a single round, fetching one large table would keep the others locked.
+    // Update DuckDB's copies of several tables in two rounds. The first round locks one table at a time, and does the
+    // slow work of fetching its rows. The second locks all tables together and opens the transaction. With a single
+    // round, fetching one large table would keep the others locked.
     const hasSeveral = copies.length > 1;
-    for (const [i, copy] of copies.entries())
+    for (const [i, copy] of copies.entries()) {
       if (hasSeveral && !(await locking([copy], signal, () => refresh(copy, i)))) return undefined;
+    }
     return locking(copies, signal, async () => {
-      for (const [i, copy] of copies.entries())
+      for (const [i, copy] of copies.entries()) {
         if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
+      }
       for (const copy of copies) await copy.flush(true);
       const relations = copies.map(({ relation }) => relation!);
       const sizes = copies.map(({ storedBytes }) => storedBytes);
@@ -127,8 +137,9 @@ export class Copies {
   }
 
   /**
-   * Updates the column types of a table's `Copy` from the rows that the node sends, and then calls `use`, all while holding the copy's lock. It starts over if
-   * the node stops sending the rows, for example in a rebuild, or if `use` returns undefined.
+   * Updates the column types of a table's `Copy` from the rows that the node sends, and then calls `use`, all while
+   * holding the copy's lock. It starts over if the node stops sending the rows, for example in a rebuild, or if `use`
+   * returns undefined.
    */
   async #withCopy<T>(
     name: string,
@@ -152,8 +163,8 @@ export class Copies {
 }
 
 /**
- * Returns the warnings to send to the SQL client about the tables that its statement reads, at most `noticesMax`. Warnings about missing rows and values take
- * priority over those about columns.
+ * Returns the warnings to send to the SQL client about the tables that its statement reads, at most `noticesMax`.
+ * Warnings about missing rows and values take priority over those about columns.
  */
 function noticesOf(copies: readonly Copy[]): readonly string[] {
   const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];

@@ -5,7 +5,7 @@ import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
-import type { FeedBatch, Moment, RowBatch } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedPoint, RowBatch } from '../../table/api/table-api.ts';
 import { literalsSql } from './cells.ts';
 import type { Ask, FeedReply } from './messages.ts';
 import { RowReader } from './row-reader.ts';
@@ -17,20 +17,25 @@ import { aboutUndecoded } from './undecoded.ts';
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
 /**
- * When a column changes its type, the rows copied so far may become invalid, and copying must start over. Within this many batches, it starts over
- * immediately. After that, the remaining rows are read first, so that the second attempt knows the types of all rows.
+ * When a column changes its type, the rows copied so far may become invalid, and copying must start over. Within this
+ * many batches, it starts over immediately. After that, the remaining rows are read first, so that the second attempt
+ * knows the types of all rows.
  */
 const earlyBatches = 4;
 const examplesMax = 20;
 
 /**
- * DuckDB's copy of one of the node's tables, shared by all statements of a SQL process. It always reads every row to infer the columns, but it stores the rows
- * in DuckDB only once a statement needs them. Callers of its methods must hold its lock.
+ * DuckDB's copy of one of the node's tables, shared by all statements of a SQL process. It always reads every row to
+ * infer the columns, but it stores the rows in DuckDB only once a statement needs them. Callers of its methods must
+ * hold its lock.
  */
 export class Copy {
   readonly name: string;
-  /** The positions and the time of the table's state that the copy shows. It is undefined while an update is running, and after an update has failed. */
-  moment: Moment | undefined;
+  /**
+   * The positions and the time of the table's state that the copy shows. It is undefined while an update is running,
+   * and after an update has failed.
+   */
+  moment: FeedPoint | undefined;
   readonly #snapshots: Snapshots;
   #opened: OpenedFeed | undefined;
   #reader!: RowReader;
@@ -93,10 +98,12 @@ export class Copy {
     const cause = isCutByAge
       ? '--since, or the setting "since" of the table, leaves them out'
       : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since";
-    if (completeSince !== 'beginning')
+    if (completeSince !== 'beginning') {
       notices.push(`"${name}" lacks records from before ${completeSince}, because ${cause}.`);
-    for (const field of unavailable)
+    }
+    for (const field of unavailable) {
       notices.push(`The field ${shown(field)} of "${name}" is null in rows that lack its value. ${unavailableAdvice}`);
+    }
     return notices;
   }
 
@@ -105,12 +112,18 @@ export class Copy {
     return this.#stored !== undefined && this.#lockCount === 0;
   }
 
-  /** Returns whether DuckDB has a complete and consistent copy of the table, and that copy was filled from this feed (stream of rows from the node). */
+  /**
+   * Returns whether DuckDB has a complete and consistent copy of the table, and that copy was filled from this feed
+   * (stream of rows from the node).
+   */
   isWhole({ feed }: OpenedFeed): boolean {
     return feed === this.#opened?.feed && this.moment !== undefined && this.#stored !== undefined;
   }
 
-  /** Acquires the copy's lock in order of arrival, and returns a function that releases it. Rejects if the signal is aborted. */
+  /**
+   * Acquires the copy's lock in order of arrival, and returns a function that releases it. Rejects if the signal is
+   * aborted.
+   */
   async lock(signal: AbortSignal | undefined): Promise<() => void> {
     const earlier = this.#unlocked;
     const { promise, resolve } = deferred();
@@ -125,8 +138,9 @@ export class Copy {
   }
 
   /**
-   * Brings the copy up to date from the feed, which is the node's stream of the table's rows and changes.
-   * Returns false if that feed has ended, so that the caller must open a new one. If it rejects, the next call resumes where it stopped.
+   * Brings the copy up to date from the feed, which is the node's stream of the table's rows and changes. Returns false
+   * if that feed has ended, so that the caller must open a new one. If it rejects, the next call resumes where it
+   * stopped.
    */
   async refresh(opened: OpenedFeed, ask: Ask, needsRows: boolean): Promise<boolean> {
     if (opened.feed < (this.#opened?.feed ?? 0)) return false;
@@ -137,8 +151,9 @@ export class Copy {
     }
     this.#opened = opened;
     if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
-    // Fetch the rows from the node. If a column changes its type meanwhile, the rows stored so far may become invalid. With `needsRows`, the loop then fetches
-    // them all again. It ends because types can narrow only in its first round, and afterwards can only widen.
+    // Fetch the rows from the node. If a column changes its type meanwhile, the rows stored so far may become invalid.
+    // With `needsRows`, the loop then fetches them all again. It ends because types can narrow only in its first round,
+    // and afterwards can only widen.
     for (let mayNarrow = true; ; mayNarrow = false) {
       if (needsRows && this.#stored === undefined) {
         this.#stored = new StoredRows(this.#snapshots);
@@ -152,23 +167,26 @@ export class Copy {
   }
 
   /**
-   * Fetches the rows with this key from the node into a temporary view named `relation`. Returns the positions and the time at which they were read. Returns
-   * undefined if the node has ended its stream of the table's rows (the feed), so that the caller must open a new one.
+   * Fetches the rows with this key from the node into a temporary view named `relation`. Returns the positions and the
+   * time at which they were read. Returns undefined if the node has ended its stream of the table's rows (the feed), so
+   * that the caller must open a new one.
    */
-  async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<Moment | undefined> {
+  async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<FeedPoint | undefined> {
     const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
     if (found === undefined) return undefined;
     const reader = this.#reader;
     const bytes = bufferOf(found.rows);
-    // Parse the fetched rows a first time, and keep the indexes of those that are valid JSON. Parsing also updates the column types: these rows may be newer
-    // than DuckDB's copy of the table, and so may need wider types. The argument -1 means that their values are not yet collected for DuckDB.
+    // Parse the fetched rows a first time, and keep the indexes of those that are valid JSON. Parsing also updates the
+    // column types: these rows may be newer than DuckDB's copy of the table, and so may need wider types. The argument
+    // -1 means that their values are not yet collected for DuckDB.
     const rows = [...found.rows.ids.keys()].filter((i) => {
       reader.forget(found.rows.ids[i]!);
       return reader.read(found.rows, bytes, i, -1);
     });
     reader.endBatch();
     this.#dropRowsIfCellsLost();
-    // The columns' buffers may hold values of other rows that are not written to DuckDB yet. Set those aside, and restore them afterwards.
+    // The columns' buffers may hold values of other rows that are not written to DuckDB yet. Set those aside, and
+    // restore them afterwards.
     const { columns } = reader;
     const restorers = columns.map(({ cells }) => cells.setAside());
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
@@ -194,9 +212,14 @@ export class Copy {
     await stored?.drop().catch(() => {});
   }
 
-  /** Resets the copy's progress, so that the next update asks the node for all rows again, and not only for the changed ones. */
+  /**
+   * Resets the copy's progress, so that the next update asks the node for all rows again, and not only for the changed
+   * ones.
+   */
   #restart(): void {
-    [this.#received, this.#batchCount, this.#undecodedCount] = [0, 0, 0];
+    this.#received = 0;
+    this.#batchCount = 0;
+    this.#undecodedCount = 0;
     this.#undecoded = new Uint8Array(0);
     this.#examples.clear();
     this.#expiriesMs = new Float64Array(0);
@@ -209,8 +232,8 @@ export class Copy {
   }
 
   /**
-   * A shortcut for a table that has not changed since the last update: marks the copy as current, without fetching rows from the node.
-   * Returns false, and does nothing, if a row may have changed.
+   * A shortcut for a table that has not changed since the last update: marks the copy as current, without fetching rows
+   * from the node. Returns false, and does nothing, if a row may have changed.
    */
   #skipPass({ unchanged }: OpenedFeed): boolean {
     if (this.moment === undefined || unchanged?.serial !== this.#received) return false;
@@ -225,8 +248,8 @@ export class Copy {
   /**
    * Fetches batches of rows from the node, and applies them to the copy. There are three outcomes:
    * - The copy is up to date. The method sets `this.moment` and returns true.
-   * - A new column type invalidates the stored rows in the first `earlyBatches` batches. The method returns true without `this.moment`, and the caller
-   * restarts.
+   * - A new column type invalidates the stored rows in the first `earlyBatches` batches. The method returns true
+   *   without `this.moment`, and the caller restarts.
    * - The node has stopped sending the table's rows. The method returns false.
    */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
@@ -240,7 +263,8 @@ export class Copy {
     for (let reply = pull(this.#received, true); ; ) {
       const { pulled } = await reply;
       if (pulled === undefined) return false;
-      // Only the last batch has a `moment`. If more batches follow, request the next one now, so that the node builds it while this one is applied.
+      // Only the last batch has a `moment`. If more batches follow, request the next one now, so that the node builds
+      // it while this one is applied.
       if (pulled.moment === undefined) reply = pull(pulled.serial, false);
       await this.#apply(pulled);
       if (needsRows && this.#stored === undefined && this.#batchCount <= earlyBatches) return true;
@@ -256,7 +280,8 @@ export class Copy {
     const bytes = bufferOf(rows);
     for (const id of removedIds) this.#remove(id);
     for (let i = 0; i < rows.ids.length; i += 1) {
-      // Write to DuckDB in the middle of a batch if needed. With many columns, a batch can have millions of values, too many for one DuckDB statement.
+      // Write to DuckDB in the middle of a batch if needed. With many columns, a batch can have millions of values, too
+      // many for one DuckDB statement.
       if (stored?.needsFlush && !reader.hasLostCells) await this.flush(false);
       const id = rows.ids[i]!;
       this.#remove(id);

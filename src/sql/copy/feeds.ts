@@ -12,13 +12,16 @@ interface OpenFeed {
   readonly number: number;
   readonly rows: RowFeed;
   /**
-   * Resolves when the SQL process's latest request for rows of this table has been handled. The next request waits for that, because the request of a cancelled
-   * statement may still be running.
+   * Resolves when the SQL process's latest request for rows of this table has been handled. The next request waits for
+   * that, because the request of a cancelled statement may still be running.
    */
   lastCall: Promise<unknown>;
 }
 
-/** Runs in the node, and answers one SQL process's requests for rows. For each table it keeps a feed, which sends all rows first, and changed rows later. */
+/**
+ * Runs in the node, and answers one SQL process's requests for rows. For each table it keeps a feed, which sends all
+ * rows first, and changed rows later.
+ */
 export class Feeds {
   readonly #feeds = new Map<string, OpenFeed>();
   #count = 0;

@@ -1,8 +1,9 @@
-import type { FeedBatch, FeedFacts, Moment, RowBatch, RowFeed } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedFacts, FeedPoint, RowBatch, RowFeed } from '../../table/api/table-api.ts';
 
 /**
- * A request from the SQL process to the node for a table's rows. The node sends them through a *feed*: first all rows, and later the changed ones.
- * `open` waits until the table meets the statement's consistency level, and returns the feed's number. `pull` and `find` need that number.
+ * A request from the SQL process to the node for a table's rows. The node sends them through a *feed*: first all rows,
+ * and later the changed ones. `open` waits until the table meets the statement's consistency level, and returns the
+ * feed's number. `pull` and `find` need that number.
  */
 export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'open' }
@@ -16,15 +17,18 @@ export type FeedRequest = { readonly table: string } & (
  */
 export interface FeedReply {
   /**
-   * The reply to `open`. The node has opened a feed, which sends a table's rows and then their changes. `feed` is the id by which later requests name that
-   * feed. Each new feed for the table has a higher id.
+   * The reply to `open`. The node has opened a feed, which sends a table's rows and then their changes. `feed` is the
+   * id by which later requests name that feed. Each new feed for the table has a higher id.
    */
   readonly opened?:
     | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
     | undefined;
   readonly pulled?: FeedBatch | undefined;
-  readonly found?: { readonly rows: RowBatch; readonly moment: Moment } | undefined;
+  readonly found?: { readonly rows: RowBatch; readonly moment: FeedPoint } | undefined;
 }
 
-/** Sends a feed request to the node on behalf of one statement. Rejects if the node throws or the statement is cancelled. */
+/**
+ * Sends a feed request to the node on behalf of one statement. Rejects if the node throws or the statement is
+ * cancelled.
+ */
 export type Ask = (request: FeedRequest) => Promise<FeedReply>;

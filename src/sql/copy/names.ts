@@ -3,8 +3,8 @@ const nameBytesMax = 63;
 const systemColumns: readonly string[] = ['tableoid', 'cmax', 'xmax', 'cmin', 'xmin', 'ctid'];
 
 /**
- * Maps each field to its column name. Invalid characters are replaced, and long names are cut. If the name is then empty or taken, it gets a numeric
- * suffix, as in `xmin_1`.
+ * Maps each field to its column name. Invalid characters are replaced, and long names are cut. If the name is then
+ * empty or taken, it gets a numeric suffix, as in `xmin_1`.
  */
 export function columnNames(fields: readonly string[], ownNames: readonly string[]): Map<string, string> {
   const taken = new Set(['', ...systemColumns, ...ownNames]);

@@ -14,7 +14,10 @@ export class Numbers {
   /** Set when a newly seen number or schema may have widened the column's SQL type. The caller resets it. */
   hasGrown = false;
   #integerBits: 32 | 64 | 128 = 32;
-  /** The largest number of digits before the point. `#wholeDigits` is for the numbers seen so far, and `#declaredDigits` is what a schema declares. */
+  /**
+   * The largest number of digits before the point. `#wholeDigits` is for the numbers seen so far, and `#declaredDigits`
+   * is what a schema declares.
+   */
   #wholeDigits = 0;
   #declaredDigits = 0;
   /** The largest number of digits after the point. `#scale` includes trailing zeros, and `#neededScale` does not. */
@@ -32,16 +35,17 @@ export class Numbers {
     const whole = this.#wholeDigits;
     if (this.#scale === 0 && this.#integerBits < 128) return this.#integerBits === 32 ? 'integer' : 'bigint';
     const fits = whole + this.#neededScale <= digitsMax;
-    if (this.#areDoubles && (!fits || (this.#neededScale > amountScaleMax && !this.#areDecimals)))
+    if (this.#areDoubles && (!fits || (this.#neededScale > amountScaleMax && !this.#areDecimals))) {
       return 'double precision';
+    }
     if (!fits) return 'json';
     const scale = Math.min(this.#scale, digitsMax - whole);
     return `numeric(${Math.max(1, whole + scale, Math.min(this.#declaredDigits + scale, digitsMax))},${scale})`;
   }
 
   /**
-   * Widens the type to a schema's type. A JSON Schema's `number` never becomes an integer, even while all values are whole, because a division
-   * would then drop its remainder.
+   * Widens the type to a schema's type. A JSON Schema's `number` never becomes an integer, even while all values are
+   * whole, because a division would then drop its remainder.
    */
   declare(type: 'long' | 'number' | DeclaredDecimal): void {
     this.#widen(type === 'long' ? 64 : 128, 0, typeof type === 'string' ? 0 : type.scale, 0);
@@ -51,8 +55,8 @@ export class Numbers {
   }
 
   /**
-   * Widens the type to fit the number in `bytes[start, end)`. Returns `huge` if no type can hold the number, and `exponent` if it is written with an
-   * exponent.
+   * Widens the type to fit the number in `bytes[start, end)`. Returns `huge` if no type can hold the number, and
+   * `exponent` if it is written with an exponent.
    */
   see(bytes: Buffer, start: number, end: number): 'plain' | 'exponent' | 'huge' {
     const first = bytes[start] === 0x2d ? start + 1 : start;
@@ -66,8 +70,12 @@ export class Numbers {
     let needed = scale;
     while (needed > 0 && bytes[point + needed] === 0x30) needed -= 1;
     if (whole + needed > digitsMax) return this.#seeUnusual(bytes.toString('latin1', start, end)) ? 'plain' : 'huge';
-    // Trailing zeros, as in `1.50`, suggest a decimal type. Floats are never printed with them, except for a single zero as in `1.0`.
-    if (scale > 1 && needed < scale && !this.#areDecimals) [this.#areDecimals, this.hasGrown] = [true, true];
+    // Trailing zeros, as in `1.50`, suggest a decimal type. Floats are never printed with them, except for a single
+    // zero as in `1.0`.
+    if (scale > 1 && needed < scale && !this.#areDecimals) {
+      this.#areDecimals = true;
+      this.hasGrown = true;
+    }
     if (whole + needed > doubleDigits && this.#areDoubles) this.#checkDouble(bytes.toString('latin1', start, end));
     const isUnsure = scale === 0 && ((whole === 10 && this.#integerBits === 32) || whole === 19);
     const bits = isUnsure
@@ -81,10 +89,14 @@ export class Numbers {
     return 'plain';
   }
 
-  /** Widens the type to fit a number that has an exponent or too many digits. Returns false if the number fits neither a decimal nor a double. */
+  /**
+   * Widens the type to fit a number that has an exponent or too many digits. Returns false if the number fits neither a
+   * decimal nor a double.
+   */
   #seeUnusual(text: string): boolean {
     const { digits, exponent } = partsOf(text);
-    const [whole, scale] = [Math.max(0, exponent), Math.max(0, digits.length - exponent)];
+    const whole = Math.max(0, exponent);
+    const scale = Math.max(0, digits.length - exponent);
     if (whole + scale > digitsMax && !isDouble(text)) return false;
     this.#checkDouble(text);
     this.#widen(128, whole, scale, scale);
@@ -98,8 +110,14 @@ export class Numbers {
   }
 
   #widen(bits: 32 | 64 | 128, whole: number, scale: number, needed: number): void {
-    if (bits <= this.#integerBits && whole <= this.#wholeDigits && scale <= this.#scale && needed <= this.#neededScale)
+    if (
+      bits <= this.#integerBits &&
+      whole <= this.#wholeDigits &&
+      scale <= this.#scale &&
+      needed <= this.#neededScale
+    ) {
       return;
+    }
     if (bits > this.#integerBits) this.#integerBits = bits;
     this.#wholeDigits = Math.max(whole, this.#wholeDigits);
     this.#scale = Math.max(scale, this.#scale);

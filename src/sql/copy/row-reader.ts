@@ -21,15 +21,18 @@ import { Column, type ColumnListener, jsonOf } from './column.ts';
 import { columnNames } from './names.ts';
 import type { ColumnType, WidenedColumn } from './shape.ts';
 
-/** A column of a copied table: its names, its type, and its buffered values (cells) that have not been written to DuckDB yet. */
+/**
+ * A column of a copied table: its names, its type, and its buffered values (cells) that have not been written to DuckDB
+ * yet.
+ */
 export interface ReadColumn {
   readonly name: string;
   readonly storedName: string;
   readonly type: ColumnType;
   readonly cells: Cells;
   /**
-   * The text form in which the column's values are buffered for DuckDB, such as `epochMs` for a timestamp. If it is omitted, they have the usual text form of
-   * the column's SQL type.
+   * The text form in which the column's values are buffered for DuckDB, such as `epochMs` for a timestamp. If it is
+   * omitted, they have the usual text form of the column's SQL type.
    */
   readonly cellType?: CellType;
 }
@@ -55,9 +58,15 @@ const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' |
 const ownNames: readonly string[] = ['_rest', '_value', '_key', '_version', '_timestamp'];
 const recordNames = [...ownNames, '_partition', '_offset', ...[...recordColumns.values()].map(([name]) => name)];
 
-/** Parses the rows of one table, and infers its SQL columns from them. On request, it also buffers each row's values, column by column, for DuckDB. */
+/**
+ * Parses the rows of one table, and infers its SQL columns from them. On request, it also buffers each row's values,
+ * column by column, for DuckDB.
+ */
 export class RowReader implements ColumnListener {
-  /** Set when the columns have changed so that the values converted so far are invalid, and the rows must be copied again. The caller resets it. */
+  /**
+   * Set when the columns have changed so that the values converted so far are invalid, and the rows must be copied
+   * again. The caller resets it.
+   */
   hasLostCells = false;
   readonly #facts: FeedFacts;
   readonly #fields = new Map<string, Column>();
@@ -68,12 +77,15 @@ export class RowReader implements ColumnListener {
   readonly #time = new Cells();
   readonly #partition = new Cells();
   readonly #offset = new Cells();
-  /** The cells of the column `_rest`, which exists only if the table has too many fields. It holds the fields that have no column of their own. */
+  /**
+   * The cells of the column `_rest`, which exists only if the table has too many fields. It holds the fields that have
+   * no column of their own.
+   */
   #rest: Cells | undefined;
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
   /**
-   * The key of each row that has a value of an unusual kind for its column, such as a text among numbers. The map is indexed by row id, and long keys are cut.
-   * An error's hint uses it to name such a row.
+   * The key of each row that has a value of an unusual kind for its column, such as a text among numbers. The map is
+   * indexed by row id, and long keys are cut. An error's hint uses it to name such a row.
    */
   readonly #rareKeys = new Map<number, string>();
   /** Caches the SQL column name of each field. */
@@ -87,8 +99,9 @@ export class RowReader implements ColumnListener {
   constructor(facts: FeedFacts) {
     this.#facts = facts;
     for (const member of facts.members ?? []) this.#field(member);
-    for (const [member, [, type]] of facts.hasRecords ? recordColumns : [])
+    for (const [member, [, type]] of facts.hasRecords ? recordColumns : []) {
       if (type !== undefined) this.#member(member).declare(new Map(), type);
+    }
   }
 
   get columns(): ReadColumn[] {
@@ -109,7 +122,10 @@ export class RowReader implements ColumnListener {
     ];
   }
 
-  /** Estimates the bytes that a row takes in DuckDB besides its key and value. It grows with the number of columns, because a NULL takes space too. */
+  /**
+   * Estimates the bytes that a row takes in DuckDB besides its key and value. It grows with the number of columns,
+   * because a NULL takes space too.
+   */
   get emptyRowBytes(): number {
     return 64 + 4 * this.#fields.size;
   }
@@ -123,8 +139,9 @@ export class RowReader implements ColumnListener {
       names ??= new Map(this.columns.map((each) => [each.storedName, each.name]));
       const name = names.get(storedName)!;
       const findKey = (): string | undefined => {
-        for (const [id, found] of this.#rareKinds)
+        for (const [id, found] of this.#rareKinds) {
           if (found.some(([each, kind]) => each === column && kind & oddKinds)) return this.#rareKeys.get(id);
+        }
         return undefined;
       };
       return { name, type, why, usual, oddKey: findKey };
@@ -138,11 +155,14 @@ export class RowReader implements ColumnListener {
     for (const column of this.#all) {
       const { field, storedName, type, whyWidened } = column;
       const name = names.get(storedName)!;
-      // Report a column whose name differs from its field's name. A name that was only cut still works, because PostgreSQL cuts it in statements too.
-      if (this.#fields.get(field) === column && !field.startsWith(name))
+      // Report a column whose name differs from its field's name. A name that was only cut still works, because
+      // PostgreSQL cuts it in statements too.
+      if (this.#fields.get(field) === column && !field.startsWith(name)) {
         notices.push(`The field ${shown(field)} of "${table}" is the column "${name}".`);
-      if (whyWidened !== undefined)
+      }
+      if (whyWidened !== undefined) {
         notices.push(`The column "${name}" of "${table}" has the type ${type}, because ${whyWidened}.`);
+      }
     }
     if (this.#rest) notices.push(`"${table}" has too many fields, so the rare ones are in the column "_rest".`);
     return notices;
@@ -168,8 +188,9 @@ export class RowReader implements ColumnListener {
     this.#id = batch.ids[i]!;
     this.#rowSerial += 1;
     if (schema !== undefined && schema !== this.#schema) this.declare(schema);
-    if (form === 'text' || form === 'bytes')
+    if (form === 'text' || form === 'bytes') {
       document = documentOf(JSON.stringify(bytes.toString(form === 'text' ? 'utf8' : 'base64', start, end)));
+    }
     if (form === 'bytes') this.#member('value').declare(bytesSchema, 'bytes');
     const root = rootOf(document);
     if (root.bytes[root.start] === openBrace) this.#readFields(root, schema, row);
@@ -192,7 +213,10 @@ export class RowReader implements ColumnListener {
     for (const [field, type] of schema) this.#field(field)?.declare(schema, type);
   }
 
-  /** Ends a batch. If there are more than `fieldsMax` fields, it removes the columns of the rare ones, whose values then go to `_rest`. */
+  /**
+   * Ends a batch. If there are more than `fieldsMax` fields, it removes the columns of the rare ones, whose values then
+   * go to `_rest`.
+   */
   endBatch(): void {
     if (this.#fields.size <= fieldsMax) return;
     const all = [...this.#fields.values()].sort((a, b) => b.rowCount - a.rowCount);
@@ -200,14 +224,15 @@ export class RowReader implements ColumnListener {
       if (i >= fieldsMax || column.rowCount < commonShare * this.#rowSerial) this.#fields.delete(column.field);
       column.next = undefined;
     }
-    [this.#first, this.#names] = [undefined, undefined];
+    this.#first = undefined;
+    this.#names = undefined;
     this.#rest = new Cells();
     this.lostCells();
   }
 
   /**
-   * Removes a row from each column's counts of rare kinds of value, such as a text among numbers. When such a count reaches zero, the column's SQL type can
-   * narrow again. Call this when the row is gone, or is about to be read again.
+   * Removes a row from each column's counts of rare kinds of value, such as a text among numbers. When such a count
+   * reaches zero, the column's SQL type can narrow again. Call this when the row is gone, or is about to be read again.
    */
   forget(id: number): void {
     const found = this.#rareKinds.get(id);
@@ -223,7 +248,10 @@ export class RowReader implements ColumnListener {
     for (const column of this.#all) column.forgetRows();
   }
 
-  /** Gives each `text` or `json` column a narrower type if the rows that widened it are gone. The reader must have seen all rows. */
+  /**
+   * Gives each `text` or `json` column a narrower type if the rows that widened it are gone. The reader must have seen
+   * all rows.
+   */
   narrow(): void {
     for (const column of this.#all) column.narrow();
   }
@@ -288,14 +316,18 @@ export class RowReader implements ColumnListener {
     }
   }
 
-  /** Returns the field's column, and creates it if needed. Returns undefined if there are too many fields to add this one. */
+  /**
+   * Returns the field's column, and creates it if needed. Returns undefined if there are too many fields to add this
+   * one.
+   */
   #field(field: string): Column | undefined {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
     if (!hasRoom || fields.has(field)) return fields.get(field);
-    // In two cases, adding this column means discarding the buffered values and copying all rows again. If the catch-all column `_rest` exists, earlier rows
-    // may have stored this field there. If there are already `fieldsMax` columns, buffering values for still more would take too much memory, so the rest of
-    // the batch is parsed without buffering.
+    // In two cases, adding this column means discarding the buffered values and copying all rows again. If the
+    // catch-all column `_rest` exists, earlier rows may have stored this field there. If there are already `fieldsMax`
+    // columns, buffering values for still more would take too much memory, so the rest of the batch is parsed without
+    // buffering.
     if (this.#rest || fields.size >= fieldsMax) this.lostCells();
     return getOrAdd(fields, field, () => this.#newColumn(field, field));
   }

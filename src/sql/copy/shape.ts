@@ -29,8 +29,9 @@ export interface WidenedColumn {
   /** Most values are of this kind. A `numeral` is a number that may be written as a text. */
   readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'time';
   /**
-   * Returns the key of one row whose value in this column is of an unusual kind, such as a text among numbers. Error messages show it as an example. Returns
-   * undefined if no such row is known, either because there is none or because there are too many to track.
+   * Returns the key of one row whose value in this column is of an unusual kind, such as a text among numbers. Error
+   * messages show it as an example. Returns undefined if no such row is known, either because there is none or because
+   * there are too many to track.
    */
   oddKey(): string | undefined;
 }

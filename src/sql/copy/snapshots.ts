@@ -3,13 +3,16 @@ import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
 /** A DuckDB connection with an open transaction. It sees DuckDB's tables as they were when the transaction began. */
 export interface Snapshot {
   readonly connection: DuckDBConnection;
-  /** Releases the connection. Pass `isClean` if its last result was read to the end without an error and is closed; a later statement may then reuse it. */
+  /**
+   * Releases the connection. Pass `isClean` if its last result was read to the end without an error and is closed; a
+   * later statement may then reuse it.
+   */
   close(isClean?: boolean): Promise<void>;
 }
 
 /**
- * Gives each statement a DuckDB connection with an open transaction. As long as no copied table changes, one such connection is kept and reused, together with
- * its prepared statements.
+ * Gives each statement a DuckDB connection with an open transaction. As long as no copied table changes, one such
+ * connection is kept and reused, together with its prepared statements.
  */
 export class Snapshots {
   readonly instance: DuckDBInstance;
@@ -44,9 +47,9 @@ export class Snapshots {
   }
 
   /**
-   * Runs `change`, which modifies a table in DuckDB. Every such change must go through this method.
-   * This class keeps one read transaction open for reuse by later statements, and this method discards it. That transaction would otherwise miss the change,
-   * and hold the old rows in memory.
+   * Runs `change`, which modifies a table in DuckDB. Every such change must go through this method. This class keeps
+   * one read transaction open for reuse by later statements, and this method discards it. That transaction would
+   * otherwise miss the change, and hold the old rows in memory.
    */
   async changing(change: () => Promise<unknown>): Promise<void> {
     await this.#invalidateSpare();
@@ -65,7 +68,10 @@ export class Snapshots {
   }
 }
 
-/** Rolls back and closes the connection, and never rejects. Without the rollback, a partly read result would keep the transaction open. */
+/**
+ * Rolls back and closes the connection, and never rejects. Without the rollback, a partly read result would keep the
+ * transaction open.
+ */
 export async function disconnect(connection: DuckDBConnection): Promise<void> {
   await connection.run('rollback').catch(() => {});
   connection.closeSync();

@@ -6,22 +6,29 @@ import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** DuckDB does not free deleted rows. So a table is rebuilt once its deleted rows take this many bytes more than its live rows. */
+/**
+ * DuckDB does not free deleted rows. So a table is rebuilt once its deleted rows take this many bytes more than its
+ * live rows.
+ */
 const deletedBytesSlack = 8 * 1024 * 1024;
 /** Pending changes are flushed to DuckDB when they exceed this many bytes, or when a statement needs them. */
 const waitingBytesMax = 8 * 1024 * 1024;
 
 let databaseCount = 0;
 
-/** A statement for DuckDB. One with a `purpose` stays prepared, because planning it takes longer than writing a thousand rows. */
+/**
+ * A statement for DuckDB. One with a `purpose` stays prepared, because planning it takes longer than writing a thousand
+ * rows.
+ */
 type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: DuckDBValue[]];
 
 /**
  * Stores the rows of one table in DuckDB. Changes are buffered until `flush`.
  *
- * The table has a database of its own, and each rebuild moves it to a new one. While a transaction is open, DuckDB frees
- * nothing that is dropped in a database that the transaction has used. In a shared database, one idle cursor would
- * therefore keep every later version of every table in memory. This way, it keeps only the versions that it reads.
+ * The table has a database of its own, and each rebuild moves it to a new one. While a transaction is open, DuckDB
+ * frees nothing that is dropped in a database that the transaction has used. In a shared database, one idle cursor
+ * would therefore keep every later version of every table in memory. This way, it keeps only the versions that it
+ * reads.
  */
 export class StoredRows {
   #database = newDatabaseName();
@@ -29,13 +36,19 @@ export class StoredRows {
   #formerDatabase: string | undefined;
   readonly #snapshots: Snapshots;
   readonly #connection: Promise<DuckDBConnection>;
-  /** Maps each column's name in DuckDB to its type there. The map already includes the changes of statements that DuckDB is still running. */
+  /**
+   * Maps each column's name in DuckDB to its type there. The map already includes the changes of statements that DuckDB
+   * is still running.
+   */
   #types: Map<string, ColumnType> | undefined;
-  /** The ids of the rows that wait to be written to DuckDB, in the order of their buffered values. An entry is -1 if that row was changed or removed since. */
+  /**
+   * The ids of the rows that wait to be written to DuckDB, in the order of their buffered values. An entry is -1 if
+   * that row was changed or removed since.
+   */
   #addedIds: number[] = [];
   /**
-   * For each row id, the index in `#addedIds` at which the row was last added. `remove` uses it to find a row that is not written to DuckDB yet. The index is
-   * stale after a flush.
+   * For each row id, the index in `#addedIds` at which the row was last added. `remove` uses it to find a row that is
+   * not written to DuckDB yet. The index is stale after a flush.
    */
   #addedRows = new Int32Array(0);
   #removedIds: number[] = [];
@@ -147,7 +160,8 @@ export class StoredRows {
   }
 
   #statements(columns: readonly ReadColumn[]): Write[] {
-    const [added, removed] = [this.#addedIds, this.#removedIds];
+    const added = this.#addedIds;
+    const removed = this.#removedIds;
     const statements = this.#reshaping(columns).map((sql): Write => [sql]);
     if (removed.length > 0) {
       const ids = `select ${cellsSql('ids')}::integer from (select $1::blob ids)`;
@@ -167,7 +181,9 @@ export class StoredRows {
       const sql = `insert into ${this.relation} (${names}) select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
       statements.push([sql, 'insert', all.map((column) => blobValue(column.cells.take(added.length)))]);
     }
-    [this.#addedIds, this.#removedIds, this.#waitingBytes] = [[], [], 0];
+    this.#addedIds = [];
+    this.#removedIds = [];
+    this.#waitingBytes = 0;
     return statements;
   }
 
@@ -185,8 +201,8 @@ export class StoredRows {
   }
 
   /**
-   * Returns the statements that create or alter the table to have these columns. A column's type may change only if it holds exact numbers, or only
-   * NULLs.
+   * Returns the statements that create or alter the table to have these columns. A column's type may change only if it
+   * holds exact numbers, or only NULLs.
    */
   #reshaping(columns: readonly ReadColumn[]): string[] {
     const table = this.relation;
@@ -195,14 +211,16 @@ export class StoredRows {
     const changed = columns.filter(({ storedName, type }) => types?.get(storedName) !== type);
     if (changed.length === 0) return [];
     this.#types = new Map(columns.map(({ storedName, type }) => [storedName, type]));
-    if (types === undefined)
+    if (types === undefined) {
       return [attachSql(this.#database), `create table ${table} (id integer, ${columns.map(definition)})`];
+    }
     const alter = (column: ReadColumn): string => {
       const { storedName: name, type } = column;
       const before = types.get(name);
       if (before === undefined) return `alter table ${table} add column ${definition(column)}`;
-      // Choose the column's values under its new type. If the old type is no integer or decimal, the column holds only NULLs. Between integers and decimals,
-      // cast directly. To any other type, such as double, cast through text, because DuckDB's direct cast of a decimal may not give the nearest double.
+      // Choose the column's values under its new type. If the old type is no integer or decimal, the column holds only
+      // NULLs. Between integers and decimals, cast directly. To any other type, such as double, cast through text,
+      // because DuckDB's direct cast of a decimal may not give the nearest double.
       const value = !isExact(before) ? 'null' : isExact(type) ? name : `${name}::text`;
       return `alter table ${table} alter ${name} type ${storedType(type)} using (${value})::${storedType(type)}`;
     };

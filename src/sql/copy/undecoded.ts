@@ -8,8 +8,8 @@ export function aboutUndecoded(batch: RowBatch, bytes: Buffer, i: number): strin
   let text = bytes.toString('utf8', batch.keyEnds[i], batch.valueEnds[i]);
   try {
     if (batch.forms[i] === 'partial') {
-      // Replace control characters, which `JSON.parse` would refuse. The node's internal JSON has them, because it marks each date or time value with a control
-      // character.
+      // Replace control characters, which `JSON.parse` would refuse. The node's internal JSON has them, because it
+      // marks each date or time value with a control character.
       const { value, encoding } = JSON.parse(text.replace(/\p{Cc}/gu, ' ')).$record;
       text = typeof value !== 'string' ? '' : Buffer.from(value, encoding === 'base64' ? 'base64' : 'utf8').toString();
     }

@@ -30,8 +30,8 @@ export interface Aggregation {
   /** The order of the input rows. It breaks ties in aggregates whose result depends on the order. */
   readonly inputOrder: readonly Sort[];
   /**
-   * Takes `sql`, a bare call of a DuckDB aggregate such as `sum(x)`, and returns the SQL for its result in this query's groups or window.
-   * `filter` is an extra condition on the aggregated rows.
+   * Takes `sql`, a bare call of a DuckDB aggregate such as `sum(x)`, and returns the SQL for its result in this query's
+   * groups or window. `filter` is an extra condition on the aggregated rows.
    */
   apply(sql: string, filter?: string): string;
 }
@@ -54,7 +54,10 @@ const count: Aggregate = (call, value?: Value) => {
   return key && call.apply(`count(${distinct(call)}${key})`);
 };
 
-/** Sums numerics that are held as texts. DuckDB adds those that fit a DECIMAL, and PostgreSQL adds the others to DuckDB's total. */
+/**
+ * Sums numerics that are held as texts. DuckDB adds those that fit a DECIMAL, and PostgreSQL adds the others to
+ * DuckDB's total.
+ */
 function sumOfTexts(call: Aggregation, { sql }: Value): Value {
   const usual = (body: (text: string) => string, not = '') =>
     bindSql(
@@ -132,16 +135,17 @@ function spread(name: string): Aggregate {
 }
 
 /**
- * Returns the SQL for the arguments and the ORDER BY of an order-sensitive aggregate, such as `string_agg`. Returns undefined if DuckDB cannot sort
- * the values.
+ * Returns the SQL for the arguments and the ORDER BY of an order-sensitive aggregate, such as `string_agg`. Returns
+ * undefined if DuckDB cannot sort the values.
  */
 function ordered(call: Aggregation, value: Value, rest = ''): string | undefined {
   if (!call.isDistinct) {
     const sorts = [...call.order, ...call.inputOrder];
     return sorts.every((sort) => sortKey(sort.value)) ? `${value.sql}${rest}${orderBy(sorts)}` : undefined;
   }
-  // With DISTINCT, PostgreSQL aggregates the values in sorted order, so the SQL below sorts them too. But with DISTINCT, DuckDB can sort only by the
-  // aggregate's arguments. So give up if the value needs a separate sort key, or if the call sorts by several expressions.
+  // With DISTINCT, PostgreSQL aggregates the values in sorted order, so the SQL below sorts them too. But with
+  // DISTINCT, DuckDB can sort only by the aggregate's arguments. So give up if the value needs a separate sort key, or
+  // if the call sorts by several expressions.
   if (sortKey(value) !== value.sql || call.order.length > 1) return undefined;
   return `distinct ${value.sql}${rest} order by ${value.sql} ${call.order[0]?.direction ?? 'asc nulls last'}`;
 }
@@ -163,8 +167,9 @@ const percentile: Aggregate = (call, value) => {
   const args = isUsual && ordered({ ...call, inputOrder: [] }, value);
   if (!args || (call.name === 'percentile_cont' && value.type !== 'float8')) return undefined;
   const list = call.apply(`list(${args})`, `${value.sql} is not null`);
-  if (call.name === 'percentile_disc')
+  if (call.name === 'percentile_disc') {
     return at(value, `${list}[greatest(1, ceil(${fraction} * len(${list}))::bigint)]`);
+  }
   const place = `(${fraction} * (len(${list}) - 1))`;
   const ends = ['floor', 'ceil'].map((round) => at(value, `${list}[${round}(${place})::bigint + 1]`));
   const share = at(value, `(${place} - floor(${place}))`);
@@ -194,7 +199,9 @@ export const nativeAggregates: ReadonlyMap<string, Aggregate> = new Map([
   ...['stddev_samp', 'stddev_pop', 'var_samp', 'var_pop'].map((name): [string, Aggregate] => [name, spread(name)]),
 ]);
 
-/** Computes an aggregate that DuckDB lacks: DuckDB collects the arguments of each group, and PostgreSQL aggregates them. */
+/**
+ * Computes an aggregate that DuckDB lacks: DuckDB collects the arguments of each group, and PostgreSQL aggregates them.
+ */
 function remoteAggregate(call: Aggregation): Value {
   const sorts = separated(call.order.map(({ value, direction }) => [value, ` ${direction}`]));
   const order = sorts.length === 0 ? [] : [' order by ', ...sorts];

@@ -8,8 +8,9 @@ interface Scaled {
 export type Operator = '+' | '-' | '*' | '/';
 
 /**
- * Applies an operator to two numerics given as text, and returns exactly the digits that PostgreSQL would. It is several times as fast as calling
- * PostgreSQL. Returns undefined for NaN, infinities, very long numbers and a division by zero.
+ * Applies an operator to two numerics given as text, and returns exactly the digits that PostgreSQL would. It is
+ * several times as fast as calling PostgreSQL. Returns undefined for NaN, infinities, very long numbers and a division
+ * by zero.
  */
 export function calculate(operator: Operator, left: string, right: string): string | undefined {
   const a = scaledOf(left);
@@ -35,7 +36,10 @@ function shifted(units: bigint, places: number): bigint {
   return units * powers[places];
 }
 
-/** Divides as PostgreSQL does. The result's scale gives at least 16 significant digits, and is estimated from the operands' first digits in base 10,000. */
+/**
+ * Divides as PostgreSQL does. The result's scale gives at least 16 significant digits, and is estimated from the
+ * operands' first digits in base 10,000.
+ */
 function divide(a: Scaled, b: Scaled): string | undefined {
   const [weightOfA, firstOfA] = leadOf(a);
   const [weightOfB, firstOfB] = leadOf(b);

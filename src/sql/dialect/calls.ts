@@ -17,11 +17,15 @@ import {
   type Value,
 } from './value.ts';
 
-/** The OIDs of the collations C and POSIX. They sort like the default collation, but treat only ASCII characters as letters. */
+/**
+ * The OIDs of the collations C and POSIX. They sort like the default collation, but treat only ASCII characters as
+ * letters.
+ */
 export const asciiCollations: readonly number[] = [950, 951];
 
 function nativeOrRemote(signature: string, call: Call): Value {
-  // Let PostgreSQL compute a call with a constant NULL argument. DuckDB may lose the type of an expression that it folds to NULL.
+  // Let PostgreSQL compute a call with a constant NULL argument. DuckDB may lose the type of an expression that it
+  // folds to NULL.
   if (call.args.some((arg) => arg.constant === null)) return call.slow(call.args);
   const result = natives.get(signature)?.(call, ...call.args.map((arg) => arg.sql)) ?? call.slow(call.args);
   return typeof result === 'string' ? { type: call.type, sql: `(${result})` } : result;
@@ -29,17 +33,20 @@ function nativeOrRemote(signature: string, call: Call): Value {
 
 /** Casts a value to `type`. With `isByText`, the value is printed as text, and that text is parsed as the new type. */
 export function cast(session: Session, value: Value, type: string, isByText = false): Value {
-  if (value.type === type || (textTypes.includes(value.type) && (type === 'text' || type === 'varchar')))
+  if (value.type === type || (textTypes.includes(value.type) && (type === 'text' || type === 'varchar'))) {
     return relabelled(value, type);
-  if (isByText && (type === 'text' || type === 'varchar') && !value.remote)
+  }
+  if (isByText && (type === 'text' || type === 'varchar') && !value.remote) {
     return { type, sql: printed(session, value) };
+  }
   const slow = ([arg]: readonly Value[]) => remote(session, type, [arg!, `::${typeName(type)}`]);
   return nativeOrRemote(`${isByText ? '::' : ''}${type}(${value.type})`, { session, type, args: [value], slow });
 }
 
 /**
- * Prepares values for a comparison in DuckDB. Returns an SQL expression for each value, such that applying the operator to the first expression and any other
- * gives PostgreSQL's result. Returns undefined if the operator is not a comparison, or DuckDB cannot compare these values.
+ * Prepares values for a comparison in DuckDB. Returns an SQL expression for each value, such that applying the operator
+ * to the first expression and any other gives PostgreSQL's result. Returns undefined if the operator is not a
+ * comparison, or DuckDB cannot compare these values.
  */
 export function comparisonKeys(
   translation: Translation,
@@ -74,7 +81,10 @@ interface Invocation {
   readonly node: Node | undefined;
   /** The operator that the function implements. */
   readonly operator?: string;
-  /** Set if the caller wants all rows of the function as an array. `declared` has the columns that the statement declares for the rows. */
+  /**
+   * Set if the caller wants all rows of the function as an array. `declared` has the columns that the statement
+   * declares for the rows.
+   */
   readonly set?: { readonly declared: readonly Field[] };
 }
 
@@ -85,8 +95,9 @@ export function callFunction(
 ): Value {
   const { session } = translation;
   const { name, schema, argumentTypes, volatility, outputs } = translation.callable(oid);
-  if (name === 'pg_typeof' && args[0]!.type.endsWith('record'))
+  if (name === 'pg_typeof' && args[0]!.type.endsWith('record')) {
     throw unsupported('pg_typeof of a row', 'Ask for the type of a column.');
+  }
   const nodes = node?.kind === 'FUNCEXPR' ? node.list('args') : [];
   const isAscii = asciiCollations.includes(node?.number('inputcollid') ?? 0);
   const argument = (value: Value, index: number): Part[] => [
@@ -112,7 +123,8 @@ export function callFunction(
     !isAscii && args.length === argumentTypes.length && nodes.every((arg) => arg.kind !== 'NAMEDARGEXPR');
   const signature = mayBeNative && schema === 'pg_catalog' ? `${operator ?? name}(${argumentTypes.join()})` : '';
   const result = nativeOrRemote(signature, { session, type: set ? `_${type}` : type, args, slow });
-  // DuckDB may compute identical expressions only once. A unique SQL comment keeps each call of a volatile function distinct.
+  // DuckDB may compute identical expressions only once. A unique SQL comment keeps each call of a volatile function
+  // distinct.
   return volatility === 'v' ? { ...result, sql: `(${result.sql} /* ${freshName('c')} */)` } : result;
 }
 

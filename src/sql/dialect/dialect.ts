@@ -26,9 +26,15 @@ export const duckSettings: Readonly<Record<string, string>> = { TimeZone: 'UTC',
 
 interface Analysed extends Description, Remembered {
   readonly tree: Node;
-  /** The entry's size in the cache, in characters: the length of the tree's text and the cache key, or of DuckDB's statement if that is longer. */
+  /**
+   * The entry's size in the cache, in characters: the length of the tree's text and the cache key, or of DuckDB's
+   * statement if that is longer.
+   */
   size: number;
-  /** The cached translation, and the relations that it reads. It is set only if the translation is the same for every run. */
+  /**
+   * The cached translation, and the relations that it reads. It is set only if the translation is the same for every
+   * run.
+   */
   kept?: { readonly sql: string; readonly relations: string };
 }
 
@@ -36,12 +42,21 @@ interface Analysed extends Description, Remembered {
 const treeCharactersMax = 2_000_000;
 /** The most columns that PostgreSQL allows in a select list. */
 const columnsMax = 1664;
-/** The most statements that are cached for one connection. Statements longer than `preparedLengthMax` characters are not cached. */
+/**
+ * The most statements that are cached for one connection. Statements longer than `preparedLengthMax` characters are not
+ * cached.
+ */
 const preparedMax = 64;
 const preparedLengthMax = 16 * 1024;
-/** Matches literals such as 'today', which PostgreSQL converts to fixed times during analysis. The analysis of such a statement must not be cached. */
+/**
+ * Matches literals such as 'today', which PostgreSQL converts to fixed times during analysis. The analysis of such a
+ * statement must not be cached.
+ */
 const relativeTimes = /\b(now(?!\s*\()|today|tomorrow|yesterday)\b/i;
-/** The allowed values of the settings that affect text output. Data passes between PostgreSQL and DuckDB as text, and other values would change that text. */
+/**
+ * The allowed values of the settings that affect text output. Data passes between PostgreSQL and DuckDB as text, and
+ * other values would change that text.
+ */
 const textSettings: Readonly<Record<string, RegExp>> = {
   datestyle: /^(?!.*(sql|postgres|german))/i,
   intervalstyle: /^postgres$/i,
@@ -49,20 +64,27 @@ const textSettings: Readonly<Record<string, RegExp>> = {
   bytea_output: /^hex$/i,
 };
 
-/** Translates PostgreSQL statements to DuckDB's SQL, and runs them. A statement either gives the same result as in PostgreSQL, or is refused. */
+/**
+ * Translates PostgreSQL statements to DuckDB's SQL, and runs them. A statement either gives the same result as in
+ * PostgreSQL, or is refused.
+ */
 export class Dialect {
   readonly #postgres: Postgres;
   readonly #definitions: Definitions;
   readonly #zones: Session['zones'];
   /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
-  /** Caches prepared statements by connection and SQL text. The value is undefined for a statement that has run only once, and is not prepared yet. */
+  /**
+   * Caches prepared statements by connection and SQL text. The value is undefined for a statement that has run only
+   * once, and is not prepared yet.
+   */
   readonly #prepared = new WeakMap<DuckDBConnection, Map<string, DuckDBPreparedStatement | undefined>>();
 
   static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
     const connection = await instance.connect();
     for (const scalar of fallbackFunctions(postgres)) connection.registerScalarFunction(scalar);
-    // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test compares all zones.
+    // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test
+    // compares all zones.
     const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;
     const zones = await connection.runAndReadAll(names);
     connection.closeSync();
@@ -76,8 +98,9 @@ export class Dialect {
   }
 
   /**
-   * Runs a statement. The caller must define its tables in PostgreSQL's schema `public` right before the call, with no `await` in between.
-   * The definitions are read synchronously, so other statements may change them as soon as this method has returned its promise.
+   * Runs a statement. The caller must define its tables in PostgreSQL's schema `public` right before the call, with no
+   * `await` in between. The definitions are read synchronously, so other statements may change them as soon as this
+   * method has returned its promise.
    */
   async run(statement: Statement, tables: readonly CopiedTable[], connection: DuckDBConnection): Promise<Rows> {
     const fail = (error: unknown): never => {
@@ -96,8 +119,9 @@ export class Dialect {
   }
 
   /**
-   * Translates a statement to DuckDB's SQL. The generated `sql` selects a single column, in which each result row is packed as a JSON array of strings. The
-   * returned `columns` are those of the original statement, and describe the items of that array.
+   * Translates a statement to DuckDB's SQL. The generated `sql` selects a single column, in which each result row is
+   * packed as a JSON array of strings. The returned `columns` are those of the original statement, and describe the
+   * items of that array.
    */
   translate(statement: Statement, tables: readonly CopiedTable[]): { sql: string; columns: readonly ResultColumn[] } {
     const session = this.#session(statement.settings ?? {});
@@ -126,7 +150,10 @@ export class Dialect {
     }
   }
 
-  /** Starts a statement, and prepares it on its second run. Preparing saves only the parsing, because DuckDB still plans each run. */
+  /**
+   * Starts a statement, and prepares it on its second run. Preparing saves only the parsing, because DuckDB still plans
+   * each run.
+   */
   async #stream(sql: string, connection: DuckDBConnection): Promise<DuckDBResult> {
     const known = getOrAdd(this.#prepared, connection, () => new Map());
     if (known.has(sql)) {

@@ -26,7 +26,10 @@ import { windowFunction, windowOf } from './windows.ts';
 type Translator = (scope: Scope, node: Node, type: string) => Value;
 
 const defaultCollation = 100;
-/** The longest list of ANY or ALL that is expanded into a chain of OR or AND. A longer chain would nest too deeply for DuckDB. */
+/**
+ * The longest list of ANY or ALL that is expanded into a chain of OR or AND. A longer chain would nest too deeply for
+ * DuckDB.
+ */
 const alternativesMax = 100;
 
 const condition = (sql: string): Value => ({ type: 'bool', sql: `(${sql})` });
@@ -37,11 +40,13 @@ export function expression(scope: Scope, node: Node): Value {
     const value = scope.translation.fold(node);
     if (value) return value;
     const translator = translators[node.kind];
-    if (!translator)
+    if (!translator) {
       throw unsupported(`An expression of the kind ${node.kind}`, 'Write it with functions and operators.');
+    }
     const result = translator(scope, node, scope.translation.typeOf(node));
-    // A numeric may be translated to two SQL expressions: a DECIMAL for computing, and a text for printing (`spelling`). DuckDB evaluates them separately, so
-    // they would disagree if they call a volatile function such as `random()`. In that case, keep only the text.
+    // A numeric may be translated to two SQL expressions: a DECIMAL for computing, and a text for printing
+    // (`spelling`). DuckDB evaluates them separately, so they would disagree if they call a volatile function such as
+    // `random()`. In that case, keep only the text.
     return result.spelling && hasVolatile(result) ? spelled(result) : result;
   } catch (error) {
     if (!(error instanceof SqlError) || error.fault.position || !(node.number('location') >= 0)) throw error;
@@ -85,12 +90,16 @@ const variable: Translator = (scope, node) => {
     if (!source?.presence) throw unsupported('This whole row in an outer join', 'Name its columns.');
     return { ...whole, sql: `(case when ${source.presence} is not null then ${whole.sql} end)` };
   });
-  // If the query has GROUP BY but does not group by this column, add the column to GROUP BY. PostgreSQL allows such a column after GROUP BY `_key`, because it
-  // takes `_key` for a unique primary key. But two different Kafka keys can have the same text in `_key`, so the column may differ within a group.
+  // If the query has GROUP BY but does not group by this column, add the column to GROUP BY. PostgreSQL allows such a
+  // column after GROUP BY `_key`, because it takes `_key` for a unique primary key. But two different Kafka keys can
+  // have the same text in `_key`, so the column may differ within a group.
   return level.groups && !entry.has('groupexprs') ? at(value, level.groups.addKey(value.sql)) : value;
 };
 
-/** Translates a function call to an array of all the rows that it returns. `declared` lists the columns that the statement declares for those rows. */
+/**
+ * Translates a function call to an array of all the rows that it returns. `declared` lists the columns that the
+ * statement declares for those rows.
+ */
 export function functionRows(scope: Scope, node: Node, declared: readonly Field[] = []): Value {
   const type = scope.translation.typeOf(node);
   if (node.has('funcretset') || (node.kind === 'FUNCEXPR' && type === 'record')) {
@@ -106,13 +115,16 @@ export function functionRows(scope: Scope, node: Node, declared: readonly Field[
 }
 
 const functionCall: Translator = (scope, node, type) => {
-  if (!node.has('funcretset'))
+  if (!node.has('funcretset')) {
     return callFunction(scope.translation, node.number('funcid'), { type, args: expressions(scope, node), node });
+  }
   const list = functionRows(scope, node);
   return elementAt(list, scope.unnest?.(list.sql) ?? `unnest(${list.sql})`);
 };
 
-/** Returns a translator that lets PostgreSQL compute a node. `fields` names the node's fields that hold its operands. */
+/**
+ * Returns a translator that lets PostgreSQL compute a node. `fields` names the node's fields that hold its operands.
+ */
 function remoteNode(...fields: string[]): Translator {
   return (scope, node, type) => {
     const operands = new Set(fields.flatMap((field) => (node.has(field) ? node.list(field) : [])));
@@ -140,7 +152,10 @@ const sqlJson: Translator = (scope, node, type) => {
   return remote(scope.translation.session, type, parts);
 };
 
-/** Returns SQL that reduces a list of booleans to the result of ANY or ALL. The result is NULL if no item decides it and an item is NULL. */
+/**
+ * Returns SQL that reduces a list of booleans to the result of ANY or ALL. The result is NULL if no item decides it and
+ * an item is NULL.
+ */
 function quantified(list: string, isAny: boolean): string {
   return bindSql(
     list,
@@ -152,7 +167,8 @@ function quantified(list: string, isAny: boolean): string {
 const arrayComparison: Translator = (scope, node) => {
   const { translation } = scope;
   const [left, right] = node.list('args') as [Node, Node];
-  const [operator, isAny] = [node.number('opno'), node.has('useOr')];
+  const operator = node.number('opno');
+  const isAny = node.has('useOr');
   const value = expression(scope, left);
   const array = expression(scope, right);
   const test = (a: Value, b: Value) => operate(translation, operator, [a, b], node).sql;
@@ -177,7 +193,8 @@ const arrayComparison: Translator = (scope, node) => {
 };
 
 const rowComparison: Translator = (scope, node) => {
-  const [left, right] = [expressions(scope, node, 'largs'), expressions(scope, node, 'rargs')];
+  const left = expressions(scope, node, 'largs');
+  const right = expressions(scope, node, 'rargs');
   const tests = node.numbers('opnos').map((operator, index) => {
     const pair = [left[index]!, right[index]!];
     const keys = comparisonKeys(scope.translation, operator, pair);
@@ -195,9 +212,10 @@ export function hasVolatile({ sql }: Value): boolean {
 
 const coalesce: Translator = (scope, node) => {
   const args = expressions(scope, node);
-  // Wrap the later arguments of COALESCE in a CASE, unless they are only columns or constants. If a subexpression occurs twice in a query, DuckDB computes it
-  // in advance for all rows, and may fail on a row that does not need it. DuckDB does not do that inside a CASE. The CASE repeats the first argument, so it
-  // cannot be used if that argument is volatile.
+  // Wrap the later arguments of COALESCE in a CASE, unless they are only columns or constants. If a subexpression
+  // occurs twice in a query, DuckDB computes it in advance for all rows, and may fail on a row that does not need it.
+  // DuckDB does not do that inside a CASE. The CASE repeats the first argument, so it cannot be used if that argument
+  // is volatile.
   const needsCase = !args.slice(1).every(isSimple) && !hasVolatile(args[0]!);
   return oneOf(args, ([first, ...rest]) =>
     needsCase
@@ -246,8 +264,9 @@ const subscript: Translator = (scope, node, type) => {
   const array = expression(scope, node.child('refexpr'));
   const isSingleIndex =
     elementType(array.type) && !node.has('reflowerindexpr') && node.list('refupperindexpr').length === 1;
-  if (!isSingleIndex || array.remote || array.constant)
+  if (!isSingleIndex || array.remote || array.constant) {
     return remoteNode('refexpr', 'refupperindexpr', 'reflowerindexpr')(scope, node, type);
+  }
   return elementAt(
     array,
     `list_extract(${array.sql}, greatest(${expressions(scope, node, 'refupperindexpr')[0]!.sql}, 0))`,
@@ -276,10 +295,11 @@ const subLink: Translator = (scope, node) => {
       kind !== 'row' &&
       test.kind === 'OPEXPR' &&
       comparisonKeys(translation, test.number('opno'), expressions(scope, test));
-    if (keys)
+    if (keys) {
       return condition(
         `${keys[0]} ${translation.definitions.operator(test.number('opno')).name} ${kind} ${select(keys[1]!)}`,
       );
+    }
     const { sql } = expression(scope, test);
     if (kind === 'row') return condition(`select ${sql} from ${from}`);
     const exists = (outcome: string) => `exists (select 1 from ${from} where ${outcome})`;
@@ -291,8 +311,8 @@ const subLink: Translator = (scope, node) => {
 };
 
 /**
- * Translates the arguments and the FILTER of an aggregate. The arguments are wrapped in a CASE on the filter. Otherwise DuckDB would also evaluate
- * them for rows that FILTER excludes, and might fail on those rows.
+ * Translates the arguments and the FILTER of an aggregate. The arguments are wrapped in a CASE on the filter. Otherwise
+ * DuckDB would also evaluate them for rows that FILTER excludes, and might fail on those rows.
  */
 function filtered(
   scope: Scope,
@@ -393,8 +413,9 @@ const translators: Readonly<Record<string, Translator>> = {
     return isAlike ? relabelled(value, type) : remote(scope.translation.session, type, [value, `::${typeName(type)}`]);
   },
   COLLATEEXPR(scope, node) {
-    if ([defaultCollation, ...asciiCollations].includes(node.number('collOid')))
+    if ([defaultCollation, ...asciiCollations].includes(node.number('collOid'))) {
       return expression(scope, node.child('arg'));
+    }
     throw unsupported('A collation other than "C"', 'Texts are sorted by their code points.');
   },
   DISTINCTEXPR(scope, node) {

@@ -22,23 +22,36 @@ import {
   type Value,
 } from './value.ts';
 
-/** Describes a computation that DuckDB delegates to PostgreSQL. The task is embedded in DuckDB's SQL as a literal, so no state outlives a statement. */
+/**
+ * Describes a computation that DuckDB delegates to PostgreSQL. The task is embedded in DuckDB's SQL as a literal, so no
+ * state outlives a statement.
+ */
 interface Task {
-  /** The statement that PostgreSQL runs. It handles many rows in one call, and gets their inputs as a JSON array in `$1`. */
+  /**
+   * The statement that PostgreSQL runs. It handles many rows in one call, and gets their inputs as a JSON array in
+   * `$1`.
+   */
   readonly text: string;
   readonly settings: Settings;
   /** The types of the statement's columns. */
   readonly types: readonly string[];
   /**
-   * Whether the call that DuckDB delegates to PostgreSQL is a set-returning function. DuckDB passes many input rows at once, and each may yield any number of
-   * result rows. So the result then has an extra last column with the number of the input row, counted from 1.
+   * Whether the call that DuckDB delegates to PostgreSQL is a set-returning function. DuckDB passes many input rows at
+   * once, and each may yield any number of result rows. So the result then has an extra last column with the number of
+   * the input row, counted from 1.
    */
   readonly isSet?: boolean;
-  /** Set if the task only applies this operator to two numerics. `calculate` can then usually compute the result without PostgreSQL. */
+  /**
+   * Set if the task only applies this operator to two numerics. `calculate` can then usually compute the result without
+   * PostgreSQL.
+   */
   readonly operator?: Operator | undefined;
 }
 
-/** An expression prepared for PostgreSQL to evaluate. Each operand that DuckDB computes has been replaced by a reference to an input column of text. */
+/**
+ * An expression prepared for PostgreSQL to evaluate. Each operand that DuckDB computes has been replaced by a reference
+ * to an input column of text.
+ */
 export interface Flattened {
   readonly text: string;
   /** The SQL that declares the input columns. */
@@ -70,7 +83,10 @@ function taskCall(task: Task, inputs: string, isVolatile = false): string {
   return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
 }
 
-/** Returns DuckDB SQL that calls PostgreSQL to evaluate the expression `parts`. The result is a text that `fromText` can convert to `type`. */
+/**
+ * Returns DuckDB SQL that calls PostgreSQL to evaluate the expression `parts`. The result is a text that `fromText` can
+ * convert to `type`.
+ */
 export function remoteText(
   { settings }: Session,
   type: string,
@@ -89,8 +105,8 @@ export function remote(session: Session, type: string, parts: readonly Part[], i
 }
 
 /**
- * Returns an array with the rows of a set-returning function that PostgreSQL runs. `parts` is the call as an item of FROM. If the function returns
- * records, `fields` lists their columns.
+ * Returns an array with the rows of a set-returning function that PostgreSQL runs. `parts` is the call as an item of
+ * FROM. If the function returns records, `fields` lists their columns.
  */
 export function remoteSet(session: Session, type: string, parts: readonly Part[], fields?: readonly Field[]): Value {
   const { text, columns, inputs } = flatten(parts, 'a');
@@ -120,14 +136,14 @@ export interface Call {
 }
 
 /**
- * Translates a call so that DuckDB computes it, or returns undefined if PostgreSQL must. `args` has the SQL of the arguments. A returned string is
- * SQL whose result has the call's type.
+ * Translates a call so that DuckDB computes it, or returns undefined if PostgreSQL must. `args` has the SQL of the
+ * arguments. A returned string is SQL whose result has the call's type.
  */
 export type Native = (call: Call, ...args: string[]) => Value | string | undefined;
 
 /**
- * Translates a call with a fast path. `forms` returns the SQL of a condition and of the fast path. DuckDB computes the fast path for rows where the
- * condition is true or null. PostgreSQL computes the call for the other rows.
+ * Translates a call with a fast path. `forms` returns the SQL of a condition and of the fast path. DuckDB computes the
+ * fast path for rows where the condition is true or null. PostgreSQL computes the call for the other rows.
  */
 export function guarded(
   call: Call,
@@ -142,7 +158,10 @@ export function guarded(
   return at({ type: call.type, digits }, sql);
 }
 
-/** Creates the DuckDB functions `postgres` and `postgres_volatile`, which run a `Task` in PostgreSQL once for each chunk of rows. */
+/**
+ * Creates the DuckDB functions `postgres` and `postgres_volatile`, which run a `Task` in PostgreSQL once for each chunk
+ * of rows.
+ */
 export function fallbackFunctions(postgres: Postgres): DuckDBScalarFunction[] {
   return [false, true].map((isVolatile) =>
     DuckDBScalarFunction.create({

@@ -12,7 +12,10 @@ function product(factors: readonly Sets[]): Sets {
   return factors.reduce((sets, factor) => sets.flatMap((set) => factor.map((more) => [...set, ...more])), [[]]);
 }
 
-/** Expands an item of GROUP BY, such as `rollup(a, b)`, into its grouping sets. Each set lists the reference numbers of its keys. */
+/**
+ * Expands an item of GROUP BY, such as `rollup(a, b)`, into its grouping sets. Each set lists the reference numbers of
+ * its keys.
+ */
 function setsOf(node: Node): Sets {
   const kind = ['empty', 'simple', 'rollup', 'cube', 'sets'][node.number('kind')];
   if (kind === 'empty' || kind === 'simple') return [node.numbers('content')];
@@ -22,8 +25,9 @@ function setsOf(node: Node): Sets {
 }
 
 /**
- * Translates GROUP BY. Expressions that are translated in this scope afterwards refer to the groups. Returns a function that wraps the FROM and WHERE
- * clauses in the subquery that computes the groups. Call that function only after all aggregates are translated.
+ * Translates GROUP BY. Expressions that are translated in this scope afterwards refer to the groups. Returns a function
+ * that wraps the FROM and WHERE clauses in the subquery that computes the groups. Call that function only after all
+ * aggregates are translated.
  */
 export function group(scope: Scope, isCorrelated: () => boolean): (from: string, where: string) => string {
   const { query } = scope;
@@ -56,12 +60,14 @@ export function group(scope: Scope, isCorrelated: () => boolean): (from: string,
     const sets = product(query.list('groupingSets').map(setsOf)).map(
       (set) => `(${[...new Set(set)].sort().map(groups.keyName).join(', ')})`,
     );
-    // Refuse a repeated `()` in a correlated subquery. If the input has no rows, PostgreSQL returns a row for each `()`, but DuckDB only one in all.
-    if (!query.has('groupDistinct') && sets.indexOf('()') !== sets.lastIndexOf('()') && isCorrelated())
+    // Refuse a repeated `()` in a correlated subquery. If the input has no rows, PostgreSQL returns a row for each
+    // `()`, but DuckDB only one in all.
+    if (!query.has('groupDistinct') && sets.indexOf('()') !== sets.lastIndexOf('()') && isCorrelated()) {
       throw unsupported(
         'A repeated empty grouping set in a correlated subquery',
         'Write GROUP BY DISTINCT, or UNION ALL.',
       );
+    }
     clause = `grouping sets (${(query.has('groupDistinct') ? [...new Set(sets)] : sets).join(', ')})`;
   }
   return (from, where) => {

@@ -3,24 +3,24 @@ import { constant, elementTexts } from './texts.ts';
 import { bind, bindSql, mapList, quoted, type Session, type Value } from './value.ts';
 
 /**
- * Returns SQL that tests whether DuckDB leaves this JSON text unchanged when it parses and prints it.
- * If it does not, for example because it reformats a number, a part that DuckDB extracts may differ from the original text.
+ * Returns SQL that tests whether DuckDB leaves this JSON text unchanged when it parses and prints it. If it does not,
+ * for example because it reformats a number, a part that DuckDB extracts may differ from the original text.
  */
 function isRespelledAlike(json: string): string {
   return `json(${json})::varchar = ${json}`;
 }
 
 /**
- * Returns SQL that tests that the JSON text has no `\u` escape. Such escapes are unsafe in DuckDB: it refuses some that PostgreSQL accepts, and an escape can
- * disguise a member name that occurs twice.
+ * Returns SQL that tests that the JSON text has no `\u` escape. Such escapes are unsafe in DuckDB: it refuses some that
+ * PostgreSQL accepts, and an escape can disguise a member name that occurs twice.
  */
 function hasNoEscapedCodes(json: string): string {
   return `not contains(${json}, '\\u')`;
 }
 
 /**
- * Translates the look-up of a JSON object's member. Returns undefined if the name has special characters. If the object repeats the name, the last
- * member counts, as in PostgreSQL.
+ * Translates the look-up of a JSON object's member. Returns undefined if the name has special characters. If the object
+ * repeats the name, the last member counts, as in PostgreSQL.
  */
 function member(session: Session, object: Value, name: string): Value | undefined {
   if (!/^[\p{L}\p{N}_$@. -]+$/u.test(name)) return undefined;
@@ -49,7 +49,9 @@ function unquoted(json: string): string {
   return `case when starts_with(${json}, '"') then json_extract_string(${json}, '$') else nullif(${json}, 'null') end`;
 }
 
-/** Converts a value that was extracted from JSON to the result type of the call: json as for `->`, or text as for `->>`. */
+/**
+ * Converts a value that was extracted from JSON to the result type of the call: json as for `->`, or text as for `->>`.
+ */
 function result({ session, type }: Call, part: Value | undefined): Value | undefined {
   if (part === undefined || type === 'json') return part;
   const call = {

@@ -29,8 +29,8 @@ function withoutTrailingZeros(sql: string): string {
 }
 
 /**
- * Returns a DuckDB expression by which to group `value` or test it for equality. Two values give the same result if and only if PostgreSQL considers them
- * equal, as it does 1.5 and 1.50. Returns undefined if there is no such expression.
+ * Returns a DuckDB expression by which to group `value` or test it for equality. Two values give the same result if and
+ * only if PostgreSQL considers them equal, as it does 1.5 and 1.50. Returns undefined if there is no such expression.
  */
 export function equalityKey(value: Value): string | undefined {
   return keyOf(value, ({ type, sql, digits }) => {
@@ -63,8 +63,8 @@ export function requiredKey(value: Value, key: typeof sortKey): string {
 }
 
 /**
- * Returns the SQL of a comparison key for each value, so that DuckDB can compare the first value with each of the others. Returns undefined if DuckDB
- * cannot compare them.
+ * Returns the SQL of a comparison key for each value, so that DuckDB can compare the first value with each of the
+ * others. Returns undefined if DuckDB cannot compare them.
  */
 export function comparable(values: readonly Value[], operator: string): string[] | undefined {
   const decimals = values.filter((value) => value.digits);
@@ -85,8 +85,9 @@ export function comparable(values: readonly Value[], operator: string): string[]
 }
 
 /**
- * Converts values to a common DuckDB type. The values must have the same PostgreSQL type, but that type can map to several in DuckDB: a numeric may be a
- * DECIMAL of any size, or a text. Numerics with different scales all become texts, so that each keeps its scale.
+ * Converts values to a common DuckDB type. The values must have the same PostgreSQL type, but that type can map to
+ * several in DuckDB: a numeric may be a DECIMAL of any size, or a text. Numerics with different scales all become
+ * texts, so that each keeps its scale.
  */
 export function unified(values: readonly Value[]): Value[] {
   const known = values.filter((value) => value.constant !== null);
@@ -103,8 +104,8 @@ export function unified(values: readonly Value[]): Value[] {
 }
 
 /**
- * Builds an expression that chooses among values of one type, as CASE and COALESCE do. `pick` gets the SQL of the values, and returns the SQL that
- * chooses.
+ * Builds an expression that chooses among values of one type, as CASE and COALESCE do. `pick` gets the SQL of the
+ * values, and returns the SQL that chooses.
  */
 export function oneOf(values: readonly Value[], pick: (sqls: string[]) => string): Value {
   const alike = unified(values);

@@ -13,16 +13,17 @@ function integerOperator(operator: string): Native {
   return (call, a, b) => {
     const type = duckType(call.type);
     const form = (x: string, y: string) => `${x}::${type} ${operator === '/' ? '//' : operator} ${y}::${type}`;
-    // DuckDB overflows when it computes the smallest integer modulo -1. So use DuckDB's `%` unchecked only if the divisor is a constant that is not negative.
-    // Otherwise, hand the rows whose divisor is -1 to the embedded PostgreSQL.
+    // DuckDB overflows when it computes the smallest integer modulo -1. So use DuckDB's `%` unchecked only if the
+    // divisor is a constant that is not negative. Otherwise, hand the rows whose divisor is -1 to the embedded
+    // PostgreSQL.
     if (operator !== '%' || /^\d/.test(call.args[1]!.constant ?? '')) return form(a, b);
     return guarded(call, (x, y) => [`${y} <> -1`, form(x, y)]);
   };
 }
 
 /**
- * Translates an operator on doubles. Very large and very small operands go to PostgreSQL, which reports an error where DuckDB would overflow to
- * infinity or underflow to 0.
+ * Translates an operator on doubles. Very large and very small operands go to PostgreSQL, which reports an error where
+ * DuckDB would overflow to infinity or underflow to 0.
  */
 function floatOperator(operator: string): Native {
   const isModerate = (x: string) => `(abs(${x}) between 1e-150 and 1e150 or ${x} = 0)`;
@@ -103,7 +104,8 @@ const numerics: Entry[] = [
     'float8(numeric)',
     (call, a) => {
       const { digits } = call.args[0]!;
-      // A direct cast would round twice if the DECIMAL has more digits than a double holds, so such a value is cast through text.
+      // A direct cast would round twice if the DECIMAL has more digits than a double holds, so such a value is cast
+      // through text.
       if (digits) return digits.precision <= 15 ? `${a}::double` : `${a}::varchar::double`;
       return guarded(call, (text) => [`length(${text}) < 300`, `${text}::double`]);
     },
@@ -213,8 +215,8 @@ const arrays: Entry[] = [
 ];
 
 /**
- * The calls that DuckDB computes without PostgreSQL, by signature, such as `lower(text)` or `+(int4,int4)`. A signature that begins with `::` is a
- * cast through text. Each entry must give PostgreSQL's result for all inputs.
+ * The calls that DuckDB computes without PostgreSQL, by signature, such as `lower(text)` or `+(int4,int4)`. A signature
+ * that begins with `::` is a cast through text. Each entry must give PostgreSQL's result for all inputs.
  */
 export const natives: ReadonlyMap<string, Native> = new Map([
   ...integers,

@@ -19,7 +19,10 @@ export function asNumeric(value: Value): Value {
   return value.type === 'numeric' ? value : decimal(value.sql, integerDigits[value.type]!, 0);
 }
 
-/** Returns a precision and a scale that fit all of these DECIMALs, within the limit of 38 digits. DuckDB's own common type would round some values. */
+/**
+ * Returns a precision and a scale that fit all of these DECIMALs, within the limit of 38 digits. DuckDB's own common
+ * type would round some values.
+ */
 export function commonDigits(values: readonly Value[]): Digits {
   const most = (count: (digits: Digits) => number) =>
     values.reduce((max, { digits }) => Math.max(max, count(digits!)), 0);
@@ -33,8 +36,9 @@ export function widened({ sql, digits, constant }: Value, to: Digits): string {
 }
 
 /**
- * Translates exact arithmetic on two values of PostgreSQL's type numeric. DuckDB computes the result itself if it holds both as DECIMALs and the result's scale
- * is known. Otherwise DuckDB passes the numbers as texts to our function `postgres`, which computes the result in JavaScript or, failing that, in PGlite.
+ * Translates exact arithmetic on two values of PostgreSQL's type numeric. DuckDB computes the result itself if it holds
+ * both as DECIMALs and the result's scale is known. Otherwise DuckDB passes the numbers as texts to our function
+ * `postgres`, which computes the result in JavaScript or, failing that, in PGlite.
  */
 export function arithmetic(session: Session, operator: Operator, a: Value, b: Value): Value {
   const operands = [at(spelled(a), numericText(a)), operator, at(spelled(b), numericText(b))];
@@ -52,17 +56,19 @@ function added(operator: Operator, a: Value, b: Value): Value {
 }
 
 export function multiplied(a: Value, b: Value): Value | undefined {
-  const [left, right] = [a.digits!, b.digits!];
+  const left = a.digits!;
+  const right = b.digits!;
   const scale = left.scale + right.scale;
   if (scale > scaleMax) return undefined;
-  // DuckDB multiplies two DECIMALs of up to 18 digits in 18 digits, even if the product needs more. Widening one factor to 19 digits prevents an overflow.
+  // DuckDB multiplies two DECIMALs of up to 18 digits in 18 digits, even if the product needs more. Widening one factor
+  // to 19 digits prevents an overflow.
   const precision = left.precision + right.precision > 18 ? Math.max(19, left.precision) : left.precision;
   return typed(`(${widened(a, { ...left, precision })} * ${b.sql})`, precision + right.precision, scale);
 }
 
 /**
- * Returns the exact reciprocal of a whole constant such as 100.0 or 8. Returns undefined for any other divisor, or if the reciprocal needs more than
- * 9 places.
+ * Returns the exact reciprocal of a whole constant such as 100.0 or 8. Returns undefined for any other divisor, or if
+ * the reciprocal needs more than 9 places.
  */
 function reciprocalOf(divisor: Value): Value | undefined {
   const [, whole] = /^([1-9]\d{0,9})(\.0+)?$/.exec(divisor.constant ?? '') ?? [];
@@ -71,12 +77,14 @@ function reciprocalOf(divisor: Value): Value | undefined {
 }
 
 /**
- * Converts a numeric of any length to a DECIMAL by cutting off the digits after `scale` decimal places. It appends one more digit: 1 if any nonzero digit was
- * cut off, and otherwise 0.
+ * Converts a numeric of any length to a DECIMAL by cutting off the digits after `scale` decimal places. It appends one
+ * more digit: 1 if any nonzero digit was cut off, and otherwise 0.
  *
- * The result can replace the original in two cases: in a comparison with a number of at most `scale` places, and when rounding to fewer than `scale` places.
+ * The result can replace the original in two cases: in a comparison with a number of at most `scale` places, and when
+ * rounding to fewer than `scale` places.
  *
- * `beyond` builds the SQL for numbers that do not fit the DECIMAL. Its argument is an SQL expression for the number as text.
+ * `beyond` builds the SQL for numbers that do not fit the DECIMAL. Its argument is an SQL expression for the number as
+ * text.
  */
 export function cut(value: Value, scale: number, beyond = (text: string): string => text): Value {
   const type = decimalType({ precision: 38, scale: scale + 1 });
@@ -91,7 +99,8 @@ export function cut(value: Value, scale: number, beyond = (text: string): string
   const digits = commonDigits([shifted, divisor!]);
   const sql = bind([shifted, divisor!], (a, b) => {
     const exact = bindSql(`(${widened(a, digits)} % ${widened(b, digits)})`, (rest) => {
-      // Compute the whole part of the quotient. Subtracting the remainder first makes the division come out even, so doubles give the right integer.
+      // Compute the whole part of the quotient. Subtracting the remainder first makes the division come out even, so
+      // doubles give the right integer.
       const whole = `((${widened(a, digits)} - ${rest})::double / ${b.sql}::double)::bigint`;
       return `(${whole} * 10 + sign(${rest}) * sign(${b.sql}))::decimal(18,0) * ${(10 ** -(scale + 1)).toFixed(scale + 1)}`;
     });
@@ -101,7 +110,10 @@ export function cut(value: Value, scale: number, beyond = (text: string): string
   return typed(`coalesce(${sql}, ${ofText(value.sql)})`, 38, scale + 1);
 }
 
-/** Returns the `Native` for round, trunc, floor or ceil. The optional second argument of the call is the number of places. */
+/**
+ * Returns the `Native` for round, trunc, floor or ceil. The optional second argument of the call is the number of
+ * places.
+ */
 export function rounding(name: string): Native {
   return (call) => {
     const [value, count] = call.args as [Value, Value?];
@@ -119,8 +131,8 @@ export function rounding(name: string): Native {
 }
 
 /**
- * Returns SQL for a DuckDB DECIMAL that stands in for `value`, a PostgreSQL numeric. Casting that DECIMAL to `scale` decimal places gives the same result as
- * casting `value`.
+ * Returns SQL for a DuckDB DECIMAL that stands in for `value`, a PostgreSQL numeric. Casting that DECIMAL to `scale`
+ * decimal places gives the same result as casting `value`.
  */
 export function castable(value: Value, scale: number): string {
   return (value.digits ? value : cut(value, scale + 1)).sql;

@@ -4,14 +4,15 @@ import { isUsualTime, local } from './times.ts';
 import { at, bind, bindSql, elementType, type Session, type Value } from './value.ts';
 
 /**
- * Returns SQL that prints a value in DuckDB, with the condition under which that text equals PostgreSQL's. Returns undefined if only PostgreSQL can
- * print it.
+ * Returns SQL that prints a value in DuckDB, with the condition under which that text equals PostgreSQL's. Returns
+ * undefined if only PostgreSQL can print it.
  */
 function usualText({ zone }: Session, { type, sql }: Value): [isUsual: string, text: string] | undefined {
   const text = `${sql}::varchar`;
   if (type === 'float8') return [`abs(${sql}) < 1e15`, `regexp_replace(${text}, '\\.0$', '')`];
   if (type === 'date' || type === 'timestamp') return [isUsualTime(type, sql), text];
-  // Leave negative intervals to PostgreSQL, which prints them differently from DuckDB: it writes a plus sign after a negative part, and "-1 days".
+  // Leave negative intervals to PostgreSQL, which prints them differently from DuckDB: it writes a plus sign after a
+  // negative part, and "-1 days".
   if (type === 'interval') return [`not contains(${text}, '-')`, `replace(${text}, 'month', 'mon')`];
   if (type !== 'timestamptz' || zone === undefined) return undefined;
   if (zone === 'UTC') return [isUsualTime(type, sql), `${local(zone, sql)}::varchar || '+00'`];

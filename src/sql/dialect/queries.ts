@@ -9,7 +9,10 @@ import type { Translation } from './translation.ts';
 import type { Node } from './tree.ts';
 import { at, duckType, elementAt, freshName, integerTypes, typeName, type Value } from './value.ts';
 
-/** The fields of PostgreSQL's tree that cannot be translated, each with its name for the error message. Ignoring one would change the result. */
+/**
+ * The fields of PostgreSQL's tree that cannot be translated, each with its name for the error message. Ignoring one
+ * would change the result.
+ */
 const refusedFields: Readonly<Record<string, string>> = {
   utilityStmt: 'A statement other than SELECT',
   resultRelation: 'A statement other than SELECT',
@@ -24,9 +27,10 @@ const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', '
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**
- * Used to emulate UNION, INTERSECT and EXCEPT where DuckDB's own would be wrong, because equal values can have different texts, such as 1.5 and 1.50.
- * The rows of both sides are combined and grouped by equality. For each operation, this is the condition for the rows to keep.
- * `place` numbers the rows within a group, left side first. `rights` is the number of the group's rows that come from the right side.
+ * Used to emulate UNION, INTERSECT and EXCEPT where DuckDB's own would be wrong, because equal values can have
+ * different texts, such as 1.5 and 1.50. The rows of both sides are combined and grouped by equality. For each
+ * operation, this is the condition for the rows to keep. `place` numbers the rows within a group, left side first.
+ * `rights` is the number of the group's rows that come from the right side.
  */
 const keptRows: Readonly<Record<string, string>> = {
   union: 'place = 1',
@@ -43,8 +47,8 @@ function check(node: Node): Node {
 }
 
 /**
- * A query that has been translated to DuckDB's SQL, but cannot be used in a FROM clause yet. The function `aliased` makes it usable: it adds an alias, and
- * prefixes the column names with that alias.
+ * A query that has been translated to DuckDB's SQL, but cannot be used in a FROM clause yet. The function `aliased`
+ * makes it usable: it adds an alias, and prefixes the column names with that alias.
  */
 interface Relation extends Source {
   /** Whether the query has exactly one column in DuckDB. */
@@ -67,8 +71,8 @@ function aliased({ sql, columns, order, presence, isScalar }: Relation): Source 
 }
 
 /**
- * Builds a query with a column for each value and each sort key. `wrap` gets the select list, and returns the SQL of the whole query.
- * Columns that turn out to be unused cost nothing, because DuckDB drops them.
+ * Builds a query with a column for each value and each sort key. `wrap` gets the select list, and returns the SQL of
+ * the whole query. Columns that turn out to be unused cost nothing, because DuckDB drops them.
  */
 function select(
   { translation }: Scope,
@@ -105,19 +109,23 @@ function numbered(values: readonly Value[]): Value[] {
   return values.map((value, index) => at(value, `c${index + 1}`));
 }
 
-/** Says whether a query refers to an outer one. DuckDB turns such a query into a join, which loses the order of its rows. */
+/**
+ * Says whether a query refers to an outer one. DuckDB turns such a query into a join, which loses the order of its
+ * rows.
+ */
 function isCorrelated(node: Node, depth = -1): boolean {
   if (node.kind === 'VAR') return node.number('varlevelsup') > depth;
   return node.children().some((child) => isCorrelated(child, depth + Number(node.kind === 'QUERY')));
 }
 
 function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
-  if (node.kind === 'RANGETBLREF')
+  if (node.kind === 'RANGETBLREF') {
     return relation(
       scope.translation,
       scope.query.list('rtable')[node.number('rtindex') - 1]!.child('subquery'),
       scope,
     );
+  }
   const { session, definitions } = scope.translation;
   const types = node.numbers('colTypes').map((oid) => definitions.type(oid));
   const sides = ['larg', 'rarg'].map((side) => aliased(setOperation(scope, node.child(side))));
@@ -156,7 +164,8 @@ function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
 function functionScan(scope: Scope, entry: Node): Relation {
   const { definitions } = scope.translation;
   const lists = entry.list('functions').map((call) => {
-    const [oids, modifiers] = [call.numbers('funccoltypes'), call.numbers('funccoltypmods')];
+    const oids = call.numbers('funccoltypes');
+    const modifiers = call.numbers('funccoltypmods');
     const declared = call.names('funccolnames').map((name, index) => {
       const type = definitions.type(oids[index]!);
       return {
@@ -188,8 +197,8 @@ function functionScan(scope: Scope, entry: Node): Relation {
 }
 
 /**
- * Translates `generate_series` over integers with constant bounds into DuckDB's table function. DuckDB can stream that, and estimate its size.
- * Returns undefined for any other call.
+ * Translates `generate_series` over integers with constant bounds into DuckDB's table function. DuckDB can stream that,
+ * and estimate its size. Returns undefined for any other call.
  */
 function seriesScan(scope: Scope, entry: Node): Relation | undefined {
   const { translation } = scope;
@@ -259,7 +268,8 @@ function fromItem(scope: Scope, node: Node): string {
     scope.order = [...scope.order, ...source.order];
     return source.sql;
   }
-  const [left, right] = [fromItem(scope, node.child('larg')), fromItem(scope, node.child('rarg'))];
+  const left = fromItem(scope, node.child('larg'));
+  const right = fromItem(scope, node.child('rarg'));
   const on = node.has('quals') ? expression(scope, node.child('quals')).sql : 'true';
   return `(${left} ${joinKinds[node.number('jointype')]} join ${right} on ${on})`;
 }
@@ -310,7 +320,10 @@ function countOf(scope: Scope, field: string, word: string, state: string): stri
   return value?.constant === null ? undefined : (value?.constant ?? value?.sql);
 }
 
-/** Applies DISTINCT, ORDER BY, LIMIT and OFFSET. `rows` must have a column for each entry of the query's target list, including the hidden ones. */
+/**
+ * Applies DISTINCT, ORDER BY, LIMIT and OFFSET. `rows` must have a column for each entry of the query's target list,
+ * including the hidden ones.
+ */
 function arranged(scope: Scope, rows: Relation): Relation {
   const { query } = scope;
   const targets = query.list('targetList');
@@ -328,7 +341,8 @@ function arranged(scope: Scope, rows: Relation): Relation {
   if (hasTies && distinct) throw unsupported('WITH TIES together with DISTINCT', 'Put the DISTINCT into a subquery.');
   const ties = hasTies ? ` qualify ${limit} > 0 and rank() over (${orderBy(order)}) <= ${limit} + ${offset ?? 0}` : '';
   // Also sort by the order in which the rows arrive (`inputOrder`) in two cases:
-  // - ORDER BY with a set-returning function. PostgreSQL sorts before it calls the function, so one call's rows stay in order. DuckDB sorts afterwards.
+  // - ORDER BY with a set-returning function. PostgreSQL sorts before it calls the function, so one call's rows stay in
+  //   order. DuckDB sorts afterwards.
   // - A correlated subquery without ORDER BY. DuckDB runs it as a join, which loses the order of its rows.
   const keepsInputOrder = order.length > 0 ? query.has('hasTargetSRFs') : isCorrelated(query);
   const sorts = keepsInputOrder && !distinct ? [...order, ...inputOrder] : order;
@@ -341,7 +355,10 @@ function arranged(scope: Scope, rows: Relation): Relation {
   );
 }
 
-/** Translates the target list. The returned `order` has extra sort keys that keep the output of set-returning functions in order when the rows are sorted. */
+/**
+ * Translates the target list. The returned `order` has extra sort keys that keep the output of set-returning functions
+ * in order when the rows are sorted.
+ */
 function targetValues(scope: Scope, targets: readonly Node[]): { values: Value[]; order: Sort[] } {
   const { query } = scope;
   const keyTargets = query.list('distinctClause').map((clause) => targets[targetIndex(targets, clause)]);
@@ -373,7 +390,8 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
   const items = joins.list('fromlist').map((node) => fromItem(scope, node));
   if (query.has('setOperations')) {
     const source = aliased(setOperation(scope, query.child('setOperations')));
-    // In PostgreSQL's tree, the output columns of a UNION, INTERSECT or EXCEPT refer to its first query. Make them refer to the combined result instead.
+    // In PostgreSQL's tree, the output columns of a UNION, INTERSECT or EXCEPT refer to its first query. Make them
+    // refer to the combined result instead.
     scope.sources.set(targets[0]?.child('expr').number('varno') ?? 0, source);
     scope.order = source.order;
     items.push(source.sql);

@@ -22,7 +22,10 @@ export interface Source {
    * An expression can then use the subquery directly instead of selecting from it, which DuckDB plans faster.
    */
   readonly bare?: string | undefined;
-  /** The SQL for a marker column that is never null in this item's own rows. If it is null after an outer join, the join has found no matching row. */
+  /**
+   * The SQL for a marker column that is never null in this item's own rows. If it is null after an outer join, the join
+   * has found no matching row.
+   */
   readonly presence?: string | undefined;
 }
 
@@ -38,13 +41,19 @@ export interface Scope {
   /** Translates a subquery. With `isExists`, its columns may be left out. */
   subquery(query: Node, isExists?: boolean): Source;
   /**
-   * The sort keys that the query inherits from its FROM clause, for example from a subquery with ORDER BY. PostgreSQL would deliver the rows in this order, and
-   * aggregates such as `json_agg` depend on it.
+   * The sort keys that the query inherits from its FROM clause, for example from a subquery with ORDER BY. PostgreSQL
+   * would deliver the rows in this order, and aggregates such as `json_agg` depend on it.
    */
   order: readonly Sort[];
-  /** The query's groups. It is set only during the translation of expressions that are computed after GROUP BY, such as HAVING. */
+  /**
+   * The query's groups. It is set only during the translation of expressions that are computed after GROUP BY, such as
+   * HAVING.
+   */
   groups?: Groups | undefined;
-  /** Returns SQL that expands a list into one row per element. It is set only while GROUP BY or the target list is translated. */
+  /**
+   * Returns SQL that expands a list into one row per element. It is set only while GROUP BY or the target list is
+   * translated.
+   */
   unnest?: ((list: string) => string) | undefined;
   /** The value that a simple CASE compares. */
   testValue?: Value | undefined;
@@ -53,9 +62,15 @@ export interface Scope {
 }
 
 export interface Groups {
-  /** Adds the aggregate call `sql` to the GROUP BY query being built. Returns the SQL that refers to the call's result after the grouping. */
+  /**
+   * Adds the aggregate call `sql` to the GROUP BY query being built. Returns the SQL that refers to the call's result
+   * after the grouping.
+   */
   aggregate(sql: string): string;
-  /** Adds the expression `sql` to GROUP BY, in every grouping set. Returns the SQL that refers to the expression's value after the grouping. */
+  /**
+   * Adds the expression `sql` to GROUP BY, in every grouping set. Returns the SQL that refers to the expression's value
+   * after the grouping.
+   */
   addKey(sql: string): string;
   /** Returns the column name of the GROUP BY key with this reference number (`tleSortGroupRef`). */
   keyName(reference: number): string;

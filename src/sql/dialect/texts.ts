@@ -33,7 +33,10 @@ export function elementTexts(text: string): (string | null)[] {
   });
 }
 
-/** Converts PostgreSQL's text form of a value to a text that DuckDB can parse with the SQL from `fromText`. For example, an array becomes JSON. */
+/**
+ * Converts PostgreSQL's text form of a value to a text that DuckDB can parse with the SQL from `fromText`. For example,
+ * an array becomes JSON.
+ */
 export function duckText(type: string, text: string | null): string | null {
   if (text === null) return null;
   const element = elementType(type);
@@ -50,7 +53,10 @@ export function fromText(type: string, sql: string): string {
   return type === 'bytea' ? `unhex(substr(${sql}, 3))` : `${sql}::${duckType(type)}`;
 }
 
-/** Returns a value whose SQL raises the error only when a row evaluates it. An error in a branch that no row takes must not fail the statement. */
+/**
+ * Returns a value whose SQL raises the error only when a row evaluates it. An error in a branch that no row takes must
+ * not fail the statement.
+ */
 export function failing(type: string, error: unknown): Value {
   if (!(error instanceof SqlError)) throw error;
   return { type, sql: `error(${quoted(faultMessage(error.fault))})::${duckType(type)}` };
@@ -78,14 +84,15 @@ export function constantInPostgres(type: string, text: string | null): string {
 export function numericText({ sql, digits, spelling, constant }: Value): string {
   if (digits === undefined) return sql;
   if (typeof constant === 'string') return `${quoted(constant)}::varchar`;
-  // If a DECIMAL's type has no digits before the point, DuckDB prints `.5` where PostgreSQL prints `0.5`. The zero is then added here.
+  // If a DECIMAL's type has no digits before the point, DuckDB prints `.5` where PostgreSQL prints `0.5`. The zero is
+  // then added here.
   const text = `${sql}::varchar`;
   return spelling ?? (digits.precision > digits.scale ? text : `regexp_replace(${text}, '^(-?)\\.', '\\10.')`);
 }
 
 /**
- * DuckDB holds a value of PostgreSQL's type numeric either as a DECIMAL or as a VARCHAR with PostgreSQL's text for it. This function converts the first form to
- * the second. Other values stay as they are.
+ * DuckDB holds a value of PostgreSQL's type numeric either as a DECIMAL or as a VARCHAR with PostgreSQL's text for it.
+ * This function converts the first form to the second. Other values stay as they are.
  */
 export function spelled(value: Value): Value {
   return value.digits ? { type: value.type, sql: numericText(value) } : value;
@@ -106,7 +113,10 @@ export function arrayText(array: Value, textOf: (element: Value) => string): str
   );
 }
 
-/** Returns SQL that converts the value to a text that PostgreSQL can parse. That text may differ from the one that PostgreSQL would print. */
+/**
+ * Returns SQL that converts the value to a text that PostgreSQL can parse. That text may differ from the one that
+ * PostgreSQL would print.
+ */
 export function inputText(value: Value): string {
   if (value.type.endsWith('record')) throw unsupported('This use of an array of rows', 'Use json_agg() instead.');
   if (elementType(value.type)) return arrayText(value, inputText);

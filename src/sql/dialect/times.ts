@@ -11,8 +11,8 @@ function instantOf(zone: string, time: string): string {
 }
 
 /**
- * Returns SQL that tests whether a time is in the years on which DuckDB and PostgreSQL agree. They differ in how they write early and late years,
- * and in the history of time zones.
+ * Returns SQL that tests whether a time is in the years on which DuckDB and PostgreSQL agree. They differ in how they
+ * write early and late years, and in the history of time zones.
  */
 export function isUsualTime(type: string, sql: string, zone = 'UTC'): string {
   const [first, last] = zone === 'UTC' ? [1001, 9999] : [1980, 2100];
@@ -25,9 +25,10 @@ export function zoneNamed(zones: Session['zones'], name: string | null | undefin
 }
 
 /**
- * Translates a call that depends on the local time of its argument at `index`. Returns undefined if DuckDB does not know the time zone.
- * `fast` returns the SQL by which DuckDB computes the call. PostgreSQL computes it instead for years on which the two disagree (see `isUsualTime`).
- * `zoneArg` overrides the session's time zone. The zone matters only if the argument or the result is a `timestamptz`.
+ * Translates a call that depends on the local time of its argument at `index`. Returns undefined if DuckDB does not
+ * know the time zone. `fast` returns the SQL by which DuckDB computes the call. PostgreSQL computes it instead for
+ * years on which the two disagree (see `isUsualTime`). `zoneArg` overrides the session's time zone. The zone matters
+ * only if the argument or the result is a `timestamptz`.
  */
 function onClock(
   call: Call,
@@ -50,8 +51,9 @@ function onClock(
 }
 
 /**
- * Translates a conversion between types of time, such as `timestamptz` to `date`. The argument at `index` first becomes a wall-clock time without a zone, and
- * then the result type. Steps from or to `timestamptz` use the time zone `zoneArg`, or else the session's.
+ * Translates a conversion between types of time, such as `timestamptz` to `date`. The argument at `index` first becomes
+ * a wall-clock time without a zone, and then the result type. Steps from or to `timestamptz` use the time zone
+ * `zoneArg`, or else the session's.
  */
 function converted(call: Call, index: number, zoneArg?: Value): Value | undefined {
   const fast = (time: string, zone: string) =>
@@ -66,8 +68,9 @@ const truncate: Native = (call) => {
     const start = (sql: string) => `date_trunc('${unit}', ${sql})::timestamp`;
     if (call.type === 'timestamp') return start(time);
     if (zone === 'UTC' || /^(day|week|month|quarter|year)$/.test(unit)) return instantOf(zone, start(time));
-    // For units up to an hour, subtract the time since the start of the unit from the instant, instead of converting the truncated local time back.
-    // The subtraction keeps the UTC offset, even in the hour that repeats when the clocks go back.
+    // For units up to an hour, subtract the time since the start of the unit from the instant, instead of converting
+    // the truncated local time back. The subtraction keeps the UTC offset, even in the hour that repeats when the
+    // clocks go back.
     const passed = bindSql(time, (sql) => `epoch_us(${sql}) - epoch_us(${start(sql)})`);
     return `make_timestamptz(epoch_us(${instant}) - ${passed})`;
   };
@@ -80,8 +83,9 @@ const extract: Native = (call) => {
   const isExact = call.type === 'numeric';
   const seconds = (micros: string) => (isExact ? `${micros}::decimal(18,0) * 0.000001` : `${micros} / 1e6`);
   if (field === 'epoch' && type === 'interval') {
-    // Let DuckDB compute an interval's seconds only if the interval has no years, because a year has 365.25 days in PostgreSQL, but 360 in DuckDB. The interval
-    // must also be below 1e9 seconds, which keeps its microseconds well within the 18 digits of the DECIMAL. PostgreSQL computes all other intervals.
+    // Let DuckDB compute an interval's seconds only if the interval has no years, because a year has 365.25 days in
+    // PostgreSQL, but 360 in DuckDB. The interval must also be below 1e9 seconds, which keeps its microseconds well
+    // within the 18 digits of the DECIMAL. PostgreSQL computes all other intervals.
     const isUsual = (span: string) => `year(${span}) = 0 and abs(epoch(${span})) < 1e9`;
     if (!isExact) return undefined;
     return guarded(call, (_, span) => [isUsual(span), seconds(`epoch_us(${span})`)], { precision: 18, scale: 6 });
@@ -131,7 +135,8 @@ const toChar: Native = (call) => {
 const dateBin: Native = (call) => {
   if (!/^(?=.*[1-9])(\d{1,5} days? ?)?(\d{2,5}:[\d:.]+)?$/.test(call.args[0]!.constant ?? '')) return undefined;
   return guarded(call, (stride, time, origin) => {
-    const [step, micros] = [`epoch_us(${stride})`, `epoch_us(${time})`];
+    const step = `epoch_us(${stride})`;
+    const micros = `epoch_us(${time})`;
     const passed = `((${micros} - epoch_us(${origin})) % ${step} + ${step}) % ${step}`;
     return [
       `${isUsualTime(call.type, time)} and ${isUsualTime(call.type, origin)}`,
@@ -145,7 +150,8 @@ function shift(operator: string): Native {
     if (call.type === 'timestamp') return `${a}::timestamp ${operator} ${b}`;
     const span = call.args[1]!.constant ?? '';
     const isFixed = call.session.zone === 'UTC' || /^-?[\d:.]+$/.test(span);
-    // PostgreSQL looks up the UTC offset after adding the months, and again after adding the days. So intervals that mix units are left to PostgreSQL.
+    // PostgreSQL looks up the UTC offset after adding the months, and again after adding the days. So intervals that
+    // mix units are left to PostgreSQL.
     if (!isFixed && !/^-?\d{1,3} (days?|mons?)$/.test(span)) return undefined;
     const fast = (time: string, zone: string, _: string, sql: string) => instantOf(zone, `${time} ${operator} ${sql}`);
     return onClock(isFixed ? { ...call, session: { ...call.session, zone: 'UTC' } } : call, 0, fast);
@@ -169,7 +175,8 @@ export const timeNatives: [string, Native][] = [
   ['-(date,date)', (call) => guarded(call, (a, b) => [`isfinite(${a}) and isfinite(${b})`, `(${a} - ${b})::integer`])],
   [
     'to_timestamp(float8)',
-    // PostgreSQL shifts the number to its own epoch, the year 2000, before it rounds. We do the same to get the same microsecond.
+    // PostgreSQL shifts the number to its own epoch, the year 2000, before it rounds. We do the same to get the same
+    // microsecond.
     (call) =>
       guarded(call, (a) => [
         `abs(${a}) < 1e11`,

@@ -16,8 +16,8 @@ export interface Remembered {
 }
 
 /**
- * The fields in which an expression in PostgreSQL's parse tree may store the OID of its type. The first field that is present counts. Expressions that have
- * none of these fields are of the type boolean.
+ * The fields in which an expression in PostgreSQL's parse tree may store the OID of its type. The first field that is
+ * present counts. Expressions that have none of these fields are of the type boolean.
  */
 const typeFields = `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
   array_typeid row_typeid refrestype aggtype wintype typeId type typid`.split(/\s+/);
@@ -27,14 +27,20 @@ const volatileFunctions =
 /** These functions read tables or the state of the server. */
 const serverFunctions = /^(pg_(?!typeof|size_|input_)|txid_|ts_rewrite)|_to_xml/;
 const nowFunctions = /^(now|transaction_timestamp|statement_timestamp)$/;
-/** The `op` codes below this number stand for current_date, current_time, current_timestamp, localtime and localtimestamp. */
+/**
+ * The `op` codes below this number stand for current_date, current_time, current_timestamp, localtime and
+ * localtimestamp.
+ */
 const clockOperationsEnd = 9;
 
 function hasWholeRow(node: Node): boolean {
   return node.kind === 'VAR' ? !node.has('varattno') : node.children().some(hasWholeRow);
 }
 
-/** Holds the state for translating one run of a statement. It asks PostgreSQL to evaluate or print parts of the statement's tree. */
+/**
+ * Holds the state for translating one run of a statement. It asks PostgreSQL to evaluate or print parts of the
+ * statement's tree.
+ */
 export class Translation {
   readonly session: Session;
   readonly definitions: Definitions;
@@ -62,16 +68,21 @@ export class Translation {
     this.definitions = definitions;
     this.session = run.session;
     this.hasWholeRow = hasWholeRow(run.tree);
-    // If a statement uses a whole row as a value, as in `select t from t`, we read the row's column names from PostgreSQL's query tree.
-    // The query tree prints line breaks as spaces, so a column name with a line break would come out wrong.
-    if (this.hasWholeRow && run.tables.some(({ columns }) => columns.some(({ name }) => name.includes('\n'))))
+    // If a statement uses a whole row as a value, as in `select t from t`, we read the row's column names from
+    // PostgreSQL's query tree. The query tree prints line breaks as spaces, so a column name with a line break would
+    // come out wrong.
+    if (this.hasWholeRow && run.tables.some(({ columns }) => columns.some(({ name }) => name.includes('\n')))) {
       throw unsupported('A whole row beside a column with a line break in its name', 'Name the columns of the row.');
+    }
     this.#remembered = run.remembered;
     this.#tables = run.tables;
     this.#parameters = run.parameters;
   }
 
-  /** Whether the SQL contains a parameter, the current time or another value that may differ in the next run. If so, the SQL must not be cached. */
+  /**
+   * Whether the SQL contains a parameter, the current time or another value that may differ in the next run. If so, the
+   * SQL must not be cached.
+   */
   get varies(): boolean {
     return this.#varyingCount > 0;
   }
@@ -128,8 +139,8 @@ export class Translation {
   }
 
   /**
-   * Converts an expression of the parse tree back to PostgreSQL's SQL. `replace` may return a substitute for the whole expression or for any subexpression. The
-   * result is a list of SQL fragments, with the substitutes in between.
+   * Converts an expression of the parse tree back to PostgreSQL's SQL. `replace` may return a substitute for the whole
+   * expression or for any subexpression. The result is a list of SQL fragments, with the substitutes in between.
    */
   deparse(node: Node, replace: (node: Node) => Part | undefined): Part[] {
     const holes: Part[] = [];
@@ -141,8 +152,9 @@ export class Translation {
     };
     const tree = hole(node) ?? node.print(hole);
     const text = getOrAdd(this.#remembered.deparsed, node, () => this.#postgres.deparse(tree, this.session.settings));
-    // Add a cast to the expression's type, because PostgreSQL leaves out an outermost implicit cast when it prints an expression. Then split the text at the
-    // placeholders (`$1`), so that the next line can insert the substitutes. Quoted texts and names are matched too, so that a `$1` inside them is left alone.
+    // Add a cast to the expression's type, because PostgreSQL leaves out an outermost implicit cast when it prints an
+    // expression. Then split the text at the placeholders (`$1`), so that the next line can insert the substitutes.
+    // Quoted texts and names are matched too, so that a `$1` inside them is left alone.
     const pieces = `(${text})::${typeName(this.typeOf(node))}`.split(/('[^']*'|"[^"]*"|\$\d+)/);
     return pieces.map((piece) => (/^\$\d+$/.test(piece) ? holes[Number(piece.slice(1)) - 1]! : piece));
   }
@@ -178,14 +190,16 @@ export class Translation {
   }
 
   /**
-   * Handles a tree node whose value may differ between runs of the statement, and notes that the translation must then not be cached.
-   * For a parameter or the current time, it returns SQL for the value in this run. Otherwise it returns undefined.
+   * Handles a tree node whose value may differ between runs of the statement, and notes that the translation must then
+   * not be cached. For a parameter or the current time, it returns SQL for the value in this run. Otherwise it returns
+   * undefined.
    */
   #varying(node: Node): string | undefined {
     if (node.kind === 'PARAM') return constantInPostgres(this.typeOf(node), this.#parameter(node));
     const called = node.kind === 'FUNCEXPR' ? this.callable(node.number('funcid')) : undefined;
-    if (called?.volatility === 's' || node.kind === 'SQLVALUEFUNCTION' || node.kind === 'COERCEVIAIO')
+    if (called?.volatility === 's' || node.kind === 'SQLVALUEFUNCTION' || node.kind === 'COERCEVIAIO') {
       this.#varyingCount += 1;
+    }
     if (called && nowFunctions.test(called.name)) return this.#now;
     if (node.kind !== 'SQLVALUEFUNCTION' || node.number('op') >= clockOperationsEnd) return undefined;
     const precision = node.number('typmod');

@@ -39,7 +39,10 @@ export class Node {
     return (Array.isArray(item) ? item : [item]) as T[];
   }
 
-  /** Returns a field's list of numbers. PostgreSQL begins such a list with a letter for its type, as in `(i 1 2)`, and that letter is skipped. */
+  /**
+   * Returns a field's list of numbers. PostgreSQL begins such a list with a letter for its type, as in `(i 1 2)`, and
+   * that letter is skipped.
+   */
   numbers(field: string): number[] {
     return this.list<string>(field).slice(1).map(Number);
   }
@@ -85,7 +88,8 @@ export function parseTree(text: string): Node {
     const fields = new Map<string, Item>();
     while (tokens[at] !== '}') {
       const field = (item() as string).slice(1);
-      // A constant's value is printed as its length, followed by its bytes in brackets. These tokens are kept together as one field.
+      // A constant's value is printed as its length, followed by its bytes in brackets. These tokens are kept together
+      // as one field.
       if (field === 'constvalue' && tokens[at] !== none) {
         const end = tokens.indexOf(']', at) + 1;
         fields.set(field, tokens.slice(at, end).join(' '));

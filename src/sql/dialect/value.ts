@@ -7,8 +7,8 @@ export interface Digits {
 }
 
 /**
- * An expression in DuckDB's SQL that stands for an expression of PostgreSQL. An array is a list, a row is a struct, and a value of a type that
- * DuckDB lacks is held as PostgreSQL's text for it.
+ * An expression in DuckDB's SQL that stands for an expression of PostgreSQL. An array is a list, a row is a struct, and
+ * a value of a type that DuckDB lacks is held as PostgreSQL's text for it.
  */
 export interface Value {
   /** The type's name in `pg_type`. The name of an array type is `_` and the name of its element's type. */
@@ -16,13 +16,14 @@ export interface Value {
   /** The expression's SQL, which needs no parentheses around it. */
   readonly sql: string;
   /**
-   * The precision and scale, if this value has PostgreSQL's type numeric and DuckDB holds it as a DECIMAL. If this is unset, DuckDB holds a numeric as text.
-   * Numerics inside arrays and rows are always held as text.
+   * The precision and scale, if this value has PostgreSQL's type numeric and DuckDB holds it as a DECIMAL. If this is
+   * unset, DuckDB holds a numeric as text. Numerics inside arrays and rows are always held as text.
    */
   readonly digits?: Digits | undefined;
   /**
-   * SQL that prints this DECIMAL as PostgreSQL would. A DECIMAL has a fixed scale, whereas each numeric in PostgreSQL has its own, as in 1.5 and 1.50.
-   * So this is set if printing the DECIMAL itself could give the wrong number of trailing zeros.
+   * SQL that prints this DECIMAL as PostgreSQL would. A DECIMAL has a fixed scale, whereas each numeric in PostgreSQL
+   * has its own, as in 1.5 and 1.50. So this is set if printing the DECIMAL itself could give the wrong number of
+   * trailing zeros.
    */
   readonly spelling?: string | undefined;
   /** The dividend and the divisor, if the value is the quotient of two DECIMALs. */
@@ -73,8 +74,8 @@ export const integerTypes: readonly string[] = ['int2', 'int4', 'int8'];
 export const textTypes: readonly string[] = ['text', 'varchar', 'name'];
 
 /**
- * Returns the type of an array's elements, or undefined for other types. `box[]` is treated as plain text, because its elements are not separated by
- * commas.
+ * Returns the type of an array's elements, or undefined for other types. `box[]` is treated as plain text, because its
+ * elements are not separated by commas.
  */
 export function elementType(type: string): string | undefined {
   return type.startsWith('_') && type !== '_box' ? type.slice(1) : undefined;
@@ -125,7 +126,10 @@ export function isSimple(value: Value): boolean {
   return value.constant !== undefined || /^[\w.]+$/.test(value.sql);
 }
 
-/** Returns SQL that evaluates each value once and binds it to a variable, so that `body` can use it several times. The body must not contain a subquery. */
+/**
+ * Returns SQL that evaluates each value once and binds it to a variable, so that `body` can use it several times. The
+ * body must not contain a subquery.
+ */
 export function bind(values: readonly Value[], body: (...values: Value[]) => string): string {
   if (values.every(isSimple)) return `(${body(...values)})`;
   const bound = values.map((value) => (value.constant === undefined ? at(value, freshName('v')) : value));
@@ -133,7 +137,10 @@ export function bind(values: readonly Value[], body: (...values: Value[]) => str
   return `invoke(lambda ${varying(bound).join(', ')}: ${body(...bound)}, ${varying(values).join(', ')})`;
 }
 
-/** Returns SQL in which `body` can use the expression `sql` several times, while DuckDB computes it once. The body must hold no subquery. */
+/**
+ * Returns SQL in which `body` can use the expression `sql` several times, while DuckDB computes it once. The body must
+ * hold no subquery.
+ */
 export function bindSql(sql: string, body: (sql: string) => string): string {
   return bind([{ type: '', sql }], (value) => body(value.sql));
 }

@@ -20,7 +20,10 @@ export interface Window {
   readonly frame: string;
 }
 
-/** Returns SQL for the sort key and the offsets of a frame such as RANGE 5 PRECEDING. They are cast to types in which DuckDB can add an offset to the key. */
+/**
+ * Returns SQL for the sort key and the offsets of a frame such as RANGE 5 PRECEDING. They are cast to types in which
+ * DuckDB can add an offset to the key.
+ */
 function ranged({ translation }: Scope, key: Value, offsets: readonly Value[]): string[] {
   const all = [key, ...offsets];
   if (all.every((value) => value.digits)) {
@@ -28,8 +31,9 @@ function ranged({ translation }: Scope, key: Value, offsets: readonly Value[]): 
     return all.map((value) => widened(value, { precision: Math.min(38, precision + 1), scale }));
   }
   if (integerTypes.includes(key.type)) return all.map(({ sql }) => `${sql}::hugeint`);
-  if (/^(float8|date|timestamp)$/.test(key.type))
+  if (/^(float8|date|timestamp)$/.test(key.type)) {
     return all.map(({ type, sql }) => (type === 'date' ? `${sql}::timestamp` : sql));
+  }
   if (key.type === 'timestamptz') {
     const isFixed = translation.session.zone === 'UTC' || offsets.every((offset) => /^[\d:.]+$/.test(offset.constant!));
     const time = `(case when isfinite(${key.sql}) then ${local('UTC', key.sql)} else ${key.sql}::timestamp end)`;
@@ -60,7 +64,8 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
   let sqls = offsets.map(({ sql }) => sql);
   if (chosen(modes) === 'range' && offsets.length > 0) {
     const [key, ...rest] = ranged(scope, sorts[0]!.value, offsets);
-    // The key is already in a form that DuckDB can sort. Label it as int8, whatever its real type, so that `orderBy` does not convert it again.
+    // The key is already in a form that DuckDB can sort. Label it as int8, whatever its real type, so that `orderBy`
+    // does not convert it again.
     sorts = [{ ...sorts[0]!, value: { type: 'int8', sql: key! } }];
     sqls = rest;
   }
@@ -82,8 +87,9 @@ export function windowFunction(name: string, type: string, args: readonly Value[
   if (number && !(/^(lag|lead)$/.test(name) ? number.constant !== null : Number(number.constant) > 0)) {
     throw unsupported(`This count in ${name}`, 'Use a constant above 0.');
   }
-  if (!value || name === 'ntile')
+  if (!value || name === 'ntile') {
     return { type, sql: `(${name}(${value?.sql ?? ''}) over (${rows}))::${duckType(type)}` };
+  }
   const over = name.endsWith('value') ? `${rows} ${window.frame}` : rows;
   return oneOf(otherwise ? [value, otherwise] : [value], ([first, ...rest]) => {
     const sql = `(${name}(${[first, ...(count ? [count.sql] : []), ...rest].join(', ')}) over (${over}))`;

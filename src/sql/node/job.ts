@@ -11,8 +11,8 @@ import type { JobEvents, SqlProcess } from './process.ts';
 /** A client that sends SQL statements. Each method uses the rights that the client has at the time of the call. */
 export interface SqlClient {
   /**
-   * Returns a text that identifies the client's read rights. Two clients get the same text only if they may read the same rows. Throws
-   * `access_denied` if the client has no `sql` right at all.
+   * Returns a text that identifies the client's read rights. Two clients get the same text only if they may read the
+   * same rows. Throws `access_denied` if the client has no `sql` right at all.
    */
   rights(): string;
   /** Lists the tables that the client may use in SQL. */
@@ -23,21 +23,33 @@ export interface SqlClient {
   view(name: string): TableApi | undefined;
   /** Returns further notices for a result that has read the table. */
   noticesOf?(name: string): readonly string[];
-  /** Counts a statement among the user's running queries, until the returned function is called. Throws `too_many_requests`. */
+  /**
+   * Counts a statement among the user's running queries, until the returned function is called. Throws
+   * `too_many_requests`.
+   */
   hold?(): (() => void) | undefined;
 }
 
 export interface RunOptions {
-  /** Returns the consistency level for one table. `topics` lists the topics of all tables that the statement reads. The default is `local`. */
+  /**
+   * Returns the consistency level for one table. `topics` lists the topics of all tables that the statement reads. The
+   * default is `local`.
+   */
   readonly consistency?: ((table: TableApi, topics: readonly string[]) => Consistency) | undefined;
-  /** Cancels the statement at any time before its result is closed. If the signal's reason is a `SqlError`, the statement fails with that error. */
+  /**
+   * Cancels the statement at any time before its result is closed. If the signal's reason is a `SqlError`, the
+   * statement fails with that error.
+   */
   readonly signal: AbortSignal;
 }
 
 /** Tells how current a table was when a statement read it. */
 export interface ReadTable {
   readonly name: string;
-  /** If the statement read a view, the name of the view's underlying table. A view has no positions of its own, so `positions` are those of that table. */
+  /**
+   * If the statement read a view, the name of the view's underlying table. A view has no positions of its own, so
+   * `positions` are those of that table.
+   */
   readonly tableName?: string;
   readonly topic: string;
   /** For each partition, the offset below which the statement saw all records. */
@@ -55,11 +67,16 @@ interface JobOptions extends RunOptions {
   readonly clock: Clock;
 }
 
-/** One statement in the node, from its first call until its result is closed. The job enforces the time limits, and checks the client's rights. */
+/**
+ * One statement in the node, from its first call until its result is closed. The job enforces the time limits, and
+ * checks the client's rights.
+ */
 export class Job implements JobEvents {
   /** The topic and staleness of each table that the SQL process has opened for this job, by name. */
   readonly tables = new Map<string, Omit<ReadTable, 'positions'>>();
-  /** Holds the result of `definitionOf` for each name that the job has opened, from the time when it was first opened. */
+  /**
+   * Holds the result of `definitionOf` for each name that the job has opened, from the time when it was first opened.
+   */
   readonly #definitions = new Map<string, string | undefined>();
   readonly #options: JobOptions;
   readonly #id: number;
@@ -100,10 +117,12 @@ export class Job implements JobEvents {
     // This check precedes all rows that the client gets, also those that a door has buffered.
     this.#readAtMs = clock.monotonicMs();
     try {
-      if (client.rights() !== rights)
+      if (client.rights() !== rights) {
         throw new BitacoraError('access_denied', 'The rights of the token have changed. Run the statement again.');
-      for (const [name, definition] of this.#definitions)
+      }
+      for (const [name, definition] of this.#definitions) {
         if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
+      }
     } catch (error) {
       this.onEnd(error as Error);
       throw error;
@@ -153,7 +172,8 @@ export class Job implements JobEvents {
   async onQuestion(question: Question): Promise<unknown> {
     this.checkRights();
     const answer = await (question.kind === 'tables' ? this.#options.client.tables() : this.#feed(question));
-    // Check again, because the rights may have changed meanwhile. Rows that were read with other rights must not reach the process.
+    // Check again, because the rights may have changed meanwhile. Rows that were read with other rights must not reach
+    // the process.
     this.checkRights();
     return answer;
   }
@@ -200,8 +220,8 @@ export class Job implements JobEvents {
   };
 
   /**
-   * Restarts the job's timer. While the SQL process works on a call, the timer enforces the rest of `timeoutMs`. Between calls, it enforces `idleMs`.
-   * No timer runs while a call is queued or is copying tables.
+   * Restarts the job's timer. While the SQL process works on a call, the timer enforces the rest of `timeoutMs`.
+   * Between calls, it enforces `idleMs`. No timer runs while a call is queued or is copying tables.
    */
   #setTimer(): void {
     const { timeoutMs, idleMs, clock } = this.#options;

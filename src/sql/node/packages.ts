@@ -15,13 +15,15 @@ interface Manifest {
 const names = ['@duckdb/node-api', '@electric-sql/pglite', 'libpg-query'];
 
 /**
- * Checks that SQL's optional packages are installed in the tested versions, without loading them. If not, it throws `sql_disabled` with the command
- * to install them. package.json accepts any version, because npm would otherwise refuse to install bitacora in a project that has other versions.
+ * Checks that SQL's optional packages are installed in the tested versions, without loading them. If not, it throws
+ * `sql_disabled` with the command to install them. package.json accepts any version, because npm would otherwise refuse
+ * to install bitacora in a project that has other versions.
  */
 export function checkPackages(manifest: URL = packageFile('package.json')): void {
   const { resolve } = createRequire(manifest);
   const { dependencies, devDependencies } = read(manifest);
-  // Our package.json lists the tested versions of SQL's packages in `devDependencies`. The container image moves them to `dependencies`.
+  // Our package.json lists the tested versions of SQL's packages in `devDependencies`. The container image moves them
+  // to `dependencies`.
   const tested = { ...dependencies, ...devDependencies };
   if (names.every((name) => attempt(() => versionOf(name, resolve(name))) === tested[name])) return;
   const packages = names.map((name) => `${name}@${tested[name]}`).join(' ');

@@ -22,7 +22,10 @@ export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 export interface JobEvents {
   /** How long ago the job's client last asked for rows or got some. It is 0 while a call is under way. */
   readonly unreadMs: number;
-  /** Called when the child process can begin to work on the job's call: the call has left the queue, and the process has finished starting. */
+  /**
+   * Called when the child process can begin to work on the job's call: the call has left the queue, and the process has
+   * finished starting.
+   */
   onRunning(): void;
   /** The call has finished copying tables, so its time limit applies again. */
   onWorking(): void;
@@ -39,12 +42,16 @@ export interface SqlProcessOptions {
   readonly logger: Logger;
 }
 
-/** At most this many statements run concurrently in one SQL process. Each takes one of libuv's four threads, and one must stay free for short calls. */
+/**
+ * At most this many statements run concurrently in one SQL process. Each takes one of libuv's four threads, and one
+ * must stay free for short calls.
+ */
 const runningMax = 3;
 const jobsMax = 100;
 /**
- * The SQL process is killed if a cancelled call is still running after this long. That happens if the call is in PGlite, which cannot be interrupted, or
- * inside one long function call in DuckDB. Otherwise DuckDB stops within milliseconds.
+ * The SQL process is killed if a cancelled call is still running after this long. That happens if the call is in
+ * PGlite, which cannot be interrupted, or inside one long function call in DuckDB. Otherwise DuckDB stops within
+ * milliseconds.
  */
 export const graceMs = 5_000;
 const startWithinMs = 120_000;
@@ -60,8 +67,8 @@ export class SqlProcess {
   /** The calls that are queued to be sent to the child, by job, the oldest first. */
   readonly #waiting = new Map<number, Call>();
   /**
-   * The calls that the child process is working on, by the id of their job (one SQL statement). If a job is closed and its call does not stop within `graceMs`,
-   * a timer kills the child. `cancelKill` stops that timer.
+   * The calls that the child process is working on, by the id of their job (one SQL statement). If a job is closed and
+   * its call does not stop within `graceMs`, a timer kills the child. `cancelKill` stops that timer.
    */
   readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
   #lastJob = 0;
@@ -198,7 +205,8 @@ export class SqlProcess {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     sent.cancelKill = this.#options.clock.after(graceMs, () => {
-      // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job has its own time limit.
+      // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job
+      // has its own time limit.
       if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job);
       const message =
         'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';

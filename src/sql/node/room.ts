@@ -8,7 +8,10 @@ export interface MemoryFacts {
   readonly processesMax: number;
   /** The setting BITACORA_SQL_MEMORY_MAX, if it is set. */
   readonly bytesMax: number | undefined;
-  /** The setting MEMORY_MAX. This memory is reserved for the tables, so SQL may not use it even while the tables need less. */
+  /**
+   * The setting MEMORY_MAX. This memory is reserved for the tables, so SQL may not use it even while the tables need
+   * less.
+   */
   readonly tablesBytesMax: number;
 }
 

@@ -7,8 +7,8 @@ export const nameLengthMax = 63;
 const listedMax = 20;
 
 /**
- * Returns a table's name in PostgreSQL. A name that is too long is cut, and gets `~` and a hash. No topic's name contains `~`, so the result cannot
- * collide with one.
+ * Returns a table's name in PostgreSQL. A name that is too long is cut, and gets `~` and a hash. No topic's name
+ * contains `~`, so the result cannot collide with one.
  */
 export function shortName(name: string): string {
   if (name.length <= nameLengthMax) return name;

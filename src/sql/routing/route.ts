@@ -14,22 +14,28 @@ export interface Relation {
   readonly location: number;
 }
 
-/** The facts that the parser finds in a read-only statement, without the catalogue. They decide whether PGlite or DuckDB runs the statement. */
+/**
+ * The facts that the parser finds in a read-only statement, without the catalogue. They decide whether PGlite or DuckDB
+ * runs the statement.
+ */
 export interface Route {
   /**
-   * The statement's text, with table names that are too long for PostgreSQL replaced by their `shortName`. Each replacement is padded with spaces, so that
-   * errors still point at the right character.
+   * The statement's text, with table names that are too long for PostgreSQL replaced by their `shortName`. Each
+   * replacement is padded with spaces, so that errors still point at the right character.
    */
   readonly text: string;
   readonly relations: readonly Relation[];
   /** Holds the names of all relations, columns, functions and types. */
   readonly words: ReadonlySet<string>;
   readonly constants: readonly string[];
-  /** Whether an alias in the statement contains a line break. PostgreSQL's analysed tree would show it as a space, and so give the wrong name. */
+  /**
+   * Whether an alias in the statement contains a line break. PostgreSQL's analysed tree would show it as a space, and
+   * so give the wrong name.
+   */
   readonly hasBrokenName: boolean;
   /**
-   * Set if the statement reads only the rows with one key, as with `WHERE _key = 'a'` or `WHERE _key = $1`. It is the key as a string in the first case, and
-   * the parameter's number in the second.
+   * Set if the statement reads only the rows with one key, as with `WHERE _key = 'a'` or `WHERE _key = $1`. It is the
+   * key as a string in the first case, and the parameter's number in the second.
    */
   readonly key: string | number | undefined;
 }
@@ -39,7 +45,10 @@ const textTypes = [0, 25, 705, 1043];
 const namingMembers = new Set(['name', 'ctename', 'colname', 'alias', 'aliascolnames']);
 const writingNodes = new Set(['InsertStmt', 'UpdateStmt', 'DeleteStmt', 'MergeStmt']);
 
-/** Parses a statement and returns its `Route`. Throws a `SqlError` unless the text is exactly one read-only SELECT, VALUES, TABLE or SHOW. */
+/**
+ * Parses a statement and returns its `Route`. Throws a `SqlError` unless the text is exactly one read-only SELECT,
+ * VALUES, TABLE or SHOW.
+ */
 export function routeOf(text: string): Route {
   const [tree, second] = treesOf(text);
   if (tree === undefined || second !== undefined) {
@@ -58,8 +67,9 @@ export function routeOf(text: string): Route {
   const shortened = withShortNames(text, relations);
   if (shortened !== text) return routeOf(shortened);
   const key = 'SelectStmt' in node && relations.length === 1 ? keyIn(node.SelectStmt) : undefined;
-  // The returned `key` lets the caller fetch only the row with that key. Omit it if the key is a parameter that the statement uses twice, because the other use
-  // could give it another type than text. If `$1` in `_key = $1::text` were an integer, `007` would fetch the key `007`, while the condition wants `7`.
+  // The returned `key` lets the caller fetch only the row with that key. Omit it if the key is a parameter that the
+  // statement uses twice, because the other use could give it another type than text. If `$1` in `_key = $1::text` were
+  // an integer, `007` would fetch the key `007`, while the condition wants `7`.
   return {
     text,
     relations,
@@ -74,7 +84,8 @@ export function routeOf(text: string): Route {
 export function keyOf({ key }: Route, { parameters = [], parameterTypes = [] }: Statement): string | undefined {
   if (typeof key !== 'number') return key;
   if (!textTypes.includes(parameterTypes[key - 1] ?? 0)) return undefined;
-  // For a NULL parameter, look up the empty key. It does not matter which row that finds, because `_key = NULL` matches no row.
+  // For a NULL parameter, look up the empty key. It does not matter which row that finds, because `_key = NULL` matches
+  // no row.
   return Buffer.from(parameters[key - 1] ?? '').toString();
 }
 
@@ -82,7 +93,10 @@ export function positionOf({ text }: Route, { location }: Relation): number {
   return codePointsIn(Buffer.from(text).subarray(0, location)) + 1;
 }
 
-/** Walks a parse tree and collects its relations, names, constants and parameters. It throws if the statement writes or locks rows. */
+/**
+ * Walks a parse tree and collects its relations, names, constants and parameters. It throws if the statement writes or
+ * locks rows.
+ */
 class Survey {
   readonly relations: Relation[] = [];
   readonly words = new Set<string>();
@@ -109,8 +123,8 @@ class Survey {
   }
 
   /**
-   * Visits a WITH clause, and returns the names of the WITH queries that the rest of the statement can use. Without RECURSIVE, a WITH query can use only
-   * earlier ones.
+   * Visits a WITH clause, and returns the names of the WITH queries that the rest of the statement can use. Without
+   * RECURSIVE, a WITH query can use only earlier ones.
    */
   #visitWith({ ctes = [], recursive }: WithClause, outer: ReadonlySet<string>): ReadonlySet<string> {
     const queries = ctes.flatMap((each) => ('CommonTableExpr' in each ? [each.CommonTableExpr] : []));
@@ -139,8 +153,8 @@ function hasLineBreak(part: unknown): boolean {
 }
 
 /**
- * Replaces long table names in the statement with their `shortName`. The parser would truncate them, and so confuse topics that begin alike. Each
- * replacement is padded with spaces, so that errors keep their positions.
+ * Replaces long table names in the statement with their `shortName`. The parser would truncate them, and so confuse
+ * topics that begin alike. Each replacement is padded with spaces, so that errors keep their positions.
  */
 function withShortNames(text: string, relations: readonly Relation[]): string {
   const cut = new Set(relations.map(({ name }) => name).filter(({ length }) => length === nameLengthMax));

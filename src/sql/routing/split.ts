@@ -8,7 +8,10 @@ const statementsMax = 1_000;
 /** These are bits of `DeclareCursorStmt.options`. */
 const cursorOptions = { binary: 0x1, scroll: 0x2, hold: 0x20 };
 const writes = /^(Insert|Update|Delete|Merge|Truncate|Create|Alter|Drop|Rename|Index|View|Grant|Comment|Refresh)/;
-/** Matches the statements that control a session, such as SET or FETCH. Only some forms of them work, and only over PostgreSQL's protocol. */
+/**
+ * Matches the statements that control a session, such as SET or FETCH. Only some forms of them work, and only over
+ * PostgreSQL's protocol.
+ */
 const sessionKinds = /^(Variable|Transaction|ClosePortal|Deallocate|Unlisten|Discard|Fetch|DeclareCursor)/;
 
 export interface Tree extends Excerpt {
@@ -24,7 +27,8 @@ export function treesOf(text: string): Tree[] {
     throw new SqlError({ state: '54000', message: `A text may have ${withCommas(statementsMax)} statements.` });
   }
   const bytes = Buffer.from(text);
-  let [counted, offset] = [0, 0];
+  let counted = 0;
+  let offset = 0;
   return statements.map(({ stmt, stmt_location: start = 0, stmt_len: length }) => {
     offset += codePointsIn(bytes.subarray(counted, start));
     counted = start;
@@ -124,7 +128,10 @@ function setOf({
   return { kind: 'set', name, value: values.map((value) => item(value)).join(', '), isLocal };
 }
 
-/** Parses the value of `SET TIME ZONE INTERVAL '+01:00' HOUR TO MINUTE`, which Sequelize sends on connecting. No other SET accepts a cast. */
+/**
+ * Parses the value of `SET TIME ZONE INTERVAL '+01:00' HOUR TO MINUTE`, which Sequelize sends on connecting. No other
+ * SET accepts a cast.
+ */
 function zoneIntervalOf(node: Node): string | undefined {
   const text = 'TypeCast' in node ? constantOf(node.TypeCast.arg!) : undefined;
   return /^[+-]?\d+:\d+$/.test(text ?? '') ? `interval '${text}'` : undefined;

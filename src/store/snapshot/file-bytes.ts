@@ -7,7 +7,10 @@ export function checksum(...parts: readonly Buffer[]): number {
   return sum;
 }
 
-/** Calls `transfer` repeatedly until all bytes of `parts` are read or written. Like readv and writev, one call may transfer fewer bytes than requested. */
+/**
+ * Calls `transfer` repeatedly until all bytes of `parts` are read or written. Like readv and writev, one call may
+ * transfer fewer bytes than requested.
+ */
 export async function transferFully(
   transfer: (parts: readonly Buffer[], position: number) => Promise<number>,
   parts: readonly Buffer[],

@@ -19,7 +19,10 @@ import {
 
 export type { DumpPart, PartKeeper, PartName } from '../dump-parts.ts';
 
-/** The longest name of a snapshot, without its suffix. File systems allow 255 bytes, and unfinished files have a longer name. */
+/**
+ * The longest name of a snapshot, without its suffix. File systems allow 255 bytes, and unfinished files have a longer
+ * name.
+ */
 const nameLengthMax = 200;
 
 export interface SnapshotFileOptions {
@@ -34,9 +37,10 @@ export interface SnapshotFileOptions {
 export type SnapshotSubject = Omit<SnapshotHeader, 'entryLayout' | 'ordered' | 'seed' | 'headersKnownFrom'>;
 
 /**
- * Returns the path `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, using only characters that every file system allows. A long name is cut and
- * gets a hash. On a system that ignores case, a topic with capitals also gets a hash, so that `Orders` and `orders` do not share a file. But if that
- * topic's file already exists without a hash, it keeps its name.
+ * Returns the path `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, using only characters that every file system
+ * allows. A long name is cut and gets a hash. On a system that ignores case, a topic with capitals also gets a hash, so
+ * that `Orders` and `orders` do not share a file. But if that topic's file already exists without a hash, it keeps its
+ * name.
  */
 export function snapshotPath(dataDir: string, node: { topic: string; nodename: string; apiPort: number }): string {
   const name = `${node.topic}-${node.nodename}-${node.apiPort}`.replaceAll(/[^A-Za-z0-9._-]/g, '_');
@@ -64,8 +68,8 @@ export class SnapshotFile {
   readonly #disk: SnapshotDisk | undefined;
   #seed: HashSeed;
   /**
-   * The names of the indexes in the last snapshot, including the sorted order of the keys. They are those that were restored at the start, or that were ready
-   * when a snapshot was last written.
+   * The names of the indexes in the last snapshot, including the sorted order of the keys. They are those that were
+   * restored at the start, or that were ready when a snapshot was last written.
    */
   #savedOrders: readonly string[] = [];
 
@@ -82,8 +86,8 @@ export class SnapshotFile {
   }
 
   /**
-   * Whether the node has finished building an index that the last snapshot lacks: the sorted order of the keys, or a secondary index. A new snapshot is then
-   * worth writing even if no row has changed.
+   * Whether the node has finished building an index that the last snapshot lacks: the sorted order of the keys, or a
+   * secondary index. A new snapshot is then worth writing even if no row has changed.
    */
   get hasNewOrders(): boolean {
     return this.#orders.some((name) => !this.#savedOrders.includes(name));
@@ -94,8 +98,8 @@ export class SnapshotFile {
   }
 
   /**
-   * Opens the snapshot, or returns undefined if the file does not exist. Rejects with a `SnapshotFault` if the file is damaged, and with the system's
-   * error if it cannot be read.
+   * Opens the snapshot, or returns undefined if the file does not exist. Rejects with a `SnapshotFault` if the file is
+   * damaged, and with the system's error if it cannot be read.
    */
   async open(): Promise<SnapshotReader | undefined> {
     try {
@@ -107,8 +111,8 @@ export class SnapshotFile {
   }
 
   /**
-   * Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. Returns an error for each saved index that cannot be
-   * read; the store works without these indexes.
+   * Fills the store, which then uses the hash seed of the snapshot. If it rejects, the store is empty. Returns an error
+   * for each saved index that cannot be read; the store works without these indexes.
    */
   async restore(snapshot: SnapshotReader, signal: AbortSignal): Promise<readonly unknown[]> {
     const faults: unknown[] = [];
@@ -142,7 +146,10 @@ export class SnapshotFile {
     }
   }
 
-  /** Writes a new snapshot. Rejects with the error of the system, or when `signal` aborts. The previous snapshot then remains. */
+  /**
+   * Writes a new snapshot. Rejects with the error of the system, or when `signal` aborts. The previous snapshot then
+   * remains.
+   */
   async write(
     subject: SnapshotSubject,
     reach: () => SnapshotReach,
@@ -152,7 +159,8 @@ export class SnapshotFile {
     const { headersKnownFrom, keepsOrder: ordered } = this.#store;
     const header = { ...subject, entryLayout: entryLayoutVersion, ordered, seed: this.#seed, headersKnownFrom };
     await mkdir(dirname(this.path), { recursive: true });
-    const [dump, orders] = [this.#store.dump(), this.#orders];
+    const dump = this.#store.dump();
+    const orders = this.#orders;
     // Saved indexes refer to rows by id, so they are left out if the dump gives the rows new ids.
     const kept = dump.idEnd === undefined ? undefined : this.keeper?.beginDump();
     const writing = { path: this.path, header, dump, parts: kept?.parts, reach, signal, onProgress };

@@ -5,9 +5,9 @@ import { blockBytesMax, blockEntriesMax, slotBytes } from '../store-dump.ts';
 import { checksum } from './file-bytes.ts';
 
 /*
- * The format of a snapshot, described in docs/contributors/SNAPSHOT.md. In order, the file has a header, the blocks, the parts, an index of the
- * blocks, a summary, and a fixed-length footer that locates the index and the summary. Each stored length is checked against the file's size before
- * memory is allocated for it.
+ * The format of a snapshot, described in docs/contributors/SNAPSHOT.md. In order, the file has a header, the blocks,
+ * the parts, an index of the blocks, a summary, and a fixed-length footer that locates the index and the summary. Each
+ * stored length is checked against the file's size before memory is allocated for it.
  */
 
 const startMagic = Buffer.from('BITASNP\x03', 'latin1');
@@ -34,7 +34,10 @@ export interface SnapshotHeader {
   readonly topic: string;
   /** The topic's id, or undefined if the brokers have no topic ids. */
   readonly topicId: string | undefined;
-  /** The serialized landmarks, which are the records by which the topic is recognized. It is set only if there is no `topicId`. */
+  /**
+   * The serialized landmarks, which are the records by which the topic is recognized. It is set only if there is no
+   * `topicId`.
+   */
   readonly landmarks?: string | undefined;
   readonly clusterId: string | undefined;
   /** The partitioner that all keys are known to follow, or `auto` if none is known. */
@@ -56,17 +59,21 @@ export interface SnapshotHeader {
   /** For each partition, its first offset at the time when the node began to read it. */
   readonly logStarts: readonly number[];
   /**
-   * For each partition, the first offset from which an entry's has-headers flag can be trusted. Old snapshots lack this field, and none of their flags can be
-   * trusted.
+   * For each partition, the first offset from which an entry's has-headers flag can be trusted. Old snapshots lack this
+   * field, and none of their flags can be trusted.
    */
   readonly headersKnownFrom?: readonly number[] | undefined;
-  /** The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or the node did not count them. */
+  /**
+   * The number of records before `positions` that the node has skipped, by reason. It is absent if there were none, or
+   * the node did not count them.
+   */
   readonly skipped?: Readonly<Partial<Record<string, number>>> | undefined;
   /** Whether the snapshot has the key without bytes. It is absent if the node has skipped the records of that key. */
   readonly hasEmptyKey?: boolean | undefined;
   /**
-   * For each column, the number of records before `positions` in which Debezium sent a placeholder instead of the value. Debezium does so for a large column
-   * that an update left unchanged. The field is absent if there were no such records, or the node did not count them.
+   * For each column, the number of records before `positions` in which Debezium sent a placeholder instead of the
+   * value. Debezium does so for a large column that an update left unchanged. The field is absent if there were no such
+   * records, or the node did not count them.
    */
   readonly unavailable?: Readonly<Record<string, number>> | undefined;
 }
@@ -77,11 +84,17 @@ export interface SnapshotSummary {
   readonly knownTo: readonly number[];
   /** For each partition, the leader epoch of the last record below `knownTo`, or -1 if there is none. */
   readonly leaderEpochs: readonly number[];
-  /** The serialized schemas that were used to tell delete events from rows. It is absent if the table has no such events, or no registry. */
+  /**
+   * The serialized schemas that were used to tell delete events from rows. It is absent if the table has no such
+   * events, or no registry.
+   */
   readonly schemas?: string | undefined;
   /** The table's `Overruns`, serialized. It is absent if there are none. */
   readonly overruns?: string | undefined;
-  /** This is absent if the store has had no tombstone and has dropped nothing, and in snapshots of releases before 0.4.0. */
+  /**
+   * This is absent if the store has had no tombstone and has dropped nothing, and in snapshots of releases before
+   * 0.4.0.
+   */
   readonly drops?: Drops | undefined;
   readonly entries: number;
   readonly tombstones: number;
@@ -91,11 +104,14 @@ export interface SnapshotSummary {
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** All ids of entries are below this. It is absent if the entries have no ids, or were renumbered 0, 1, 2 and so on for the file. */
+  /**
+   * All ids of entries are below this. It is absent if the entries have no ids, or were renumbered 0, 1, 2 and so on
+   * for the file.
+   */
   readonly idEnd?: number | undefined;
   /**
-   * Describes the optional sections that follow the entries, such as the key order and indexes, in the order of the file. They refer to entries by their
-   * original ids, so they are present only if `idEnd` is.
+   * Describes the optional sections that follow the entries, such as the key order and indexes, in the order of the
+   * file. They refer to entries by their original ids, so they are present only if `idEnd` is.
    */
   readonly parts?: readonly PartRow[] | undefined;
 }
@@ -183,8 +199,9 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
   const positions = wholeNumbers(fields, 'positions', 0, at);
   const [seed0, seed1] = wholeNumbers(fields, 'seed', -(2 ** 31), at);
   const logStarts = wholeNumbers(fields, 'logStarts', 0, at);
-  if (positions.length === 0 || logStarts.length !== positions.length)
+  if (positions.length === 0 || logStarts.length !== positions.length) {
     throw invalidField('the number of partitions', at);
+  }
   if (seed0 === undefined || seed1 === undefined) throw invalidField('the seed', at);
   return {
     entryLayout: wholeNumber(fields, 'entryLayout', at),
@@ -236,7 +253,8 @@ export function tailBytes(footer: Buffer, fileBytes: number): number {
   if (footer.length < footerBytes || !isMagic(footer.subarray(footerBytes - endMagic.length), endMagic)) {
     throw new SnapshotFault(Math.max(0, at), 'the end is missing');
   }
-  const [rows, length] = [footer.readUInt32LE(0), footer.readUInt32LE(4)];
+  const rows = footer.readUInt32LE(0);
+  const length = footer.readUInt32LE(4);
   const bytes = rows * rowBytes + length + footerBytes;
   if (rows > blocksMax || length > textBytesMax || bytes > at) {
     throw new SnapshotFault(at, `the footer claims ${rows} blocks and a summary of ${length} bytes`);
@@ -244,7 +262,10 @@ export function tailBytes(footer: Buffer, fileBytes: number): number {
   return bytes;
 }
 
-/** Decodes the index, the summary and the footer in `bytes`. `start` is their offset in the file, and `blocksStart` is the offset of the first block. */
+/**
+ * Decodes the index, the summary and the footer in `bytes`. `start` is their offset in the file, and `blocksStart` is
+ * the offset of the first block.
+ */
 export function decodeTail(
   bytes: Buffer,
   { start, blocksStart }: { readonly start: number; readonly blocksStart: number },
@@ -293,8 +314,9 @@ export function decodeTail(
   if (blocksEnd !== start) throw new SnapshotFault(start, `the index says that the blocks end at byte ${blocksEnd}`);
   const totals = totalsOf(rows);
   for (const name of ['entries', 'tombstones', 'keyBytes', 'valueBytes'] as const) {
-    if (summary[name] !== totals[name])
+    if (summary[name] !== totals[name]) {
       throw new SnapshotFault(summaryAt, `the summary’s ${name} do not match the blocks`);
+    }
   }
   return { rows, summary };
 }
@@ -327,8 +349,8 @@ function decodeParts(fields: Fields, byte: number): Pick<SnapshotSummary, 'idEnd
 }
 
 /**
- * Returns whether a block's entry count and size, as listed in the file's index of blocks, are plausible. Only a block with a single entry may exceed
- * `blockBytesMax`.
+ * Returns whether a block's entry count and size, as listed in the file's index of blocks, are plausible. Only a block
+ * with a single entry may exceed `blockBytesMax`.
  */
 function isBlock({ count, entryBytes }: BlockRow): boolean {
   if (count === 1) return entryBytes > 0;

@@ -23,9 +23,15 @@ import {
   versionAt,
 } from './snapshot-format.ts';
 
-/** This many blocks are read at once. With single blocks, waking the I/O thread would cost the main thread a third of its time. */
+/**
+ * This many blocks are read at once. With single blocks, waking the I/O thread would cost the main thread a third of
+ * its time.
+ */
 const blocksPerRead = 16;
-/** This many reads run ahead. Reading blocks takes about as long as adding them to the store, so neither should wait for the other. */
+/**
+ * This many reads run ahead. Reading blocks takes about as long as adding them to the store, so neither should wait for
+ * the other.
+ */
 const readsAhead = 2;
 
 /** The part of a `FileHandle` that the reader uses. */
@@ -47,8 +53,8 @@ interface Block {
 }
 
 /**
- * Reads a snapshot whose header, index and summary have been validated. Its methods reject with a `SnapshotFault` if the file is damaged, and with
- * the system's error if the file cannot be read.
+ * Reads a snapshot whose header, index and summary have been validated. Its methods reject with a `SnapshotFault` if
+ * the file is damaged, and with the system's error if the file cannot be read.
  */
 export class SnapshotReader {
   readonly header: SnapshotHeader;
@@ -80,8 +86,9 @@ export class SnapshotReader {
   static async of(handle: SnapshotHandle): Promise<SnapshotReader> {
     try {
       const { size } = await handle.stat();
-      if (size < headerStartBytes + footerBytes)
+      if (size < headerStartBytes + footerBytes) {
         throw new SnapshotFault(0, `a file of ${size} bytes is not a snapshot`);
+      }
       const start = await read(handle, 0, headerStartBytes);
       const blocksStart = headerBytes(start, size);
       const header = decodeHeader(await read(handle, 0, blocksStart));
@@ -109,11 +116,15 @@ export class SnapshotReader {
     return this.#rows.reduce((end, row) => end + blockBytes(row), this.#blocksStart);
   }
 
-  /** Copies all blocks into a store, one block per turn of the event loop. Later blocks are read from the file in the background meanwhile. */
+  /**
+   * Copies all blocks into a store, one block per turn of the event loop. Later blocks are read from the file in the
+   * background meanwhile.
+   */
   async restoreTo(restore: StoreRestore, signal: AbortSignal): Promise<void> {
     while (!restore.prepare()) await yieldToEventLoop();
     const reads: BlocksRead[] = [];
-    let [next, byte] = [0, this.#blocksStart];
+    let next = 0;
+    let byte = this.#blocksStart;
     const readOn = (): void => {
       while (next < this.#rows.length && reads.length < readsAhead) {
         const rows = this.#rows.slice(next, next + blocksPerRead);
@@ -151,8 +162,9 @@ export class SnapshotReader {
       const pieces: Buffer[] = [];
       for (const [i, length] of part.lengths.entries()) {
         const piece = await read(this.#handle, byte, length);
-        if (checksum(piece) !== part.checksums[i])
+        if (checksum(piece) !== part.checksums[i]) {
           throw new SnapshotFault(byte, `the checksum of the order of ${name} is wrong`);
+        }
         pieces.push(piece);
         byte += length;
       }
@@ -190,8 +202,9 @@ export class SnapshotReader {
       }
     }
     for (const name of ['beaten', 'splitKeys'] as const) {
-      if (check.copies[name] !== this.summary[name])
+      if (check.copies[name] !== this.summary[name]) {
         throw new SnapshotFault(this.#blocksEnd, `the summary’s ${name} do not match the blocks`);
+      }
     }
     for (const part of this.summary.parts ?? []) await this.readPart(part);
   }

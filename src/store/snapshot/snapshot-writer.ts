@@ -22,16 +22,25 @@ import {
 /** The file system, which tests replace. */
 export type SnapshotDisk = Pick<typeof files, 'open' | 'rename' | 'rm'>;
 
-/** The fields of the summary that are known only after the last entry is dumped, such as the offsets up to which the dump may contain records. */
+/**
+ * The fields of the summary that are known only after the last entry is dumped, such as the offsets up to which the
+ * dump may contain records.
+ */
 export type SnapshotReach = Pick<SnapshotSummary, 'knownTo' | 'leaderEpochs' | 'schemas' | 'overruns'>;
 
 export interface SnapshotWriting {
   readonly path: string;
   readonly header: SnapshotHeader;
   readonly dump: StoreDump;
-  /** Extra sections of the snapshot, such as indexes of fields. They are written after the store's entries and its key order. */
+  /**
+   * Extra sections of the snapshot, such as indexes of fields. They are written after the store's entries and its key
+   * order.
+   */
   readonly parts?: readonly DumpPart[] | undefined;
-  /** Returns the fields of the snapshot's summary that are known only at the end. The writer calls it after taking the last entry from the store. */
+  /**
+   * Returns the fields of the snapshot's summary that are known only at the end. The writer calls it after taking the
+   * last entry from the store.
+   */
   readonly reach: () => SnapshotReach;
   readonly signal: AbortSignal;
   /** Is called whenever the disk has taken another piece. */
@@ -47,13 +56,17 @@ export interface WrittenSnapshot {
 
 /** The name of an unfinished snapshot contains this text. */
 export const unfinishedInfix = '.tmp-';
-/** The writer syncs the file after this many bytes. A single sync of a large file would take so long that the disk would seem to hang. */
+/**
+ * The writer syncs the file after this many bytes. A single sync of a large file would take so long that the disk would
+ * seem to hang.
+ */
 const syncEveryBytes = 128 * 1024 * 1024;
 
 /**
- * Writes a snapshot in the background. It does one step of the dump per turn of the event loop, and writes one block while it fills the next. The
- * file has a temporary name until it is complete and synced, and then replaces the previous snapshot. If anything fails or `signal` aborts, the
- * temporary file is removed and the previous snapshot remains.
+ * Writes a snapshot in the background. It does one step of the dump per turn of the event loop, and writes one block
+ * while it fills the next. The file has a temporary name until it is complete and synced, and then replaces the
+ * previous snapshot. If anything fails or `signal` aborts, the temporary file is removed and the previous snapshot
+ * remains.
  */
 export async function writeSnapshot(writing: SnapshotWriting): Promise<WrittenSnapshot> {
   const { path, signal, disk = files } = writing;

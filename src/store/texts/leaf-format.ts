@@ -1,8 +1,9 @@
 import { copyText } from './text-list.ts';
 
 /*
- * A leaf stores sorted texts with prefix compression. Each entry has three parts: the length of the prefix shared with the previous text, the length
- * of the rest, and the rest. The first text shares nothing. `IndexKeeper` saves leaves in snapshots in this same format.
+ * A leaf stores sorted texts with prefix compression. Each entry has three parts: the length of the prefix shared with
+ * the previous text, the length of the rest, and the rest. The first text shares nothing. `IndexKeeper` saves leaves in
+ * snapshots in this same format.
  */
 
 /** A length below this value is stored in one byte. Any other length is stored as this marker and four more bytes. */
@@ -12,20 +13,26 @@ export function headBytes(shared: number, rest: number): number {
   return (shared < longLength ? 1 : 5) + (rest < longLength ? 1 : 5);
 }
 
-/** Returns the encoded size of a text of `length` bytes. Its first `shared` bytes equal those of the previous text, and are not stored. */
+/**
+ * Returns the encoded size of a text of `length` bytes. Its first `shared` bytes equal those of the previous text, and
+ * are not stored.
+ */
 export function entryBytes(shared: number, length: number): number {
   return headBytes(shared, length - shared) + length - shared;
 }
 
 /**
- * Writes the header of a prefix-compressed text. `shared` is the length of the prefix that it has in common with the previous text, and `rest` is the number of
- * bytes after that prefix. Returns the position at which those bytes go.
+ * Writes the header of a prefix-compressed text. `shared` is the length of the prefix that it has in common with the
+ * previous text, and `rest` is the number of bytes after that prefix. Returns the position at which those bytes go.
  */
 export function writeHead(to: Buffer, at: number, shared: number, rest: number): number {
   return writeLength(to, writeLength(to, at, shared), rest);
 }
 
-/** Encodes `text[start, end)` without its first `shared` bytes, which it has in common with the previous text. Returns the position after the written bytes. */
+/**
+ * Encodes `text[start, end)` without its first `shared` bytes, which it has in common with the previous text. Returns
+ * the position after the written bytes.
+ */
 export function writeEntry(to: Buffer, at: number, shared: number, text: Buffer, start: number, end: number): number {
   return copyText(to, writeHead(to, at, shared, end - start - shared), text, start + shared, end);
 }
@@ -61,8 +68,9 @@ export class LeafReader {
   }
 
   /**
-   * Decodes the text at `start` into `this.text`. A text is stored without the prefix that it has in common with the previous one, so `this.text` must already
-   * begin with that prefix. Throws if the encoded text runs past the end of `leaf`.
+   * Decodes the text at `start` into `this.text`. A text is stored without the prefix that it has in common with the
+   * previous one, so `this.text` must already begin with that prefix. Throws if the encoded text runs past the end of
+   * `leaf`.
    */
   readText(leaf: Buffer, start: number): void {
     this.readHead(leaf, start);
@@ -72,8 +80,9 @@ export class LeafReader {
   }
 
   /**
-   * Decodes the prefix-compressed text at `starts[i]` into `this.text`, when iterating backwards. `this.text` still holds the text that was decoded last, and
-   * `known` is the length of the prefix that the two share. The other bytes are collected from the entry at `starts[i]` and the entries before it.
+   * Decodes the prefix-compressed text at `starts[i]` into `this.text`, when iterating backwards. `this.text` still
+   * holds the text that was decoded last, and `known` is the length of the prefix that the two share. The other bytes
+   * are collected from the entry at `starts[i]` and the entries before it.
    */
   readBackwards(leaf: Buffer, starts: readonly number[], i: number, known: number): void {
     this.readHead(leaf, starts[i]!);

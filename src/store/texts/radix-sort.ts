@@ -3,7 +3,10 @@ import { sharedLength, type TextList } from './text-list.ts';
 /** Up to this many texts are sorted by insertion. */
 const smallMax = 12;
 
-/** Returns the indexes of the texts in sorted order. It is a radix sort, so its time is linear in the size of the list, whatever the texts are. */
+/**
+ * Returns the indexes of the texts in sorted order. It is a radix sort, so its time is linear in the size of the list,
+ * whatever the texts are.
+ */
 export function sortedOrder(list: TextList): Int32Array {
   const { bytes, starts, count } = list;
   const order = new Int32Array(count);
@@ -49,8 +52,8 @@ export function sortedOrder(list: TextList): Int32Array {
 }
 
 /**
- * Returns the length of the prefix that all texts in the range share, starting at byte `depth`. It checks at most 16 bytes, to stay cheap when the
- * check finds nothing.
+ * Returns the length of the prefix that all texts in the range share, starting at byte `depth`. It checks at most 16
+ * bytes, to stay cheap when the check finds nothing.
  */
 function commonLength(
   { bytes, starts }: TextList,

@@ -1,15 +1,18 @@
 import { entryBytes, LeafReader, writeEntry } from './leaf-format.ts';
 import { copyText, sharedLength } from './text-list.ts';
 
-/** A sequence of sorted texts, prefix-compressed as leaf-format.ts describes and cut into blocks. No text spans two blocks. */
+/**
+ * A sequence of sorted texts, prefix-compressed as leaf-format.ts describes and cut into blocks. No text spans two
+ * blocks.
+ */
 export type Run = Buffer[];
 
 const ended = -1;
 const byteBits = 9;
 
 /**
- * Merges sorted runs of texts into leaves, which are prefix-compressed blocks. The runs' state is kept in a few flat arrays, because one object per run would
- * not fit into the processor's cache.
+ * Merges sorted runs of texts into leaves, which are prefix-compressed blocks. The runs' state is kept in a few flat
+ * arrays, because one object per run would not fit into the processor's cache.
  */
 export class RunMerge {
   /** The total size of the blocks that the merge has read and released. */
@@ -23,14 +26,16 @@ export class RunMerge {
   readonly #lengths: Int32Array;
   readonly #lengthMax: number;
   /**
-   * A tournament tree (loser tree) that finds the run with the lowest current text. Element 0 holds the index of that run. Every other element `i`
-   * holds the index of the run that lost the comparison at node `i`. The children of node `i` are `2i` and `2i + 1`.
+   * A tournament tree (loser tree) that finds the run with the lowest current text. Element 0 holds the index of that
+   * run. Every other element `i` holds the index of the run that lost the comparison at node `i`. The children of node
+   * `i` are `2i` and `2i + 1`.
    */
   readonly #losers: Int32Array;
   /**
-   * For each run, a number that lets most comparisons skip reading its current text. The number says where that text first differs from a base text, and by
-   * which byte (see `#codeOf`). For a run that lost a comparison in the merge's tournament tree, the base is the text that beat it. For the overall winner, the
-   * base is the text that was output last.
+   * For each run, a number that lets most comparisons skip reading its current text. The number says where that text
+   * first differs from a base text, and by which byte (see `#codeOf`). For a run that lost a comparison in the merge's
+   * tournament tree, the base is the text that beat it. For the overall winner, the base is the text that was output
+   * last.
    */
   readonly #codes: Int32Array;
   readonly #reader = new LeafReader();
@@ -50,7 +55,8 @@ export class RunMerge {
     this.#codes = Int32Array.from(runs, (_, run) => this.#advance(run));
     const winnerAt = (node: number): number => {
       if (node >= length) return node - length;
-      const [left, right] = [winnerAt(2 * node), winnerAt(2 * node + 1)];
+      const left = winnerAt(2 * node);
+      const right = winnerAt(2 * node + 1);
       losers[node] = this.#beats(left, right) ? right : left;
       return left + right - losers[node]!;
     };
@@ -58,8 +64,9 @@ export class RunMerge {
   }
 
   /**
-   * Continues the merge, and returns the next texts in sorted order as one prefix-compressed block (a leaf). Returns undefined if no text is left.
-   * The block's size limit is the larger of `bytesMax` and the first text's size plus a quarter of `bytesMax`. The buffer is valid until the next call.
+   * Continues the merge, and returns the next texts in sorted order as one prefix-compressed block (a leaf). Returns
+   * undefined if no text is left. The block's size limit is the larger of `bytesMax` and the first text's size plus a
+   * quarter of `bytesMax`. The buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     const losers = this.#losers;
@@ -84,8 +91,9 @@ export class RunMerge {
       for (let node = (losers.length + winner) >> 1; node > 0; node >>= 1) {
         const other = losers[node]!;
         const otherCode = codes[other]!;
-        // `swaps` has all bits set if the text of the run `other` sorts first, and is 0 otherwise. The higher code sorts first, so only equal codes need
-        // `#beats`. A mask avoids a branch, which the processor would mispredict half of the time.
+        // `swaps` has all bits set if the text of the run `other` sorts first, and is 0 otherwise. The higher code
+        // sorts first, so only equal codes need `#beats`. A mask avoids a branch, which the processor would mispredict
+        // half of the time.
         const swaps = code !== otherCode ? (code - otherCode) >> 31 : this.#beats(winner, other) ? 0 : -1;
         losers[node] = other ^ ((winner ^ other) & swaps);
         winner ^= (winner ^ other) & swaps;
@@ -97,8 +105,8 @@ export class RunMerge {
   }
 
   /**
-   * Reads the next text of the run. Returns a number that says where this text first differs from the run's previous text (see `#codeOf`), or `ended` if the
-   * run has no more texts.
+   * Reads the next text of the run. Returns a number that says where this text first differs from the run's previous
+   * text (see `#codeOf`), or `ended` if the run has no more texts.
    */
   #advance(run: number): number {
     let block: Buffer | undefined = this.#blocks[run]!;
@@ -119,8 +127,9 @@ export class RunMerge {
   }
 
   /**
-   * Returns whether the current text of run `a` sorts before that of run `b`, or equals it.
-   * Their `#codes` must have the same base text (see `#codeOf`). After the call, the lower of the two texts is the base for the code of the higher.
+   * Returns whether the current text of run `a` sorts before that of run `b`, or equals it. Their `#codes` must have
+   * the same base text (see `#codeOf`). After the call, the lower of the two texts is the base for the code of the
+   * higher.
    */
   #beats(a: number, b: number): boolean {
     const codes = this.#codes;
@@ -139,9 +148,10 @@ export class RunMerge {
   }
 
   /**
-   * Encodes how the run's current text differs from a base text that does not sort after it. The code combines `shared`, the length of their common prefix,
-   * with the current text's first byte after that prefix. Of two texts with the same base, the one with the higher code sorts first, so most comparisons read
-   * no text. This is known as offset-value coding.
+   * Encodes how the run's current text differs from a base text that does not sort after it. The code combines
+   * `shared`, the length of their common prefix, with the current text's first byte after that prefix. Of two texts
+   * with the same base, the one with the higher code sorts first, so most comparisons read no text. This is known as
+   * offset-value coding.
    */
   #codeOf(run: number, shared: number): number {
     return (

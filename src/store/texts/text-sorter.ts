@@ -9,8 +9,8 @@ const runBytesMax = 256 * 1024;
 const blockBytes = 16 * 1024;
 
 /**
- * Sorts any number of texts in short steps, and removes duplicates. It first sorts them in runs, which it stores compressed. Then it merges all runs
- * at once into leaves.
+ * Sorts any number of texts in short steps, and removes duplicates. It first sorts them in runs, which it stores
+ * compressed. Then it merges all runs at once into leaves.
  */
 export class TextSorter {
   /** Add texts here, and call `endRun` whenever `isFull`. */
@@ -70,7 +70,8 @@ export class TextSorter {
 
   /**
    * Returns the next texts in sorted order as one prefix-compressed block (a leaf), or undefined if no text is left.
-   * The block's size limit is the larger of `bytesMax` and the first text's size plus a quarter of `bytesMax`. The buffer is valid until the next call.
+   * The block's size limit is the larger of `bytesMax` and the first text's size plus a quarter of `bytesMax`. The
+   * buffer is valid until the next call.
    */
   nextLeaf(bytesMax: number): Buffer | undefined {
     return this.#merge!.nextLeaf(bytesMax);

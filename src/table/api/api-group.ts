@@ -19,7 +19,10 @@ export class ApiGroup {
   }
 }
 
-/** Runs `work`, and counts it against the user's limit of concurrent queries. Throws `too_many_requests` if the limit is reached. */
+/**
+ * Runs `work`, and counts it against the user's limit of concurrent queries. Throws `too_many_requests` if the limit is
+ * reached.
+ */
 export function asRunningQuery<T>({ client }: Rights, work: () => Promise<T>): Promise<T> {
   const release = client?.hold?.('queries');
   return release === undefined ? work() : (async () => work())().finally(release);

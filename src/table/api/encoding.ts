@@ -25,8 +25,8 @@ export interface Write extends Pick<OwnedWrite, 'onlyIf' | 'headers' | 'keepsHea
   /** The time at which the value expires, as an alternative to `ttlMs`. */
   readonly expiresAtMs?: number | undefined;
   /**
-   * The content type that the client sent with the value. The record does not get this content type if the node converts the value, for example from JSON to
-   * Avro.
+   * The content type that the client sent with the value. The record does not get this content type if the node
+   * converts the value, for example from JSON to Avro.
    */
   readonly contentType?: string | undefined;
 }
@@ -41,11 +41,17 @@ export interface PlainWrite {
 /** A write whose value is encoded as bytes, with all headers that its record needs. */
 export interface EncodedWrite extends Omit<OwnedWrite, 'key' | 'beatsMs' | 'author'> {
   readonly key: Key;
-  /** Set if the client may not write the key. The value is then not encoded, because an encoding error could reveal something about the stored value. */
+  /**
+   * Set if the client may not write the key. The value is then not encoded, because an encoding error could reveal
+   * something about the stored value.
+   */
   readonly isRefused?: true;
 }
 
-/** Encodes the value of a write. Returns a promise only if the format has to look at stored values or ask the registry. Throws or rejects. */
+/**
+ * Encodes the value of a write. Returns a promise only if the format has to look at stored values or ask the registry.
+ * Throws or rejects.
+ */
 export function encode(rights: Rights, write: Write): EncodedWrite | Promise<EncodedWrite> {
   const { key, value } = write;
   const { format, kind } = rights.table;
@@ -56,14 +62,18 @@ export function encode(rights: Rights, write: Write): EncodedWrite | Promise<Enc
   if (kind.whyReadOnly !== undefined) return encoded(rights, write, given);
   if (text?.recordName !== undefined && format.value.jsonOf === undefined) throw noRecordNames();
   const mayNeedHeaders = !Buffer.isBuffer(key) && format.key.keyHeaders !== undefined;
-  if (mayNeedHeaders || (text !== undefined && format.value.followsStored))
+  if (mayNeedHeaders || (text !== undefined && format.value.followsStored)) {
     return encodeLikeStored(rights, write, text);
+  }
   return encoded(rights, write, text ? (format.value.bytesOf(text.text, text.form) as Buffer) : given);
 }
 
 type EncodedWrites = readonly EncodedWrite[] | Promise<readonly EncodedWrite[]>;
 
-/** Encodes the values of all writes. Returns a promise if one of them has to wait, or if there is too much text for one turn of the event loop. */
+/**
+ * Encodes the values of all writes. Returns a promise if one of them has to wait, or if there is too much text for one
+ * turn of the event loop.
+ */
 export function encodeAll(rights: Rights, writes: readonly Write[]): EncodedWrites {
   if (rights.table.format.isPlain || fitOneSlice(writes, textBytesOf)) return encodeSlice(rights, writes);
   return inSlicesOfBytes(writes, textBytesOf, (slice) => encodeSlice(rights, slice));
@@ -81,8 +91,9 @@ function encodeSlice(rights: Rights, writes: readonly Write[]): EncodedWrites {
 }
 
 /**
- * Estimates the work of encoding a write, so that large batches can be spread over several turns of the event loop. The estimate is the number of bytes given
- * as text. A key text counts too, because it may have to be parsed to look up the key's stored value.
+ * Estimates the work of encoding a write, so that large batches can be spread over several turns of the event loop. The
+ * estimate is the number of bytes given as text. A key text counts too, because it may have to be parsed to look up the
+ * key's stored value.
  */
 function textBytesOf({ key, value }: Write): number {
   return (
@@ -119,8 +130,8 @@ async function encodeLikeStored(rights: Rights, write: Write, text: ValueText | 
 }
 
 /**
- * Returns the key's current value and some sample values of the table. The JSON of a new value may fit several record types, and the format chooses the type by
- * these examples. Returns undefined if the client may not write the key.
+ * Returns the key's current value and some sample values of the table. The JSON of a new value may fit several record
+ * types, and the format chooses the type by these examples. Returns undefined if the client may not write the key.
  */
 async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefined> {
   const { table } = rights;
@@ -133,7 +144,8 @@ async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefine
     return (table.shard === undefined ? table.recall(row!.key) : await table.read(row!.key))?.found;
   };
   const found = await errorAsAnswer(look);
-  // If reading the key's current value failed, `found` is a `BitacoraError`. Treat that as no stored value, because the write itself will report the error.
+  // If reading the key's current value failed, `found` is a `BitacoraError`. Treat that as no stored value, because the
+  // write itself will report the error.
   return found === 'refused'
     ? undefined
     : { key: bytes, stored: found instanceof BitacoraError ? undefined : found, others: table.samples.values };
@@ -144,8 +156,9 @@ function encoded(rights: Rights, write: Write, made: Encoded | null, keyHeaders?
   const { key, onlyIf, keepsHeaders } = write;
   const hasHeaders = made !== null && !Buffer.isBuffer(made);
   const value = hasHeaders ? made.bytes : made;
-  if (value === null && write.ttlMs !== undefined)
+  if (value === null && write.ttlMs !== undefined) {
     throw new BitacoraError('parameter_invalid', 'A deletion has no ttlMs.');
+  }
   const isConverted = value !== null && value !== write.value && value !== (write.value as ValueText).text;
   const contentType = isConverted ? undefined : write.contentType;
   const headers = replaced(replaced(write.headers, hasHeaders ? made.headers : undefined), keyHeaders);

@@ -17,16 +17,21 @@ import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from './row-batch.ts';
 
-/** The metadata of a table that a reader with its own copy of the rows, such as the SQL engine, needs besides the rows. */
+/**
+ * The metadata of a table that a reader with its own copy of the rows, such as the SQL engine, needs besides the rows.
+ */
 export interface FeedFacts {
   readonly hasRecords: boolean;
   readonly types: TypeList;
   /**
-   * The fields of the latest schema, which stand in for the rows of an empty table. They are undefined if the table has rows, or if the client is limited to
-   * key prefixes or a named view.
+   * The fields of the latest schema, which stand in for the rows of an empty table. They are undefined if the table has
+   * rows, or if the client is limited to key prefixes or a named view.
    */
   readonly expectedFields: DeclaredFields | undefined;
-  /** Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the member. */
+  /**
+   * Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the
+   * member.
+   */
   readonly members?: readonly string[] | undefined;
   /** For a table of records, the time since which it has all records. */
   readonly completeSince: string | undefined;
@@ -35,9 +40,12 @@ export interface FeedFacts {
   readonly unavailable: readonly string[];
 }
 
-export interface Moment {
+export interface FeedPoint {
   readonly positions: readonly number[];
-  /** The node's time when it took `positions`. The SQL process, which receives the rows, has to drop those that have expired by this time. */
+  /**
+   * The node's time when it took `positions`. The SQL process, which receives the rows, has to drop those that have
+   * expired by this time.
+   */
   readonly nowMs: number;
 }
 
@@ -47,13 +55,16 @@ export interface FeedBatch {
   /** Each of these rows replaces the row with the same id in the SQL process. */
   readonly rows: RowBatch;
   readonly removedIds: readonly number[];
-  /** Set only in the last batch of a pass (see `RowFeed`). After that batch, the SQL process has the table as it was at this point in time. */
-  readonly moment: Moment | undefined;
+  /**
+   * Set only in the last batch of a pass (see `RowFeed`). After that batch, the SQL process has the table as it was at
+   * this point in time.
+   */
+  readonly moment: FeedPoint | undefined;
 }
 
 /**
- * The old state of a row that changed before a feed could send it to the SQL process. The feed sends this state, so that all rows are from one point in time.
- * `row` is undefined if the id had no row at that time.
+ * The old state of a row that changed before a feed could send it to the SQL process. The feed sends this state, so
+ * that all rows are from one point in time. `row` is undefined if the id had no row at that time.
  */
 type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undefined];
 
@@ -63,13 +74,17 @@ const batchBytesMax = 1024 * 1024;
 const batchIdsMax = 8_192;
 const batchSlicesMax = 64;
 /**
- * Limits the memory for saved old values. A feed sends a table to the SQL process as of one point in time, so it saves the old value of each row that changes
- * before it is sent. Beyond this limit, the feed drops the saved values. It then makes up for that by sending the changed rows again.
+ * Limits the memory for saved old values. A feed sends a table to the SQL process as of one point in time, so it saves
+ * the old value of each row that changes before it is sent. Beyond this limit, the feed drops the saved values. It then
+ * makes up for that by sending the changed rows again.
  */
 const savedBytesMax = 16 * 1024 * 1024;
 const savedRowBytes = 256;
 
-/** Opens feeds, which send the rows that the client may read to a reader that keeps its own copy, such as the SQL engine. */
+/**
+ * Opens feeds, which send the rows that the client may read to a reader that keeps its own copy, such as the SQL
+ * engine.
+ */
 export class FeedApi extends ApiGroup {
   /** Waits until memory meets the consistency `asked`. Rejects as a query does. */
   async reach(asked: Consistency): Promise<void> {
@@ -85,18 +100,23 @@ export class FeedApi extends ApiGroup {
     await table.keys.whole(consistency.deadline);
   }
 
-  /** Returns the feed `earlier` if it is still usable, or else a new feed, which the caller has to close. Call `reach` first. */
+  /**
+   * Returns the feed `earlier` if it is still usable, or else a new feed, which the caller has to close. Call `reach`
+   * first.
+   */
   open(earlier: RowFeed | undefined): RowFeed {
     const { table } = this;
     const view = this.#view();
-    // Throws unless the node has caught up and sorted its keys. The caller has waited for that, but a rebuild may have begun since.
+    // Throws unless the node has caught up and sorted its keys. The caller has waited for that, but a rebuild may have
+    // begun since.
     table.keys.scan().check();
     return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
   }
 
   async facts(): Promise<FeedFacts> {
     const { kind, format, completeSince, isCutByAge, replica, rowCount } = this.table;
-    // `isPrivate` is true if the client is limited to key prefixes or a named view. It then gets no facts that depend on rows which it may not read.
+    // `isPrivate` is true if the client is limited to key prefixes or a named view. It then gets no facts that depend
+    // on rows which it may not read.
     const { isPrivate, named } = this.#view();
     const types = Object.entries(typeListOf(format.value.types) ?? {});
     return {
@@ -114,8 +134,9 @@ export class FeedApi extends ApiGroup {
   }
 
   /**
-   * Returns the rows that the client may read. Throws for a named view that depends on the claims of the client's JWT. The SQL engine shares one copy of the
-   * rows among all clients with equal rights, but such a view may show each of them different rows.
+   * Returns the rows that the client may read. Throws for a named view that depends on the claims of the client's JWT.
+   * The SQL engine shares one copy of the rows among all clients with equal rights, but such a view may show each of
+   * them different rows.
    */
   #view(): View {
     if (!this.rights.named?.hasClaims) return this.rights.readable;
@@ -125,14 +146,15 @@ export class FeedApi extends ApiGroup {
 }
 
 /**
- * Sends a table's rows to a reader that keeps its own copy, such as the SQL engine. It works in *passes*, each of one or more batches. The first pass sends all
- * rows, and each later pass sends the rows that have changed. A write only marks its row id as changed. A pass shows the table as it was when the pass began:
- * if a row changes before it is sent, the feed saves its old state. Calls must not overlap.
+ * Sends a table's rows to a reader that keeps its own copy, such as the SQL engine. It works in *passes*, each of one
+ * or more batches. The first pass sends all rows, and each later pass sends the rows that have changed. A write only
+ * marks its row id as changed. A pass shows the table as it was when the pass began: if a row changes before it is
+ * sent, the feed saves its old state. Calls must not overlap.
  */
 export class RowFeed {
   /**
-   * The table whose rows this feed sends, or undefined once the feed is closed. The feed closes itself when it can no longer tell which rows have changed, for
-   * example in a rebuild.
+   * The table whose rows this feed sends, or undefined once the feed is closed. The feed closes itself when it can no
+   * longer tell which rows have changed, for example in a rebuild.
    */
   #table: Table | undefined;
   readonly #view: View;
@@ -144,16 +166,23 @@ export class RowFeed {
   /** The ids of the rows that the current pass has yet to process. None is below `#next`. */
   readonly #due = new IdSet();
   #next = 0;
-  /** The ids of the rows that the SQL process may have received from this feed. The removal of any other row need not be sent. */
+  /**
+   * The ids of the rows that the SQL process may have received from this feed. The removal of any other row need not be
+   * sent.
+   */
   #sent = new IdSet();
   #saved: Saved[] = [];
   #savedBytes = 0;
   /**
-   * The positions and the time at which the current pass began. The pass sends the rows as they were then, by saving the old values of rows that change. If
-   * those values take too much memory, they are dropped, this field becomes undefined, and another pass follows.
+   * The positions and the time at which the current pass began. The pass sends the rows as they were then, by saving
+   * the old values of rows that change. If those values take too much memory, they are dropped, this field becomes
+   * undefined, and another pass follows.
    */
-  #moment: Moment | undefined;
-  /** The last batch that was sent. Its row ids are kept in case the SQL process did not receive it. `after` is the serial of the batch before it. */
+  #moment: FeedPoint | undefined;
+  /**
+   * The last batch that was sent. Its row ids are kept in case the SQL process did not receive it. `after` is the
+   * serial of the batch before it.
+   */
   #last = { serial: 0, after: 0, ids: [] as number[] };
 
   constructor(table: Table, view: View) {
@@ -167,13 +196,16 @@ export class RowFeed {
       rowChanged: (id) => {
         this.#changed.add(id);
         this.#hasChanged = true;
-        // For an existing row, `rowChanging` has already saved the old value and removed the id from `#due`. So an id that is still due belongs to a new key.
-        // Record that it had no row when the pass began, because a pass sends the table as it was then.
+        // For an existing row, `rowChanging` has already saved the old value and removed the id from `#due`. So an id
+        // that is still due belongs to a new key. Record that it had no row when the pass began, because a pass sends
+        // the table as it was then.
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
       // End the feed if the key index is being rebuilt, which happens when the schemas of the keys change.
       keysChanged: () => void (finder!.index.isBuilt || finder!.values.areUnique || close()),
-      ...{ invalidated: close, cleared: close, withdrawn: close },
+      invalidated: close,
+      cleared: close,
+      withdrawn: close,
     });
   }
 
@@ -182,10 +214,10 @@ export class RowFeed {
   }
 
   /**
-   * Checks whether the SQL process already has the table's current rows from this feed. If so, returns the serial number of the last batch sent, with the
-   * table's current positions and time. Otherwise returns undefined.
+   * Checks whether the SQL process already has the table's current rows from this feed. If so, returns the serial
+   * number of the last batch sent, with the table's current positions and time. Otherwise returns undefined.
    */
-  unchanged(): { readonly serial: number; readonly moment: Moment } | undefined {
+  unchanged(): { readonly serial: number; readonly moment: FeedPoint } | undefined {
     const isCurrent = this.#moment !== undefined && !this.#hasChanged && this.#isDone() && !this.#lacksKeys;
     return isCurrent ? { serial: this.#last.serial, moment: this.#now() } : undefined;
   }
@@ -198,9 +230,10 @@ export class RowFeed {
   }
 
   /**
-   * Returns the next batch of rows. `received` is the `serial` of the last batch that the reader got, or 0 to start over with all rows. A series of batches,
-   * called a pass, brings the reader's copy to the state that the table had when the pass began. Set `beginsPass` to start a new pass now; otherwise the call
-   * continues the current one. Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
+   * Returns the next batch of rows. `received` is the `serial` of the last batch that the reader got, or 0 to start
+   * over with all rows. A series of batches, called a pass, brings the reader's copy to the state that the table had
+   * when the pass began. Set `beginsPass` to start a new pass now; otherwise the call continues the current one.
+   * Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
    */
   async pull(received: number, beginsPass: boolean): Promise<FeedBatch | undefined> {
     const last = this.#last;
@@ -223,10 +256,12 @@ export class RowFeed {
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
         const before = writer.byteLength;
         lacking = this.#step(writer, removedIds);
-        // Check the time budget if this step has written a row, or may have decoded one to apply a named view's filter. Otherwise check it only at every 256th
-        // id, because reading the clock takes longer than skipping an id that has no row.
-        if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined)
+        // Check the time budget if this step has written a row, or may have decoded one to apply a named view's filter.
+        // Otherwise check it only at every 256th id, because reading the clock takes longer than skipping an id that
+        // has no row.
+        if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined) {
           goesOn = budget.spend(256 + writer.byteLength - before);
+        }
       }
       if (lacking === undefined && !hasRoom()) break;
       await (lacking === undefined ? nextQueryTurn() : awaitSchema(...lacking));
@@ -237,10 +272,10 @@ export class RowFeed {
   }
 
   /**
-   * Looks up the rows whose key, as responses show it, equals `text`. It returns them even if the feed has sent them before. Returns
-   * undefined if the feed has ended.
+   * Looks up the rows whose key, as responses show it, equals `text`. It returns them even if the feed has sent them
+   * before. Returns undefined if the feed has ended.
    */
-  async find(text: string): Promise<{ readonly rows: RowBatch; readonly moment: Moment } | undefined> {
+  async find(text: string): Promise<{ readonly rows: RowBatch; readonly moment: FeedPoint } | undefined> {
     for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
       const { store, format } = this.#table!;
       const moment = this.#now();
@@ -265,18 +300,19 @@ export class RowFeed {
     const { finder } = keys;
     const bytes = Buffer.from(text);
     const asShown = [bytes, Buffer.from(text, 'base64')];
-    // `text` may be a stored key's own bytes, or those bytes in base64. If it is longer than any key may be, try only these two readings. Parsing it in the
-    // table's key format would take long, and reads refuse such a text too.
+    // `text` may be a stored key's own bytes, or those bytes in base64. If it is longer than any key may be, try only
+    // these two readings. Parsing it in the table's key format would take long, and reads refuse such a text too.
     if (bytes.length > keyBytesMax) return asShown;
-    if (finder === undefined || finder.values.areUnique)
+    if (finder === undefined || finder.values.areUnique) {
       return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];
+    }
     const { exact, short } = finder.values.meanings(bytes);
     return [...asShown, ...[...exact, ...short].flatMap((value) => finder.spellings(value)[0]?.key ?? [])];
   }
 
   /**
-   * Returns whether the feed is open. It closes the feed if the table has begun to mix string keys with others, because string keys are
-   * then shown differently.
+   * Returns whether the feed is open. It closes the feed if the table has begun to mix string keys with others, because
+   * string keys are then shown differently.
    */
   #isOpen(): boolean {
     if (this.#table?.keys.finder?.values.isMixed !== this.#hadMixedKeys) this.close();
@@ -287,7 +323,7 @@ export class RowFeed {
     return this.#table!.store.rows!;
   }
 
-  #now(): Moment {
+  #now(): FeedPoint {
     const { replica, clock } = this.#table!;
     return { positions: [...replica.positions], nowMs: clock.nowMs() };
   }
@@ -321,11 +357,14 @@ export class RowFeed {
   }
 
   /**
-   * Frees the old values that were saved for rows that changed before they were sent. The rows being sent then no longer show the table at a single point in
-   * time. No change is lost: the affected rows are marked as changed, so the feed sends their current values later.
+   * Frees the old values that were saved for rows that changed before they were sent. The rows being sent then no
+   * longer show the table at a single point in time. No change is lost: the affected rows are marked as changed, so the
+   * feed sends their current values later.
    */
   #giveUpMoment(): void {
-    [this.#moment, this.#saved, this.#savedBytes] = [undefined, [], 0];
+    this.#moment = undefined;
+    this.#saved = [];
+    this.#savedBytes = 0;
   }
 
   #isDone(): boolean {
@@ -355,8 +394,9 @@ export class RowFeed {
   }
 
   /**
-   * Adds one row, or the removal of one, to the batch for the SQL process. The feed sends the table as of one point in time, so it saves the old value of each
-   * row that changes before it is sent. Those saved values go first, so that they do not pile up in memory.
+   * Adds one row, or the removal of one, to the batch for the SQL process. The feed sends the table as of one point in
+   * time, so it saves the old value of each row that changes before it is sent. Those saved values go first, so that
+   * they do not pile up in memory.
    */
   #step(writer: BatchWriter, removedIds: number[]): Lacking | undefined {
     const saved = this.#saved.at(-1);
@@ -365,7 +405,8 @@ export class RowFeed {
     const row = entry ?? saved?.[1];
     const added = row !== undefined && writer.add(id, row, entry ? typeOf(entry) : saved![2]);
     if (typeof added === 'object') return added;
-    // `writer.add` decodes the row, and may discover that a schema has changed. That closes this feed, which clears `#table`.
+    // `writer.add` decodes the row, and may discover that a schema has changed. That closes this feed, which clears
+    // `#table`.
     if (this.#table === undefined) return undefined;
     if (saved === undefined) this.#due.delete(id);
     else this.#savedBytes -= bytesOf(this.#saved.pop()!);

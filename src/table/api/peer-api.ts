@@ -13,8 +13,9 @@ export class PeerApi extends ApiGroup {
     const rights = this.rights;
     const { keys, meant, query, orders, range } = question;
     for (const key of keys) rights.check('read', key);
-    // Some requests search all keys or reveal the fields of keys, so they need the right to read the whole table. These are a search for a key's spellings
-    // (`meant`), a query, and a scan in the order of decoded keys (`orders`, `byValue`).
+    // Some requests search all keys or reveal the fields of keys, so they need the right to read the whole table. These
+    // are a search for a key's spellings (`meant`), a query, and a scan in the order of decoded keys (`orders`,
+    // `byValue`).
     if (meant !== undefined || query !== undefined || orders !== undefined || range?.byValue) rights.check('read');
     if (range !== undefined) rights.check('read', range.prefix);
     return rights.table.hold(question);

@@ -22,7 +22,8 @@ import { ApiGroup } from './api-group.ts';
 /** The most bytes of values that `pageAtOnce` handles. More would keep other requests waiting. */
 const atOnceBytesMax = 128 * 1024;
 /**
- * The time limit of `timeFieldsOfView`. Consoles ask for `/tables` every two seconds, and a view without an index may have to read its whole table each time.
+ * The time limit of `timeFieldsOfView`. Consoles ask for `/tables` every two seconds, and a view without an index may
+ * have to read its whole table each time.
  */
 const timeFieldsWithinMs = 250;
 
@@ -36,8 +37,8 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Runs the query like `result`, and returns the matches with their stored bytes. It adds hints that explain why the result may be empty, incomplete, or not
-   * what was meant.
+   * Runs the query like `result`, and returns the matches with their stored bytes. It adds hints that explain why the
+   * result may be empty, incomplete, or not what was meant.
    */
   async explained(query: Query, asked: Consistency): Promise<QueryResult & Pick<QueryPage, 'hints'>> {
     const consistency = timed(asked, this.table);
@@ -68,21 +69,23 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Returns the declared fields of each schema that the page's rows use, without fields that are hidden from the client. For a named view or an empty
-   * table, it uses the latest schema.
+   * Returns the declared fields of each schema that the page's rows use, without fields that are hidden from the
+   * client. For a named view or an empty table, it uses the latest schema.
    */
   async declaredFields({ entries }: QueryPage): Promise<DeclaredFields[]> {
     const { format, rowCount } = this.table;
     const { isPrivate, named } = this.rights.readable;
     const schemas = new Set<DeclaredFields | undefined>();
     const pace = paced(this.table.clock);
-    // Collect the schema that each row's stored bytes refer to. Skip the rows of a named view, which have been converted to JSON and so refer to no schema.
+    // Collect the schema that each row's stored bytes refer to. Skip the rows of a named view, which have been
+    // converted to JSON and so refer to no schema.
     for (const { stored } of named === undefined ? entries : []) {
       schemas.add(format.value.fieldsOf?.(Buffer.from(stored.latin1, 'latin1'), stored.contentType));
       await pace();
     }
-    // The rows name no schema if the client reads a named view, or if the table is empty. Use the table's latest schema then.
-    // But a client that is limited to key prefixes gets no schema for an empty table, because that would reveal whether hidden rows exist.
+    // The rows name no schema if the client reads a named view, or if the table is empty. Use the table's latest schema
+    // then. But a client that is limited to key prefixes gets no schema for an empty table, because that would reveal
+    // whether hidden rows exist.
     if (named !== undefined || (!isPrivate && rowCount === 0)) schemas.add(await format.value.latestFields?.());
     return [...schemas].flatMap((fields) =>
       fields === undefined ? [] : [named?.definition.declared(fields) ?? fields],
@@ -90,8 +93,9 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Answers a query at the consistency level `local` synchronously, if it needs little work and no waiting. Otherwise returns undefined; call `page` then. It
-   * also returns undefined if the client may not read the table. `page` then refuses the query, and writes the refusal to the audit log.
+   * Answers a query at the consistency level `local` synchronously, if it needs little work and no waiting. Otherwise
+   * returns undefined; call `page` then. It also returns undefined if the client may not read the table. `page` then
+   * refuses the query, and writes the refusal to the audit log.
    */
   pageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
     const { table } = this;
@@ -108,7 +112,10 @@ export class QueryApi extends ApiGroup {
     return page;
   }
 
-  /** Subscribes the client to a query's result, which is sent again when it changes. The subscription counts against the user's limits until it is closed. */
+  /**
+   * Subscribes the client to a query's result, which is sent again when it changes. The subscription counts against the
+   * user's limits until it is closed.
+   */
   async live(results: LiveResults, request: Omit<LiveRequest, 'query'> & { query: Query }): Promise<Subscription> {
     const query = this.#readable(request.query);
     const includes = this.#includes(query.texts.include);
@@ -127,35 +134,38 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Returns the slowest recent queries of all clients, or undefined if this client is not an admin of the whole table. A missing right is not written to the
-   * audit log.
+   * Returns the slowest recent queries of all clients, or undefined if this client is not an admin of the whole table.
+   * A missing right is not written to the audit log.
    */
   get slowest(): readonly SlowQuery[] | undefined {
     return this.rights.allow('admin') ? this.table.queryLog.slowest : undefined;
   }
 
   /**
-   * Returns the fields that queries compare as points in time, judged by a few rows that the client may read. If the client may read none, that is not written
-   * to the audit log as denied access.
+   * Returns the fields that queries compare as points in time, judged by a few rows that the client may read. If the
+   * client may read none, that is not written to the audit log as denied access.
    */
   get timeFields(): TimeFields {
     return timeFieldsOf(this.table, this.rights.view('read'));
   }
 
   /**
-   * Returns the fields of a named view that queries compare as times, judged by the view's first rows. Reading those rows counts against the user's limit of
-   * concurrent queries. If they cannot be read in time, the result has at most the record's timestamp, in a table of records.
+   * Returns the fields of a named view that queries compare as times, judged by the view's first rows. Reading those
+   * rows counts against the user's limit of concurrent queries. If they cannot be read in time, the result has at most
+   * the record's timestamp, in a table of records.
    */
   async timeFieldsOfView(): Promise<TimeFields> {
-    const [{ table }, view] = [this, this.rights.readable];
+    const { table } = this;
+    const view = this.rights.readable;
     const consistency = timed(local, { clock: table.clock, readTimeoutMs: timeFieldsWithinMs });
     const found = await errorAsAnswer(() => this.running(() => timeFieldsOfView(table, view, consistency)));
     return found instanceof BitacoraError ? timeFieldsOf(table, view, []) : found;
   }
 
   /**
-   * Returns the table's relations, which are its configured joins to other tables, as JSON. Returns undefined if there is none to show. A relation is left out
-   * if the client may read nothing in the other table. Leaving it out writes no denied access to the audit log.
+   * Returns the table's relations, which are its configured joins to other tables, as JSON. Returns undefined if there
+   * is none to show. A relation is left out if the client may read nothing in the other table. Leaving it out writes no
+   * denied access to the audit log.
    */
   get relations(): string | undefined {
     const listed = this.rights.named?.settings.relations;
@@ -171,8 +181,9 @@ export class QueryApi extends ApiGroup {
     if (this.rights.view('read').isEmpty) return undefined;
     const usable = [...membersOf(json)].filter(([name]) => {
       const includes = orError(() => this.#includes(name, true));
-      // Show the client each configured join (relation) that it can use. Also show a join that fails with `parameter_invalid`, for example because it misnames
-      // a key field, so that the client can discover the mistake. That reveals nothing, because this error comes only after all checks of rights have passed.
+      // Show the client each configured join (relation) that it can use. Also show a join that fails with
+      // `parameter_invalid`, for example because it misnames a key field, so that the client can discover the mistake.
+      // That reveals nothing, because this error comes only after all checks of rights have passed.
       return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;
@@ -190,7 +201,8 @@ export class QueryApi extends ApiGroup {
   /** Restricts the query to the client's view, and resolves its relative times against the current time. */
   #viewed(query: Query): ViewedQuery {
     const view = this.rights.readable;
-    // A named view skips this check, because its error would list all kept fields, even hidden ones. `ask` refuses the fields that the view lacks.
+    // A named view skips this check, because its error would list all kept fields, even hidden ones. `ask` refuses the
+    // fields that the view lacks.
     if (view.named === undefined) this.table.kind.checkQuery?.(query);
     return view.ask(queryAt(typedQuery(query, this.table.format.value.types), this.table.clock.nowMs()));
   }

@@ -21,7 +21,10 @@ export interface Found {
   readonly reading: Reading;
 }
 
-/** The result of reading a key, with the related rows that the request's `include` asked for. The three members below are undefined if the key has no value. */
+/**
+ * The result of reading a key, with the related rows that the request's `include` asked for. The three members below
+ * are undefined if the key has no value.
+ */
 export interface FoundIncluding extends Found {
   readonly included?: Included | undefined;
   readonly tables?: IncludedTables | undefined;
@@ -29,8 +32,8 @@ export interface FoundIncluding extends Found {
 }
 
 /**
- * The result for one key of a request that reads many. `key` is the encoded key. It may be undefined if the client gave the key as text and is not allowed to
- * read the row, because the stored bytes must not be revealed then.
+ * The result for one key of a request that reads many. `key` is the encoded key. It may be undefined if the client gave
+ * the key as text and is not allowed to read the row, because the stored bytes must not be revealed then.
  */
 export interface EachFound {
   readonly key: Buffer | undefined;
@@ -58,17 +61,19 @@ export class ReadApi extends ApiGroup {
     const consistency = timed(asked, this.table);
     const before = [...replica.positions];
     const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
-    // The response promises that the row includes all writes before the positions that it reports. So report the current positions only if the row has not
-    // changed since it was read, and otherwise those from before the read.
-    const [read, latest] = [found.reading.found, this.recall(text)?.reading.found];
+    // The response promises that the row includes all writes before the positions that it reports. So report the
+    // current positions only if the row has not changed since it was read, and otherwise those from before the read.
+    const read = found.reading.found;
+    const latest = this.recall(text)?.reading.found;
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
     const inclusion = new Inclusion(includes, consistency.deadline);
     return this.running(async () => inSteps(including(found, inclusion, isLatest ? [...replica.positions] : before)));
   }
 
   /**
-   * Reads a row synchronously from memory, with the related rows that `include` asks for. Returns undefined if memory alone cannot answer, or if the client may
-   * not read the row; call `get` then. This method writes no denied access to the audit log.
+   * Reads a row synchronously from memory, with the related rows that `include` asks for. Returns undefined if memory
+   * alone cannot answer, or if the client may not read the row; call `get` then. This method writes no denied access to
+   * the audit log.
    */
   recall(text: Buffer, include?: string): FoundIncluding | undefined {
     const { table } = this;
@@ -81,7 +86,10 @@ export class ReadApi extends ApiGroup {
     return atOnce(including(found, new Inclusion(includes), [...table.replica.positions]));
   }
 
-  /** Reads many rows by key text or bytes. Each key gets its own result or error. Rejects if a text is not a valid key for the table. */
+  /**
+   * Reads many rows by key text or bytes. Each key gets its own result or error. Rejects if a text is not a valid key
+   * for the table.
+   */
   async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
     const { table } = this;
     const view = this.rights.view('read');
@@ -95,8 +103,9 @@ export class ReadApi extends ApiGroup {
       : this.#ownRecords(asked, left, valueBytesMax));
     let at = -1;
     return rows.map((row): EachFound => {
-      if (row !== allowed[at + 1])
+      if (row !== allowed[at + 1]) {
         return { key: row.isRefused ? undefined : row.key, reading: this.rights.refusal('read') };
+      }
       at += 1;
       return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
     });
@@ -118,7 +127,9 @@ export class ReadApi extends ApiGroup {
     );
   }
 
-  /** Reads the record with exactly these bytes, which must be current. Returns at once if there is nothing to wait for. */
+  /**
+   * Reads the record with exactly these bytes, which must be current. Returns at once if there is nothing to wait for.
+   */
   readExactly(key: Buffer, consistency?: Consistency): Reading | Promise<Reading> {
     this.rights.check('read', key);
     return this.table.read(key, consistency);
@@ -131,25 +142,37 @@ export class ReadApi extends ApiGroup {
     return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);
   }
 
-  /** Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if memory has no value; call `read` then. */
+  /**
+   * Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if
+   * memory has no value; call `read` then.
+   */
   view(key: Buffer): ValueView | undefined {
     this.rights.check('read', key);
     return this.table.keys.isCurrent(key) ? this.table.view(key) : undefined;
   }
 
-  /** Converts a key text into the key bytes to read, without waiting. Returns undefined if the row is known not to exist. Throws `not_caught_up`. */
+  /**
+   * Converts a key text into the key bytes to read, without waiting. Returns undefined if the row is known not to
+   * exist. Throws `not_caught_up`.
+   */
   keyAtOnce(text: Buffer): Buffer | undefined {
     this.rights.checkIsTable();
     return this.table.keys.recallOrAbsent(text);
   }
 
-  /** Returns the record headers of a value that a read has returned, or undefined if Kafka has removed the record. It may have to fetch them from Kafka. */
+  /**
+   * Returns the record headers of a value that a read has returned, or undefined if Kafka has removed the record. It
+   * may have to fetch them from Kafka.
+   */
   async headersOf({ key, reading: { found } }: Found): Promise<HeaderList | undefined> {
     this.rights.checkIsTable();
     return found === undefined ? [] : this.table.headersOf(key, found);
   }
 
-  /** Returns a page of the key's records in Kafka, the newest first. A client with prefixes gets only the records whose key bytes begin with one of them. */
+  /**
+   * Returns a page of the key's records in Kafka, the newest first. A client with prefixes gets only the records whose
+   * key bytes begin with one of them.
+   */
   async history(
     key: Key,
     request: Omit<HistoryRequest, 'text' | 'consistency'>,
@@ -179,8 +202,9 @@ export class ReadApi extends ApiGroup {
   }
 
   /**
-   * Reads keys from a table of records, for a client that may see only some of the records. A hidden record is returned as missing. This method applies
-   * `bytesMax` only after that, because counting hidden values against the limit would reveal their size.
+   * Reads keys from a table of records, for a client that may see only some of the records. A hidden record is returned
+   * as missing. This method applies `bytesMax` only after that, because counting hidden values against the limit would
+   * reveal their size.
    */
   async #ownRecords(keys: readonly Buffer[], consistency: Consistency, bytesMax: number): Promise<Readings> {
     const room = new ValueRoom(bytesMax);

@@ -15,7 +15,8 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
  *
  * - `stored`: the stored bytes, which should be JSON but have not been checked.
  * - `typed`: the decoded value, as the JSON that queries compare (see `Documents.comparable`).
- * - `partial`: JSON with only `$record`, which has the metadata and the raw value. This occurs in a table of records, if the value cannot be decoded.
+ * - `partial`: JSON with only `$record`, which has the metadata and the raw value. This occurs in a table of records,
+ *   if the value cannot be decoded.
  * - `text`, `bytes`: the raw value of a table with the format `string` or `bytes`, if it is not a JSON object. With
  *   the format `auto`, plain text that is not JSON has the form `text` too.
  * - `undecoded`: nothing, because the value cannot be decoded.
@@ -32,7 +33,10 @@ export interface RowBatch {
   readonly timestampsMs: number[];
   /** The time at which each row expires, or infinity if it never does. */
   readonly expiriesMs: number[];
-  /** The offsets in `bytes` at which each row's key text ends. The row's value follows, up to its item in `valueEnds`, where the next row begins. */
+  /**
+   * The offsets in `bytes` at which each row's key text ends. The row's value follows, up to its item in `valueEnds`,
+   * where the next row begins.
+   */
   readonly keyEnds: number[];
   readonly valueEnds: number[];
   readonly bytes: Uint8Array;
@@ -57,8 +61,15 @@ export class BatchWriter {
   readonly #fields: RowFields;
   readonly #view: BoundView | undefined;
   readonly #lists: Omit<RowBatch, 'bytes'> = {
-    ...{ ids: [], forms: [], schemas: [], partitions: [], offsets: [] },
-    ...{ timestampsMs: [], expiriesMs: [], keyEnds: [], valueEnds: [] },
+    ids: [],
+    forms: [],
+    schemas: [],
+    partitions: [],
+    offsets: [],
+    timestampsMs: [],
+    expiriesMs: [],
+    keyEnds: [],
+    valueEnds: [],
   };
   #bytes = noBytes;
   #end = 0;
@@ -80,8 +91,9 @@ export class BatchWriter {
   }
 
   /**
-   * Adds the row to the batch and returns true. Returns false if a named view hides the row. If the schema of the row's key or value has not been fetched, it
-   * returns that key or value with its format. The caller must then fetch the schema, and call again.
+   * Adds the row to the batch and returns true. Returns false if a named view hides the row. If the schema of the row's
+   * key or value has not been fetched, it returns that key or value with its format. The caller must then fetch the
+   * schema, and call again.
    */
   add(id: number, row: StoredRow, contentType: string | undefined): Lacking | boolean {
     const { key: keys, value: values, names } = this.#format;
@@ -147,7 +159,10 @@ function isPlainText({ documents }: Format, value: Buffer, contentType: string |
   return isUtf8(value) && !/^\s*\{|[^\t-\uffff]/.test(value.toString());
 }
 
-/** Returns the key as reads show it. A key with a character that SQL's texts cannot hold is returned in base64, like other binary keys. */
+/**
+ * Returns the key as reads show it. A key with a character that SQL's texts cannot hold is returned in base64, like
+ * other binary keys.
+ */
 export function shownKey(format: Format, latin1: string): string {
   const members = format.members(latin1);
   const isPlain = members.indexOf('"', keyOpening.length) === members.length - 1 && !members.includes('\\');

@@ -10,7 +10,10 @@ import type { Table } from '../table.ts';
 import { ApiGroup, asRunningQuery } from './api-group.ts';
 import { QueryApi } from './queries.ts';
 
-/** The range of keys that a client asks for. `limit` is optional, because a caller that reads the whole range with the method `RangeScan.all` needs none. */
+/**
+ * The range of keys that a client asks for. `limit` is optional, because a caller that reads the whole range with the
+ * method `RangeScan.all` needs none.
+ */
 export interface Range extends Omit<KeyRange, 'limit' | 'byValue'> {
   readonly limit?: number;
 }
@@ -39,12 +42,18 @@ function rangeScan(rights: Rights, scan: Scan, range: KeyRange, deadline?: Deadl
     get positions(): readonly number[] {
       return scan.positions;
     },
-    /** Prepares the first page, and returns a function that reads it. The page therefore takes no memory until it is needed. */
+    /**
+     * Prepares the first page, and returns a function that reads it. The page therefore takes no memory until it is
+     * needed.
+     */
     async first(): Promise<() => ScanPage> {
       await asRunningQuery(rights, async () => scan.fetch(range, deadline));
       return () => scan.page(range);
     },
-    /** Yields the entries for one response to the client. They come in several small pages, one per turn of the event loop. */
+    /**
+     * Yields the entries for one response to the client. They come in several small pages, one per turn of the event
+     * loop.
+     */
     pages: () => running(scan.pages(range, deadline)),
     all: () => running(scan.all(range)),
   };
@@ -63,7 +72,9 @@ export class ScanApi extends ApiGroup {
     return rangeScan(this.rights, await this.table.scan(consistency), checked);
   }
 
-  /** Whether a listed key is known to be an outdated spelling, so that a read by it does not return its stored value. */
+  /**
+   * Whether a listed key is known to be an outdated spelling, so that a read by it does not return its stored value.
+   */
   isOutdated(key: Buffer): boolean {
     const { keys, shard } = this.table;
     // With SHARD, this node's index cannot tell, because another node may have a later record of the key.
@@ -104,14 +115,17 @@ export class ScanApi extends ApiGroup {
     return { positions: result.positions, notJson: result.notJson, hints: result.hints, pages: () => [page] };
   }
 
-  /** Gives access to whole-table figures, such as the number of keys. Returns undefined if they would reveal keys that the client may not read. */
+  /**
+   * Gives access to whole-table figures, such as the number of keys. Returns undefined if they would reveal keys that
+   * the client may not read.
+   */
   get totals(): Pick<Table, 'count' | 'randomKey' | 'expiring'> | undefined {
     return this.rights.allow('read') ? this.table : undefined;
   }
 
   /**
-   * Returns the number of rows at this node, for the status pages. It counts only rows that the client may know of, and returns
-   * undefined if it cannot count them.
+   * Returns the number of rows at this node, for the status pages. It counts only rows that the client may know of, and
+   * returns undefined if it cannot count them.
    */
   async rowCount(): Promise<number | undefined> {
     const { table, shown } = this.rights;
@@ -119,8 +133,9 @@ export class ScanApi extends ApiGroup {
     if (shown.recordKeys !== undefined || !table.isReadyHere) return undefined;
     let count = 0;
     const error = await errorAsAnswer(async () => {
-      for (const prefix of shown.prefixes)
+      for (const prefix of shown.prefixes) {
         for await (const { length } of (await table.scanHere(local)).all({ prefix, keysOnly: true })) count += length;
+      }
     });
     return error === undefined ? count : undefined;
   }

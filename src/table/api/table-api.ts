@@ -23,7 +23,7 @@ export type { LiveOutcome, Subscription } from '../live/shared-query.ts';
 export type { QueryPage } from '../query-page.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
-export type { FeedBatch, FeedFacts, Moment, RowFeed } from './feeds.ts';
+export type { FeedBatch, FeedFacts, FeedPoint, RowFeed } from './feeds.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
 export type { RowBatch } from './row-batch.ts';
 export type { RangeScan } from './scans.ts';
@@ -31,16 +31,20 @@ export type { NextChanges } from './watches.ts';
 export type { Failed } from './writes.ts';
 export type { Client };
 
-/** The members of a `Table` that doors may use directly, without a check of the client's rights. They reveal none of the stored keys or values. */
+/**
+ * The members of a `Table` that doors may use directly, without a check of the client's rights. They reveal none of the
+ * stored keys or values.
+ */
 export type TableFacts = Pick<
   Table,
   'shard' | 'staleMs' | 'completeSince' | 'isPartitionerFollowed' | 'hasOwners' | 'hasKeysByValue'
 >;
 
 /**
- * A table as one client may use it, for one request. Every door (HTTP, Avro, Redis, the library, `load`) parses a request, makes a call here, and encodes the
- * result. This layer and those below it check rights, find keys by their decoded values, encode writes, enforce limits and cut results into pages. A door never
- * does any of that. Methods throw or reject with a `BitacoraError`, as those of `Table` do, or with `access_denied`. See
+ * A table as one client may use it, for one request. Every door (HTTP, Avro, Redis, the library, `load`) parses a
+ * request, makes a call here, and encodes the result. This layer and those below it check rights, find keys by their
+ * decoded values, encode writes, enforce limits and cut results into pages. A door never does any of that. Methods
+ * throw or reject with a `BitacoraError`, as those of `Table` do, or with `access_denied`. See
  * docs/adr/0029-one-layer-under-every-door.md.
  */
 export class TableApi {
@@ -104,8 +108,8 @@ export class TableApi {
   }
 
   /**
-   * Throws `parameter_invalid` if the table cannot serve raw keys and values. A named view is refused too, unless `takesViews` is set. Doors
-   * that serve raw bytes call this first.
+   * Throws `parameter_invalid` if the table cannot serve raw keys and values. A named view is refused too, unless
+   * `takesViews` is set. Doors that serve raw bytes call this first.
    */
   checkHasBytes(takesViews = false): void {
     if (!takesViews) this.#rights.checkIsTable();

@@ -15,15 +15,16 @@ import { atOnce, inSteps, type Steps } from '../steps.ts';
 import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
 
 /**
- * A read of many keys copies their values out of the store in portions of about this many bytes. Each portion is copied synchronously, so its rows are all from
- * the same point in time.
+ * A read of many keys copies their values out of the store in portions of about this many bytes. Each portion is copied
+ * synchronously, so its rows are all from the same point in time.
  */
 const copiedBytesMax = 4 * 1024 * 1024;
 
 /**
- * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one.
- * An ordinary read would show the difference. It finds a hidden row at once, whereas a missing key makes it ask peers, or respond with 503 while the topic is
- * loading. So a view never asks peers, and serves no reads until the node has read the whole topic.
+ * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one. An
+ * ordinary read would show the difference. It finds a hidden row at once, whereas a missing key makes it ask peers, or
+ * respond with 503 while the topic is loading. So a view never asks peers, and serves no reads until the node has read
+ * the whole topic.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -52,11 +53,12 @@ export class ViewReadApi extends ReadApi {
     const copies: (StoredValue | undefined)[] = [];
     const all: EachFound[] = [];
     for (const [i, key] of rows.entries()) {
-      if (i === copies.length)
+      if (i === copies.length) {
         for (let bytes = 0; copies.length < rows.length && bytes < copiedBytesMax; ) {
           copies.push(this.#stored(rows[copies.length]));
           bytes += copies.at(-1)?.latin1.length ?? 0;
         }
+      }
       const found = copies[i] && (await inSteps(this.#shown(key as Buffer, copies[i])));
       copies[i] = undefined;
       if (key instanceof BitacoraError) all.push({ key: undefined, reading: key });
@@ -75,7 +77,10 @@ export class ViewReadApi extends ReadApi {
     return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
   }
 
-  /** Waits until memory meets `consistency`, and resolves the keys. Each result is the key bytes to read, a refusal, or undefined if the key names no row. */
+  /**
+   * Waits until memory meets `consistency`, and resolves the keys. Each result is the key bytes to read, a refusal, or
+   * undefined if the key names no row.
+   */
   async #keysOf(keys: readonly Key[], consistency: Consistency): Promise<(Buffer | BitacoraError | undefined)[]> {
     const { table, rights } = this;
     const view = rights.readable;
@@ -87,8 +92,8 @@ export class ViewReadApi extends ReadApi {
       const stored = table.view(key)?.copy();
       return stored !== undefined && view.named!.has(table.format, key, stored) !== false;
     });
-    // Even if the client gave the key as exact bytes, read the row's current spelling. An older spelling may hold an outdated value that still passes the
-    // view's filter, although the current value does not.
+    // Even if the client gave the key as exact bytes, read the row's current spelling. An older spelling may hold an
+    // outdated value that still passes the view's filter, although the current value does not.
     const rowsOf = async (key: Key): Promise<readonly Row[]> =>
       Buffer.isBuffer(key) && table.keys.finder?.haveSpellings
         ? table.keys.finder.find([key], { purpose: 'read', consistency: here, view: own })
@@ -96,8 +101,9 @@ export class ViewReadApi extends ReadApi {
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key), table.format);
       const found = await errorAsAnswer(() => rowsOf(key));
-      // If the client's key cannot be encoded, report a missing row instead of the error. Where keys have several spellings, a look-up first searches the
-      // stored keys, and encodes the client's key only if none matches. So the error would tell the client that no hidden row has this key.
+      // If the client's key cannot be encoded, report a missing row instead of the error. Where keys have several
+      // spellings, a look-up first searches the stored keys, and encodes the client's key only if none matches. So the
+      // error would tell the client that no hidden row has this key.
       const { haveSpellings, isWhole } = table.keys.finder ?? {};
       const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
       if (haveSpellings && isUnspelled) return undefined;
@@ -120,11 +126,13 @@ export class ViewReadApi extends ReadApi {
   *#shown(key: Buffer, stored: StoredValue, inclusion?: Inclusion): Steps<FoundIncluding | undefined> {
     const { format, replica, kind } = this.table;
     const view = this.rights.readable;
-    const [reading, positions] = [readingOf(stored, 0, replica), inclusion && [...replica.positions]];
+    const reading = readingOf(stored, 0, replica);
+    const positions = inclusion && [...replica.positions];
     if (!view.seesRecord(stored)) return undefined;
     let isIn = view.named!.has(format, key, stored);
-    for (; isIn === 'lacking'; isIn = view.named!.has(format, key, stored))
+    for (; isIn === 'lacking'; isIn = view.named!.has(format, key, stored)) {
       yield () => awaitSchema(format.value, stored);
+    }
     if (!isIn) return undefined;
     const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
     if (schemas !== undefined) yield schemas;
@@ -134,8 +142,8 @@ export class ViewReadApi extends ReadApi {
   }
 
   /**
-   * Returns the result for a missing or hidden row. It depends only on the key that the client sent, so that it cannot reveal a hidden row's
-   * spelling or partition.
+   * Returns the result for a missing or hidden row. It depends only on the key that the client sent, so that it cannot
+   * reveal a hidden row's spelling or partition.
    */
   #missing(key: Key): FoundIncluding {
     const { table } = this;

@@ -32,17 +32,26 @@ export class WatchApi extends ApiGroup {
     return new Expiries({ store, clock, textOf }, prefix, signal);
   }
 
-  /** Counts a stream or a long poll among the user's watches, until the returned function is called. Throws `too_many_requests`. */
+  /**
+   * Counts a stream or a long poll among the user's watches, until the returned function is called. Throws
+   * `too_many_requests`.
+   */
   hold(): (() => void) | undefined {
     return this.rights.client?.hold?.('live');
   }
 
-  /** Watches one key or a prefix. Keys are matched by their raw bytes, not by their decoded values, so each spelling of a row counts as a separate key. */
+  /**
+   * Watches one key or a prefix. Keys are matched by their raw bytes, not by their decoded values, so each spelling of
+   * a row counts as a separate key.
+   */
   bytes(watched: { readonly key: Buffer } | Prefix): NextChanges {
     return this.#watch(watched, undefined);
   }
 
-  /** Watches one row by its key text, or all rows with a prefix. Set `showsBytes` if the watcher receives key bytes, and so tells spellings apart. */
+  /**
+   * Watches one row by its key text, or all rows with a prefix. Set `showsBytes` if the watcher receives key bytes, and
+   * so tells spellings apart.
+   */
   async rows(watched: { readonly text: Buffer } | Prefix, showsBytes = false): Promise<NextChanges> {
     if ('prefix' in watched) return this.#watch(watched, { text: undefined, showsBytes });
     const view = this.rights.view('read');
@@ -51,7 +60,10 @@ export class WatchApi extends ApiGroup {
     return this.#watch({ key: row!.key }, { text: watched.text, showsBytes });
   }
 
-  /** Calls the listener for each change of a key with the prefix, until the returned function is called or the client loses its right to read these keys. */
+  /**
+   * Calls the listener for each change of a key with the prefix, until the returned function is called or the client
+   * loses its right to read these keys.
+   */
   listen(prefix: Buffer, listener: KeyListener): () => void {
     const rights = this.rights;
     if (rights.client === undefined) return this.table.listen(prefix, listener);
@@ -87,8 +99,8 @@ export class WatchApi extends ApiGroup {
       const before = latestView();
       const page = await table.watch(request, rows && { text: rows.text, showsBytes: rows.showsBytes, view: before });
       const view = latestView();
-      // Check the key of each change as well. The watched key text may match stored keys under several of the client's prefixes, and the client's right to one
-      // of those prefixes may have been revoked during the wait.
+      // Check the key of each change as well. The watched key text may match stored keys under several of the client's
+      // prefixes, and the client's right to one of those prefixes may have been revoked during the wait.
       if ('key' in keys && page.changes.some(({ key }) => !view.has(key))) throw rights.refusal('read');
       return request.expiries?.withoutRepeats(page) ?? page;
     };

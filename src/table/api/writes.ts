@@ -21,7 +21,10 @@ export interface Amendment {
   readonly key: Key;
   /** A JSON merge patch (RFC 7396). */
   readonly patch?: Buffer | undefined;
-  /** The new time to live. If it is undefined and `patch` is given, the value keeps its present expiry. If both are undefined, the value no longer expires. */
+  /**
+   * The new time to live. If it is undefined and `patch` is given, the value keeps its present expiry. If both are
+   * undefined, the value no longer expires.
+   */
   readonly ttlMs: number | undefined;
   readonly onlyIf: Condition | undefined;
 }
@@ -40,12 +43,16 @@ type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'rowRights' | 'check'>
 
 const noKeys: readonly Buffer[] = [];
 /**
- * The most writes that may start in one turn of the event loop if each needs extra work. That is so if keys are identified by decoded value, because a write
- * must then look up its key's spellings. It is also so with SHARD, because a write must ask other nodes about its key.
+ * The most writes that may start in one turn of the event loop if each needs extra work. That is so if keys are
+ * identified by decoded value, because a write must then look up its key's spellings. It is also so with SHARD, because
+ * a write must ask other nodes about its key.
  */
 const costlyWritesMax = 32;
 
-/** Writes rows. The public methods report errors only through rejected promises, and never throw synchronously. The private methods may do either. */
+/**
+ * Writes rows. The public methods report errors only through rejected promises, and never throw synchronously. The
+ * private methods may do either.
+ */
 export class WriteApi extends ApiGroup {
   readonly #onWritten: OnWritten | undefined;
 
@@ -55,8 +62,8 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Sets or deletes a row. Deleting a missing row is a write like any other. The method is not `async`, because that overhead would be a fifth
-   * of its run time.
+   * Sets or deletes a row. Deleting a missing row is a write like any other. The method is not `async`, because that
+   * overhead would be a fifth of its run time.
    */
   one(write: Write, wait: Wait): Promise<Written> {
     try {
@@ -69,7 +76,10 @@ export class WriteApi extends ApiGroup {
     }
   }
 
-  /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
+  /**
+   * Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong
+   * to one partition.
+   */
   async all(given: readonly Write[], wait: Wait): Promise<readonly Written[]> {
     const encoded = encodeAll(this.rights, given);
     const writes = encoded instanceof Promise ? await encoded : encoded;
@@ -86,16 +96,16 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Returns whether the method `all()` would start these writes synchronously, so that later writes cannot overtake them. The answer holds only for keys that
-   * are given as bytes, not as text.
+   * Returns whether the method `all()` would start these writes synchronously, so that later writes cannot overtake
+   * them. The answer holds only for keys that are given as bytes, not as text.
    */
   beginsAtOnce(writes: readonly Write[]): boolean {
     return this.table.keys.beginsAtOnce(writes);
   }
 
   /**
-   * Performs independent writes: each succeeds or fails by itself. Writes to the same row keep their order. If a key or value does not fit the
-   * table's format, the call rejects and writes nothing.
+   * Performs independent writes: each succeeds or fails by itself. Writes to the same row keep their order. If a key or
+   * value does not fit the table's format, the call rejects and writes nothing.
    */
   async each(given: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
     const writes = await encodeAll(this.rights, given);
@@ -113,15 +123,18 @@ export class WriteApi extends ApiGroup {
     });
   }
 
-  /** The most writes that a caller should start in one turn, for example with `setEach`. More would keep other requests waiting. */
+  /**
+   * The most writes that a caller should start in one turn, for example with `setEach`. More would keep other requests
+   * waiting.
+   */
   get atOnceMax(): number {
     const { keys, shard } = this.table;
     return keys.areBytes && shard === undefined ? Number.POSITIVE_INFINITY : costlyWritesMax;
   }
 
   /**
-   * Sets many keys in one call, and returns an outcome for each. The keys must differ. All writes have started when the call returns, so later
-   * writes cannot overtake them.
+   * Sets many keys in one call, and returns an outcome for each. The keys must differ. All writes have started when the
+   * call returns, so later writes cannot overtake them.
    */
   async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
     const { kind } = this.table;
@@ -136,7 +149,10 @@ export class WriteApi extends ApiGroup {
     await encodeAll(this.rights, writes);
   }
 
-  /** Resolves the keys of the writes to bytes, and writes nothing. Rejects if a key or value exceeds its size limit, or if a key is empty or reserved. */
+  /**
+   * Resolves the keys of the writes to bytes, and writes nothing. Rejects if a key or value exceeds its size limit, or
+   * if a key is empty or reserved.
+   */
   async plan(writes: readonly Write[]): Promise<Buffer[]> {
     const encoded = await encodeAll(this.rights, writes);
     return (await this.#rowsOf(encoded)).map(({ key }, i) => {
@@ -165,16 +181,16 @@ export class WriteApi extends ApiGroup {
           }));
       return writtenOf(executed.records[0]!, executed);
     };
-    // A patch also needs the right to read: if the patched value does not fit its schema, the error may quote part of that value. Changing only the expiry
-    // reveals nothing of the value, so it needs no such right.
+    // A patch also needs the right to read: if the patched value does not fit its schema, the error may quote part of
+    // that value. Changing only the expiry reveals nothing of the value, so it needs no such right.
     const check = ([row]: readonly Row[]): void => patch && this.rights.check('read', row!.key);
     const changes = [{ key, effect: 'change', onlyIf } as const];
     return table.keys.write(this.#withRights({ changes, wait, check, make, recordsOf: () => [] }));
   }
 
   /**
-   * Runs an operation on keys that are given as bytes, and resolves when this node's reads see its writes. `replaced` lists the keys that the operation
-   * overwrites regardless of their present value.
+   * Runs an operation on keys that are given as bytes, and resolves when this node's reads see its writes. `replaced`
+   * lists the keys that the operation overwrites regardless of their present value.
    */
   execute<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced = noKeys): Promise<Executed<Result>> {
     try {
@@ -196,7 +212,10 @@ export class WriteApi extends ApiGroup {
     return this.table.homeOf(this.table.keys.anchorOf(key));
   }
 
-  /** Removes expired values now. It needs no right, because the node would do so by itself within seconds. See `Expiry.remove`. */
+  /**
+   * Removes expired values now. It needs no right, because the node would do so by itself within seconds. See
+   * `Expiry.remove`.
+   */
   removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
     return this.table.writes.removeExpired(keys);
   }
@@ -215,8 +234,9 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Starts the writes in order, and yields a promise of the outcomes for each group of them. Consecutive writes are grouped if each needs only one record. A
-   * write that needs more, such as the deletion of a row with several spellings, is a group by itself.
+   * Starts the writes in order, and yields a promise of the outcomes for each group of them. Consecutive writes are
+   * grouped if each needs only one record. A write that needs more, such as the deletion of a row with several
+   * spellings, is a group by itself.
    */
   *#beginRuns(
     all: readonly EncodedWrite[],
@@ -249,9 +269,11 @@ export class WriteApi extends ApiGroup {
         yield writes.writeEach(records, wait, onEnded);
         continue;
       }
-      const [write, row] = [all[at]!, found?.[at]];
+      const write = all[at]!;
+      const row = found?.[at];
       at += 1;
-      // If an earlier write of this batch went to the same row, the row may have changed, and has to be looked up again.
+      // If an earlier write of this batch went to the same row, the row may have changed, and has to be looked up
+      // again.
       const known = row && { rows: [row], mayBeOld: !isFirst(row, begun) };
       yield errorAsAnswer(() => this.#one(write, wait, known)).then((outcome) => [outcome]);
     }
@@ -262,7 +284,8 @@ export class WriteApi extends ApiGroup {
     const direct = orError(() =>
       this.table.keys.planDirectPut(key, this.rights.view('write'), this.rights.rowRights, found),
     );
-    // On an error, return undefined. The caller then runs this write separately from the batch, and the same error is reported there.
+    // On an error, return undefined. The caller then runs this write separately from the batch, and the same error is
+    // reported there.
     return direct instanceof BitacoraError ? undefined : direct;
   }
 
@@ -279,7 +302,8 @@ export class WriteApi extends ApiGroup {
       ...writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' })),
       ...reads.filter((key) => !written.has(key.toString('latin1'))).map((key): RowChange => ({ key, effect: 'read' })),
     ];
-    // Refuses an operation that names two spellings of one row. It would treat them as separate keys, and not see its own change under the other spelling.
+    // Refuses an operation that names two spellings of one row. It would treat them as separate keys, and not see its
+    // own change under the other spelling.
     const check = (rows: readonly Row[]): void => {
       const effects = new Map<string, RowChange['effect']>();
       for (const [i, { value }] of rows.entries()) {
@@ -300,7 +324,10 @@ export class WriteApi extends ApiGroup {
     );
   }
 
-  /** Completes a write request with what depends on the client: the rows that it may write (`view`), its user name (`author`), and a check of its rights. */
+  /**
+   * Completes a write request with what depends on the client: the rows that it may write (`view`), its user name
+   * (`author`), and a check of its rights.
+   */
   #withRights<T>({ changes, wait, make, recordsOf, check: checkMore }: Request<T>): RowRequest<T> {
     const rights = this.rights;
     const check = (rows: readonly Row[]): void => {
@@ -318,8 +345,9 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Returns the `Wait` mode for the writes, which is normally the caller's `wait`. If keys have several spellings, a deletion always waits until this node has
-   * applied it. The node must write a tombstone for every spelling of the row, and knows them all only after it has read the topic up to the deletion.
+   * Returns the `Wait` mode for the writes, which is normally the caller's `wait`. If keys have several spellings, a
+   * deletion always waits until this node has applied it. The node must write a tombstone for every spelling of the
+   * row, and knows them all only after it has read the topic up to the deletion.
    */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
     const { finder } = this.table.keys;
@@ -327,8 +355,8 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Builds the record for a write that consists of just one record, with no tombstones for other spellings of its key. Throws if the client may not write the
-   * key.
+   * Builds the record for a write that consists of just one record, with no tombstones for other spellings of its key.
+   * Throws if the client may not write the key.
    */
   #plainRecord(write: EncodedWrite, found?: Buffer, direct?: DirectPut): OwnedWrite {
     if (write.isRefused) throw this.rights.refusal('write');

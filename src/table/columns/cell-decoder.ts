@@ -12,10 +12,16 @@ import { type Column, pageBits, pageRows } from './column.ts';
 export const rowBytesMax = 256 * 1024;
 /** A field reader is about this many times faster than decoding the whole row. */
 const readerSpeed = 8;
-/** The most `Plan` objects that the decoder caches. It needs one for each combination of columns that it has to fill for a row. */
+/**
+ * The most `Plan` objects that the decoder caches. It needs one for each combination of columns that it has to fill for
+ * a row.
+ */
 const plansMax = 8;
 
-/** Says how to decode just the fields of `columns` from a row. It is used for rows whose values are not yet cached in those columns. */
+/**
+ * Says how to decode just the fields of `columns` from a row. It is used for rows whose values are not yet cached in
+ * those columns.
+ */
 interface Plan {
   readonly bits: number;
   readonly columns: readonly Column[];
@@ -23,22 +29,28 @@ interface Plan {
 }
 
 /**
- * Decodes rows, and stores their field values in columns. It reads only the needed fields if it can, and otherwise decodes the whole row. See
- * docs/adr/0049-field-readers.md.
+ * Decodes rows, and stores their field values in columns. It reads only the needed fields if it can, and otherwise
+ * decodes the whole row. See docs/adr/0049-field-readers.md.
  */
 export class CellDecoder {
-  /** An estimate of the time spent decoding since `begin` was called. One unit is the time that the plain decoder takes for one byte. */
+  /**
+   * An estimate of the time spent decoding since `begin` was called. One unit is the time that the plain decoder takes
+   * for one byte.
+   */
   work = 0;
   /** Counts the decoded rows that were stored as JSON. */
   rowsAsStored = 0;
   readonly #format: Format;
   readonly #reader: DocumentReader;
-  /** Caches the decoding plan for each set of columns. The map's key is the set as a bit mask, with one bit per column. */
+  /**
+   * Caches the decoding plan for each set of columns. The map's key is the set as a bit mask, with one bit per column.
+   */
   readonly #plans = new Map<number, Plan>();
   #plan: Plan | undefined;
   /**
-   * A bit mask of the columns that can store the rows now being decoded. A column allocates its storage on demand, in pages of consecutive row ids, so it may
-   * lack the page for these rows. The mask is undefined from `begin` until the first row is decoded.
+   * A bit mask of the columns that can store the rows now being decoded. A column allocates its storage on demand, in
+   * pages of consecutive row ids, so it may lack the page for these rows. The mask is undefined from `begin` until the
+   * first row is decoded.
    */
   #pageBits: number | undefined;
   #contentType = '';
@@ -49,8 +61,8 @@ export class CellDecoder {
   }
 
   /**
-   * Starts decoding a series of rows, whose ids must all be in one page (a range of `pageRows` ids). It resets `work`, the estimate of decoding time by which
-   * the caller decides when to pause.
+   * Starts decoding a series of rows, whose ids must all be in one page (a range of `pageRows` ids). It resets `work`,
+   * the estimate of decoding time by which the caller decides when to pause.
    */
   begin(): void {
     this.work = 0;
@@ -58,11 +70,12 @@ export class CellDecoder {
   }
 
   /**
-   * Decodes a row, and caches its field values in the columns `all`. It skips columns that have not allocated the page (range of row ids) for this row. All
-   * calls between `begin` and `end` must be for the same page.
+   * Decodes a row, and caches its field values in the columns `all`. It skips columns that have not allocated the page
+   * (range of row ids) for this row. All calls between `begin` and `end` must be for the same page.
    *
-   * `known` is a bit mask of the columns that already have the row's value. Returns that mask with the newly filled columns added. If the row cannot be cached,
-   * returns the reason instead, such as `'large'` if its JSON exceeds `rowBytesMax`.
+   * `known` is a bit mask of the columns that already have the row's value. Returns that mask with the newly filled
+   * columns added. If the row cannot be cached, returns the reason instead, such as `'large'` if its JSON exceeds
+   * `rowBytesMax`.
    */
   decode(entry: EntryCursor, id: number, all: readonly Column[], known: number): number | NoDocument | 'large' {
     const page = id >>> pageBits;
@@ -80,8 +93,9 @@ export class CellDecoder {
       if (
         column.putNumber(cells, offset, fields.numberOf(i), fields.isTyped) ||
         column.put(cells, offset, fields.reach(i))
-      )
+      ) {
         bits |= column.bit;
+      }
     }
     this.work += ((entry.bytes + scratch.end) / readerSpeed + scratch.plainBytes + 2 * columns.length) | 0;
     return bits;
@@ -95,8 +109,8 @@ export class CellDecoder {
   }
 
   /**
-   * Clears the cache of decoding plans. Call it when a column is dropped: the plans are cached under bit masks of columns, and a new column may reuse the
-   * dropped column's bit.
+   * Clears the cache of decoding plans. Call it when a column is dropped: the plans are cached under bit masks of
+   * columns, and a new column may reuse the dropped column's bit.
    */
   forgetColumns(): void {
     this.#plans.clear();
@@ -108,7 +122,8 @@ export class CellDecoder {
     this.#plan = getOrAdd(this.#plans, bits, () => {
       const columns = all.filter(({ bit }) => (bits & bit) !== 0);
       const paths = columns.map(({ path }) => path);
-      // Building a field reader for these columns means analyzing the schema. Count that as decoding time, so that the scan pauses soon enough.
+      // Building a field reader for these columns means analyzing the schema. Count that as decoding time, so that the
+      // scan pauses soon enough.
       this.work += 1_024;
       return { bits, columns, fields: new RowFields(this.#format, paths) };
     });
@@ -116,8 +131,8 @@ export class CellDecoder {
   }
 
   /**
-   * Returns the row's content type. If its bytes equal those of the previous row's content type, as they mostly do, it returns the cached string instead of
-   * allocating a new one.
+   * Returns the row's content type. If its bytes equal those of the previous row's content type, as they mostly do, it
+   * returns the cached string instead of allocating a new one.
    */
   #contentTypeOf({ chunk: { bytes }, contentTypeStart: start, contentTypeEnd: end }: EntryCursor): string | undefined {
     if (start < 0 || !this.#reader.decodes) return undefined;
@@ -142,8 +157,8 @@ export class CellDecoder {
     if (typeof document === 'string') return document;
     if (documentBytes > rowBytesMax) return 'large';
     if (!isJson(document)) return 'not JSON';
-    // If the record's value cannot be decoded, its fields are not cached. A query on these fields then reads the record itself,
-    // and can report it in its result.
+    // If the record's value cannot be decoded, its fields are not cached. A query on these fields then reads the record
+    // itself, and can report it in its result.
     const hidesFields = columns.some(({ path }) => isValueField(path)) && isUndecoded(this.#format, document, entry);
     let bits = known;
     for (const column of columns) {

@@ -11,13 +11,16 @@ import { ColumnTest, type Selector, selectorFor } from './selection.ts';
 /** Receives the rows that a scan of columns has found to match the query's filter. */
 export interface Taker {
   /**
-   * Consumes a block of matching rows, using only their values in the columns. Some rows may have to be read one by one instead. It moves those to the front of
-   * `block.offsets`, and returns their number.
+   * Consumes a block of matching rows, using only their values in the columns. Some rows may have to be read one by one
+   * instead. It moves those to the front of `block.offsets`, and returns their number.
    */
   take(block: Block): number;
   /** Reports how many rows of a block were handled from the columns alone, without reading the rows. */
   passed(rows: number): void;
-  /** Charges units of work to the query's time budget for this turn of the event loop. Returns false if the budget is used up, so that the scan must pause. */
+  /**
+   * Charges units of work to the query's time budget for this turn of the event loop. Returns false if the budget is
+   * used up, so that the scan must pause.
+   */
   spend(units: number): boolean;
   nowMs(): number;
 }
@@ -32,8 +35,8 @@ interface ColumnCache {
 /** A scan handles rows in blocks. The column values that it reads for one block may have this many bytes together. */
 const blockBytesMax = 256 * 1024;
 /**
- * At most this many text searches run on whole dictionary chunks, because each needs a byte per dictionary entry. Further searches test
- * entries one by one.
+ * At most this many text searches run on whole dictionary chunks, because each needs a byte per dictionary entry.
+ * Further searches test entries one by one.
  */
 const searchesMax = 16;
 /** The cost of scanning one block of rows in the columns, in units of `WorkBudget`. */
@@ -46,11 +49,14 @@ const block = new Block();
 
 /** One query's use of columns. If a column is dropped meanwhile, the query examines the remaining rows one by one. */
 export class ColumnScan {
-  /** Whether the columns are far from complete: the scan has had to decode many rows, and has not finished filling them. */
+  /**
+   * Whether the columns are far from complete: the scan has had to decode many rows, and has not finished filling them.
+   */
   isBuilding = false;
   /**
-   * How many more rows of plain JSON the scan may decode into columns. At 0, it stops using columns, because testing the stored JSON directly is faster for a
-   * query with few matches. Columns pay off for matching rows, so each match raises this budget.
+   * How many more rows of plain JSON the scan may decode into columns. At 0, it stops using columns, because testing
+   * the stored JSON directly is faster for a query with few matches. Columns pay off for matching rows, so each match
+   * raises this budget.
    */
   storedRowsLeft = Number.POSITIVE_INFINITY;
   readonly used: readonly Column[];
@@ -58,17 +64,23 @@ export class ColumnScan {
   readonly #rowPages: RowPages;
   readonly #selector: Selector;
   /**
-   * Whether the columns can evaluate only a part of the query's filter, because the filter has a `$search`. Each row that passes that part must then still be
-   * read and tested in full.
+   * Whether the columns can evaluate only a part of the query's filter, because the filter has a `$search`. Each row
+   * that passes that part must then still be read and tested in full.
    */
   readonly #isPartial: boolean;
   readonly #tests: ColumnTest[] = [];
-  /** The columns that the scan reads for each row, to estimate the bytes per row. A column appears once for each test or result field that uses it. */
+  /**
+   * The columns that the scan reads for each row, to estimate the bytes per row. A column appears once for each test or
+   * result field that uses it.
+   */
   readonly #read: readonly Column[];
   /** The columns whose paths lead inside a field of the query's named view. They must hold no value that it hides. */
   readonly #inner: readonly { readonly column: Column; readonly shownDepth: number }[];
 
-  /** `read` lists the fields that the query reads from each match. `used` must have a column for each of them, and for each field of `where`. */
+  /**
+   * `read` lists the fields that the query reads from each match. `used` must have a column for each of them, and for
+   * each field of `where`.
+   */
   constructor(
     columns: ColumnCache,
     rowPages: RowPages,
@@ -112,8 +124,9 @@ export class ColumnScan {
   }
 
   /**
-   * Tests one unexpired row against the filter, using only the columns. Returns a block that contains the row if it matches, and an empty block if it does
-   * not. Returns undefined if the columns cannot tell, so that the caller has to read the row.
+   * Tests one unexpired row against the filter, using only the columns. Returns a block that contains the row if it
+   * matches, and an empty block if it does not. Returns undefined if the columns cannot tell, so that the caller has to
+   * read the row.
    */
   one(id: number): Block | undefined {
     if (!this.#fill(id, id + 1, Number.NEGATIVE_INFINITY) || block.count === 0) return undefined;
@@ -122,16 +135,20 @@ export class ColumnScan {
   }
 
   /**
-   * Returns a resumable function that scans the view's rows with ids below `idEnd`. It filters blocks of rows by their values in the columns, and gives the
-   * matches to `taker`. A row that the filter or `taker` cannot handle from the columns alone goes to the function's callback, which reads the row itself.
+   * Returns a resumable function that scans the view's rows with ids below `idEnd`. It filters blocks of rows by their
+   * values in the columns, and gives the matches to `taker`. A row that the filter or `taker` cannot handle from the
+   * columns alone goes to the function's callback, which reads the row itself.
    *
-   * The scan visits rows in a shuffled order, because ids often rise with the field that a query sorts by. In id order, a query for the top N rows would have
-   * to replace one of its N candidates at every row.
+   * The scan visits rows in a shuffled order, because ids often rise with the field that a query sorts by. In id order,
+   * a query for the top N rows would have to replace one of its N candidates at every row.
    */
   walk(idEnd: number, view: View, taker: Taker): Walk {
     const pages = Math.ceil(idEnd / pageRows);
     const searches = this.#tests.filter((test) => test.hasSearch).slice(0, searchesMax);
-    let [donePages, from, to, decoded] = [0, 0, 0, 0];
+    let donePages = 0;
+    let from = 0;
+    let to = 0;
+    let decoded = 0;
     let left: number[] = [];
     let hasSkipped = false;
     return (examine) => {
@@ -174,8 +191,9 @@ export class ColumnScan {
   }
 
   /**
-   * Lists the rows with ids from `from` up to `to` in the shared variable `block`, and decodes those that the columns lack. It does not apply the filter.
-   * Returns false if the scan can no longer use the columns, for example because one was dropped.
+   * Lists the rows with ids from `from` up to `to` in the shared variable `block`, and decodes those that the columns
+   * lack. It does not apply the filter. Returns false if the scan can no longer use the columns, for example because
+   * one was dropped.
    */
   #fill(from: number, to: number, nowMs: number, flags?: Buffer): boolean {
     if (!this.isUsable) return false;
@@ -197,13 +215,14 @@ export class ColumnScan {
   }
 
   /**
-   * Filters the current batch of rows (`block`) by their values in the columns, and gives the matches to `taker`. Returns the ids of the rows that the query
-   * still has to read one by one, as a stack to pop. These are rows that the columns lack, rows that still need a `$search`, and matches that `taker` could not
-   * handle.
+   * Filters the current batch of rows (`block`) by their values in the columns, and gives the matches to `taker`.
+   * Returns the ids of the rows that the query still has to read one by one, as a stack to pop. These are rows that the
+   * columns lack, rows that still need a `$search`, and matches that `taker` could not handle.
    */
   #take(taker: Taker): number[] {
     const { page, offsets, count, others } = block;
-    // Skip an empty block. Testing numbers needs `Column.areNumbersTyped`, which a column without rows may not know yet.
+    // Skip an empty block. Testing numbers needs `Column.areNumbersTyped`, which a column without rows may not know
+    // yet.
     if (count > 0) block.count = this.#selector.select(page, offsets, count);
     if (!this.#isPartial && this.storedRowsLeft > 0) this.storedRowsLeft += rowsPerMatch * block.count;
     const leftCount = block.count === 0 || this.#isPartial ? block.count : taker.take(block);

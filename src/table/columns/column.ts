@@ -8,32 +8,40 @@ import { FoldedTexts } from './folded-texts.ts';
 
 export const pageBits = 12;
 /**
- * Columns store their values in *pages*, each for this many consecutive row ids. A row's index within its page is called its *offset*, which is unrelated to
- * Kafka's offsets.
+ * Columns store their values in *pages*, each for this many consecutive row ids. A row's index within its page is
+ * called its *offset*, which is unrelated to Kafka's offsets.
  */
 export const pageRows = 1 << pageBits;
 
 const noNumbers = new Float64Array(pageRows);
-/** A shared, all-zero placeholder for `Cells.codes`. The code 0 means that a row's value is a double, so a page with only doubles needs no array of its own. */
+/**
+ * A shared, all-zero placeholder for `Cells.codes`. The code 0 means that a row's value is a double, so a page with
+ * only doubles needs no array of its own.
+ */
 export const noCodes = new Uint32Array(pageRows);
 
 /**
- * One page of a column: the values of one field for `pageRows` consecutive row ids. A row's value, called its *cell*, is stored as a code of the column's
- * dictionary. If the code is `codes.number`, the value is the double in `numbers` instead.
+ * One page of a column: the values of one field for `pageRows` consecutive row ids. A row's value, called its *cell*,
+ * is stored as a code of the column's dictionary. If the code is `codes.number`, the value is the double in `numbers`
+ * instead.
  */
 export class Cells {
   numbers = noNumbers;
   codes = noCodes;
   /**
-   * For each row whose value is a time, that time as a number, so that filters can test ranges quickly. The value is in the column's dictionary too. Other rows
-   * have NaN. So do dates without a time of day: many rows share a date, so testing each distinct date once is fast enough.
+   * For each row whose value is a time, that time as a number, so that filters can test ranges quickly. The value is in
+   * the column's dictionary too. Other rows have NaN. So do dates without a time of day: many rows share a date, so
+   * testing each distinct date once is fast enough.
    */
   moments: Float64Array | undefined;
-  /** Whether every value that was ever written to this part of the column was a time, and was stored as a number in the array `moments`. */
+  /**
+   * Whether every value that was ever written to this part of the column was a time, and was stored as a number in the
+   * array `moments`.
+   */
   hasOnlyMoments = true;
   /**
-   * The size in bytes of the largest value that was ever stored in this part of the column. It starts at 8, the size of a double, because storing a double does
-   * not update it.
+   * The size in bytes of the largest value that was ever stored in this part of the column. It starts at 8, the size of
+   * a double, because storing a double does not update it.
    */
   longest = 8;
 }
@@ -41,18 +49,25 @@ export class Cells {
 /** Holds the decoded values of one field, indexed by row id. `RowPages` tracks which of these values are up to date. */
 export class Column {
   readonly path: Path;
-  /** The bit that stands for this column in bit masks of columns, such as the mask of those that have a row's current value. */
+  /**
+   * The bit that stands for this column in bit masks of columns, such as the mask of those that have a row's current
+   * value.
+   */
   readonly bit: number;
   readonly pages: (Cells | undefined)[] = [];
   readonly dictionary = new Dictionary();
   readonly texts = new FoldedTexts(this.dictionary);
   /**
-   * Whether the doubles in this column were decoded with a schema (true) or read from plain JSON (false). Filters treat the two differently, because responses
-   * may show a schema's numbers as strings. A bare double cannot record its origin, so all doubles of a column must have the same one. The first double decides
-   * it, and until then this is undefined.
+   * Whether the doubles in this column were decoded with a schema (true) or read from plain JSON (false). Filters treat
+   * the two differently, because responses may show a schema's numbers as strings. A bare double cannot record its
+   * origin, so all doubles of a column must have the same one. The first double decides it, and until then this is
+   * undefined.
    */
   areNumbersTyped: boolean | undefined;
-  /** Whether any time in `Cells.moments` was parsed from a plain string. Most filters compare such strings as text, and then cannot use `moments`. */
+  /**
+   * Whether any time in `Cells.moments` was parsed from a plain string. Most filters compare such strings as text, and
+   * then cannot use `moments`.
+   */
   hasTimeTexts = false;
   /** The lowest `Path.dottedDepth` that a value of the column may have. A named view may hide such a value. */
   dottedDepth = Number.POSITIVE_INFINITY;
@@ -73,9 +88,9 @@ export class Column {
   }
 
   /**
-   * Stores a row's value at the index `offset` of `cells`. `reached` points to the value inside the row's JSON, which must be valid. If the column's dictionary
-   * has no room for the value, or `isUnknown` says that the row cannot be decoded, it stores `codes.unfit` and returns false. Queries then have to read the row
-   * itself.
+   * Stores a row's value at the index `offset` of `cells`. `reached` points to the value inside the row's JSON, which
+   * must be valid. If the column's dictionary has no room for the value, or `isUnknown` says that the row cannot be
+   * decoded, it stores `codes.unfit` and returns false. Queries then have to read the row itself.
    */
   put(cells: Cells, offset: number, reached: Reached, isUnknown = false): boolean {
     const { document, at, depth, dottedDepth = Number.POSITIVE_INFINITY } = reached;
@@ -93,8 +108,9 @@ export class Column {
   }
 
   /**
-   * A fast path that stores a row's value as a double, at the index `offset` of `cells`. `isTyped` says whether the number was decoded with a schema. Returns
-   * false if the number is NaN, or if `isTyped` differs from that of the column's earlier doubles. The caller must then use `put`.
+   * A fast path that stores a row's value as a double, at the index `offset` of `cells`. `isTyped` says whether the
+   * number was decoded with a schema. Returns false if the number is NaN, or if `isTyped` differs from that of the
+   * column's earlier doubles. The caller must then use `put`.
    */
   putNumber(cells: Cells, offset: number, number: number, isTyped: boolean): boolean {
     if (Number.isNaN(number)) return false;

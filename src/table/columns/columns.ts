@@ -20,17 +20,23 @@ export interface ColumnsOptions extends RowPagesOptions, Pick<Basics, 'memory' |
 }
 
 /**
- * Prevents thrashing of columns when memory is short. A column that is evicted less than a minute after its last use must not be rebuilt during the next
- * minute. This constant is both of those times.
+ * Prevents thrashing of columns when memory is short. A column that is evicted less than a minute after its last use
+ * must not be rebuilt during the next minute. This constant is both of those times.
  */
 const restMs = 60_000;
 /** No scan of columns begins if fewer bytes than this are free. */
 const roomBytesMin = 256 * 1024;
-/** After each step, a background build pauses for up to this many turns of the event loop if other work is waiting, such as the next search. */
+/**
+ * After each step, a background build pauses for up to this many turns of the event loop if other work is waiting, such
+ * as the next search.
+ */
 const turnsLeftMax = 16;
 const everything: Expr = { op: 'and', args: [] };
 
-/** The columns of a table: a cache of decoded fields, which changes the speed of queries and never a result. See docs/adr/0031-columns.md. */
+/**
+ * The columns of a table: a cache of decoded fields, which changes the speed of queries and never a result. See
+ * docs/adr/0031-columns.md.
+ */
 export class Columns implements Cache {
   all: readonly Column[] = [];
   /** The fields that the table's setting `columns` lists. Their columns are built in advance and evicted last. */
@@ -41,7 +47,10 @@ export class Columns implements Cache {
   readonly #rests = new Map<string, number>();
   /** The fields whose columns are to be built in the background. */
   readonly #wanted = new Set<string>();
-  /** The value of `bytes` at the last memory check. `grown` checks again only if it has changed, which is rare because columns grow by whole pages. */
+  /**
+   * The value of `bytes` at the last memory check. `grown` checks again only if it has changed, which is rare because
+   * columns grow by whole pages.
+   */
   #fittedBytes = 0;
   #isBuilding = false;
   #hasPrepared = false;
@@ -62,7 +71,10 @@ export class Columns implements Cache {
     return !this.#hasPrepared && this.named.length > 0;
   }
 
-  /** Sets the fields that the setting `columns` lists, and builds their columns. The fields must have passed `columnsProblem`. */
+  /**
+   * Sets the fields that the setting `columns` lists, and builds their columns. The fields must have passed
+   * `columnsProblem`.
+   */
   set(fields: readonly string[]): void {
     this.named = fields;
     this.build(fields);
@@ -81,9 +93,9 @@ export class Columns implements Cache {
   }
 
   /**
-   * Starts a query's scan of columns, and creates the columns that are missing. `tested` lists the fields of the filter `where`, and `read` lists the fields
-   * that the query needs from each match. Returns undefined if there would be too many columns, or memory is short. Call this only after the store has sorted
-   * the table's keys.
+   * Starts a query's scan of columns, and creates the columns that are missing. `tested` lists the fields of the filter
+   * `where`, and `read` lists the fields that the query needs from each match. Returns undefined if there would be too
+   * many columns, or memory is short. Call this only after the store has sorted the table's keys.
    */
   scan(
     where: Expr,
@@ -95,11 +107,13 @@ export class Columns implements Cache {
     const fields = [...new Set([...tested, ...read].map(({ name }) => name))];
     const nowMs = clock.monotonicMs();
     for (const [field, untilMs] of this.#rests) if (untilMs <= nowMs) this.#rests.delete(field);
-    if (new Set([...fields, ...this.named]).size > columnsMax || fields.some((field) => this.#rests.has(field)))
+    if (new Set([...fields, ...this.named]).size > columnsMax || fields.some((field) => this.#rests.has(field))) {
       return undefined;
+    }
     if (memory?.hasRoom(roomBytesMin) === false) return undefined;
-    // Drop each column whose dictionary of distinct values has grown far larger than the table. A dictionary never removes values, so overwritten ones pile up,
-    // and `misses` counts all that were ever added. The next query that needs a dropped column rebuilds it.
+    // Drop each column whose dictionary of distinct values has grown far larger than the table. A dictionary never
+    // removes values, so overwritten ones pile up, and `misses` counts all that were ever added. The next query that
+    // needs a dropped column rebuilds it.
     for (const column of this.all) if (column.dictionary.misses > 2 * rows.idEnd + 4_096) this.#remove(column);
     const rowPages = this.#rowPages ?? this.#open();
     const used = fields.map((field) => this.all.find(({ path }) => path.name === field) ?? this.#add(field, fields));
@@ -108,15 +122,16 @@ export class Columns implements Cache {
   }
 
   /**
-   * Whether the `RowPages` that a scan was given is still in use. It is not after `drop` has freed all columns. Removing single columns does not affect it.
+   * Whether the `RowPages` that a scan was given is still in use. It is not after `drop` has freed all columns.
+   * Removing single columns does not affect it.
    */
   has(rowPages: RowPages): boolean {
     return this.#rowPages === rowPages;
   }
 
   /**
-   * Call this after a scan may have enlarged the columns `used`, or the bookkeeping for their rows. If memory is now short, the node evicts caches, such as the
-   * least recently used columns.
+   * Call this after a scan may have enlarged the columns `used`, or the bookkeeping for their rows. If memory is now
+   * short, the node evicts caches, such as the least recently used columns.
    */
   grown(used: readonly Column[]): void {
     if (this.bytes === this.#fittedBytes) return;
@@ -127,8 +142,9 @@ export class Columns implements Cache {
   }
 
   /**
-   * The time at which the least recently used column was last used. When memory is short, the node evicts from the cache with the oldest such time. Columns
-   * listed in the table's setting `columns` are ignored here, so that they are evicted last.
+   * The time at which the least recently used column was last used. When memory is short, the node evicts from the
+   * cache with the oldest such time. Columns listed in the table's setting `columns` are ignored here, so that they are
+   * evicted last.
    */
   get oldestUseMs(): number {
     return this.#byAge([])[0]?.usedMs ?? Number.POSITIVE_INFINITY;
@@ -140,8 +156,9 @@ export class Columns implements Cache {
     if (oldest !== undefined) {
       const nowMs = clock.monotonicMs();
       if (nowMs - oldest.usedMs < restMs) this.#rests.set(oldest.path.name, nowMs + restMs);
-      if (this.named.includes(oldest.path.name))
+      if (this.named.includes(oldest.path.name)) {
         logger.warn(`the column ${oldest.path.name} was dropped: it does not fit into 90% of MEMORY_MAX`);
+      }
       this.#remove(oldest);
     }
     if (this.all.length === 0) this.drop();
@@ -171,7 +188,10 @@ export class Columns implements Cache {
     return rowPages;
   }
 
-  /** Adds a column, and drops the oldest one if there are too many. The columns of the fields in `kept` are never dropped for it. */
+  /**
+   * Adds a column, and drops the oldest one if there are too many. The columns of the fields in `kept` are never
+   * dropped for it.
+   */
   #add(field: string, kept: readonly string[]): Column {
     if (this.all.length === columnsMax) this.#remove(this.#byAge(kept)[0]!);
     const freeBits = ~this.all.reduce((bits, { bit }) => bits | bit, 0);
@@ -187,8 +207,8 @@ export class Columns implements Cache {
   }
 
   /**
-   * Returns the columns that may be evicted, least recently used first. Columns with the same time of last use are ordered largest first. A column is left out
-   * if its field is listed in `kept` or in the table's setting `columns`.
+   * Returns the columns that may be evicted, least recently used first. Columns with the same time of last use are
+   * ordered largest first. A column is left out if its field is listed in `kept` or in the table's setting `columns`.
    */
   #byAge(kept: readonly string[]): Column[] {
     const others = this.all.filter(({ path: { name } }) => !this.named.includes(name) && !kept.includes(name));
@@ -212,8 +232,8 @@ export class Columns implements Cache {
   }
 
   /**
-   * Builds the columns of these fields in short steps, and yields to the event loop in between. It stops at a row whose schema the registry does not return.
-   * Queries then decode the remaining rows as they need them.
+   * Builds the columns of these fields in short steps, and yields to the event loop in between. It stops at a row whose
+   * schema the registry does not return. Queries then decode the remaining rows as they need them.
    */
   async #buildAll(paths: readonly Path[]): Promise<void> {
     const { rows, format, indexes, clock } = this.#options;
@@ -236,7 +256,8 @@ export class Columns implements Cache {
     while (scan?.isUsable && indexes.isComplete) {
       budget = new WorkBudget(clock);
       if (!foldSome() && walk!(examine) && !foldSome()) {
-        // Cancel requests for these columns that came during the build. Building them a second time would slow the next query down.
+        // Cancel requests for these columns that came during the build. Building them a second time would slow the next
+        // query down.
         if (scan.isUsable) for (const { name } of paths) this.#wanted.delete(name);
         return;
       }

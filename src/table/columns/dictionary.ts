@@ -19,13 +19,16 @@ const chunkBytes = 1 << chunkBits;
 const chunksMax = 4_096;
 const valueBytesMax = 4_096;
 /**
- * The size of the header before each value in the dictionary. Two bytes hold the value's length. The third holds a flag for values that were decoded with a
- * schema (`typedBit`), and the value's depth in the field's path. The depth is needed because a path such as `items.sku` stops at the first array, and the
- * whole array is stored.
+ * The size of the header before each value in the dictionary. Two bytes hold the value's length. The third holds a flag
+ * for values that were decoded with a schema (`typedBit`), and the value's depth in the field's path. The depth is
+ * needed because a path such as `items.sku` stops at the first array, and the whole array is stored.
  */
 const headBytes = 3;
 const typedBit = 0x80;
-/** Only entries with codes below this limit go into the hash table, so that resizing it stays fast. Later values get a new entry for each row. */
+/**
+ * Only entries with codes below this limit go into the hash table, so that resizing it stays fast. Later values get a
+ * new entry for each row.
+ */
 export const sharedCodesMax = 1 << 17;
 const probesMax = 16;
 
@@ -35,7 +38,10 @@ export interface Chunk {
   readonly firstCode: number;
 }
 
-/** Holds the values of a column other than doubles, as JSON outside of the heap. Each entry has a numeric *code*. Entries are never removed. */
+/**
+ * Holds the values of a column other than doubles, as JSON outside of the heap. Each entry has a numeric *code*.
+ * Entries are never removed.
+ */
 export class Dictionary {
   readonly chunks: Chunk[] = [];
   /** Counts the values that `codeOf` did not find in the hash table. */
@@ -45,8 +51,8 @@ export class Dictionary {
   /** The length in bytes of the value that was last passed to `codeOf`. */
   lastLength = 0;
   /**
-   * Says where each value's bytes are stored. The array is indexed by `code - firstCode`. Each element has the index of a chunk in its upper bits, and the
-   * position in that chunk in its lower 16 bits.
+   * Says where each value's bytes are stored. The array is indexed by `code - firstCode`. Each element has the index of
+   * a chunk in its upper bits, and the position in that chunk in its lower 16 bits.
    */
   readonly #places = new PagedUint32();
   /** The hash table. Each slot is a hash followed by a code. */
@@ -72,8 +78,9 @@ export class Dictionary {
       at === document.start ? document.end : skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     this.lastLength = end - at;
     if (end - at > valueBytesMax) return codes.unfit;
-    // Remember the table's setting `types` for reading values back from the dictionary. That setting converts a field, for example to a time. A single value is
-    // converted before it is stored here, but the items of an array are converted only when they are read.
+    // Remember the table's setting `types` for reading values back from the dictionary. That setting converts a field,
+    // for example to a time. A single value is converted before it is stored here, but the items of an array are
+    // converted only when they are read.
     this.#reached.document.types ??= document.types;
     const head = document.isTyped ? depth | typedBit : depth;
     let hash = this.#seed ^ head;
@@ -92,7 +99,10 @@ export class Dictionary {
     return code;
   }
 
-  /** Returns the value for a code, which must be `codes.missing` or that of an entry. The result is valid until the next call. */
+  /**
+   * Returns the value for a code, which must be `codes.missing` or that of an entry. The result is valid until the next
+   * call.
+   */
   read(code: number): Reached {
     const reached = this.#reached;
     if (code < firstCode) {

@@ -2,18 +2,25 @@ import { foldedAt, isBoundary } from '../../formats/documents/fold.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import type { Dictionary } from './dictionary.ts';
 
-/** The result of testing a value of a column's dictionary against a filter condition. `unknown` means that the value has not been tested yet. */
+/**
+ * The result of testing a value of a column's dictionary against a filter condition. `unknown` means that the value has
+ * not been tested yet.
+ */
 export const verdicts = { unknown: 0, fails: 1, passes: 2 } as const;
 
-/** The texts of one chunk of a column's dictionary in *folded* form, which means normalized for searching: in lower case and without accents. */
+/**
+ * The texts of one chunk of a column's dictionary in *folded* form, which means normalized for searching: in lower case
+ * and without accents.
+ */
 interface Part {
   /** The texts in UTF-8, normalized for searching (lower case, no accents), with the byte `separator` after each. */
   readonly bytes: Buffer;
   /** For each value of the chunk, the position in `bytes` at which the next value begins. */
   readonly ends: Uint32Array;
   /**
-   * For each value of the chunk, its result for `$contains` if the text search finds nothing in it. That is `fails` for a string. The search skips all other
-   * values, so they are `unknown` and are tested later, since an array may contain a matching string.
+   * For each value of the chunk, its result for `$contains` if the text search finds nothing in it. That is `fails` for
+   * a string. The search skips all other values, so they are `unknown` and are tested later, since an array may contain
+   * a matching string.
    */
   readonly unfound: Uint8Array;
 }
@@ -22,8 +29,9 @@ interface Part {
 const separator = 0xff;
 
 /**
- * Speeds up text searches in a column's dictionary, by searching a whole chunk of texts as one string. It normalizes (folds) a chunk's texts at their first
- * search, and caches them. It does not cover the last chunk, which is still growing.
+ * Speeds up text searches in a column's dictionary, by searching a whole chunk of texts as one string. It normalizes
+ * (folds) a chunk's texts at their first search, and caches them. It does not cover the last chunk, which is still
+ * growing.
  */
 export class FoldedTexts {
   bytes = 0;
@@ -37,16 +45,18 @@ export class FoldedTexts {
   }
 
   /**
-   * Searches a full chunk of the dictionary for `sought`, which must already be normalized for searching. Writes each value's result (see `verdicts`) into
-   * `byCode`, at the value's dictionary code.
+   * Searches a full chunk of the dictionary for `sought`, which must already be normalized for searching. Writes each
+   * value's result (see `verdicts`) into `byCode`, at the value's dictionary code.
    */
   search(chunk: number, sought: string, byCode: Uint8Array): void {
     this.#parts[chunk] ??= this.#fold(chunk);
     const { bytes, ends, unfound } = this.#parts[chunk];
     const { firstCode } = this.#dictionary.chunks[chunk]!;
     byCode.set(unfound, firstCode);
-    // Convert the bytes to a string once. `indexOf` is called for each match, and has less overhead per call on a string than on a Buffer.
-    const [texts, needle] = [bytes.toString('latin1'), utf8Of(sought)];
+    // Convert the bytes to a string once. `indexOf` is called for each match, and has less overhead per call on a
+    // string than on a Buffer.
+    const texts = bytes.toString('latin1');
+    const needle = utf8Of(sought);
     let entry = 0;
     for (let at = texts.indexOf(needle); at >= 0 && at < texts.length; ) {
       while (ends[entry]! <= at) entry += 1;
@@ -61,8 +71,8 @@ export class FoldedTexts {
   }
 
   /**
-   * Normalizes the texts of one more chunk of the column's dictionary (lower case, no accents), so that a later `$contains` need not. Returns false if no full
-   * chunk is left, or no query has searched this column.
+   * Normalizes the texts of one more chunk of the column's dictionary (lower case, no accents), so that a later
+   * `$contains` need not. Returns false if no full chunk is left, or no query has searched this column.
    */
   foldSome(): boolean {
     const chunk = this.#parts.length;
@@ -75,9 +85,11 @@ export class FoldedTexts {
     const dictionary = this.#dictionary;
     const { firstCode } = dictionary.chunks[chunk]!;
     const count = dictionary.chunks[chunk + 1]!.firstCode - firstCode;
-    const [ends, unfound] = [new Uint32Array(count), new Uint8Array(count)];
-    // Size the buffer for the lowercased copies of the texts in this chunk of the dictionary. The chunk's own size is enough for all ASCII texts: lowercasing
-    // keeps their length, and each copy needs one separator byte, whereas the original has a header of three.
+    const ends = new Uint32Array(count);
+    const unfound = new Uint8Array(count);
+    // Size the buffer for the lowercased copies of the texts in this chunk of the dictionary. The chunk's own size is
+    // enough for all ASCII texts: lowercasing keeps their length, and each copy needs one separator byte, whereas the
+    // original has a header of three.
     const roomBytes = dictionary.chunks[chunk]!.bytes.length;
     let texts = Buffer.allocUnsafe(2 * roomBytes);
     let end = 0;
@@ -102,7 +114,10 @@ export class FoldedTexts {
   }
 }
 
-/** Copies a string up to its closing quote in small letters, and returns the end of the copy. Returns -1 at an escape or a byte beyond ASCII. */
+/**
+ * Copies a string up to its closing quote in small letters, and returns the end of the copy. Returns -1 at an escape or
+ * a byte beyond ASCII.
+ */
 function copyLowercase(from: Buffer, start: number, to: Buffer, first: number): number {
   let end = first;
   for (let at = start; from[at] !== 0x22; at += 1) {

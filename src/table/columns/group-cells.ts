@@ -12,13 +12,15 @@ import { countAll, lookUp, lookUpSlots } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
 /**
- * Limits the (row, group) pairs that are collected from the columns for one block of rows. There can be more pairs than rows, because a row may be in several
- * groups. Rows of the block that do not fit under the limit are read one by one instead.
+ * Limits the (row, group) pairs that are collected from the columns for one block of rows. There can be more pairs than
+ * rows, because a row may be in several groups. Rows of the block that do not fit under the limit are read one by one
+ * instead.
  */
 const pairsMax = 2 * pageRows;
 /**
- * Limits the values that are fed into aggregates in one step of a grouping query. Each aggregate that reads a field takes one value for each row and each group
- * that the row is in. An exact sum may take a microsecond per value, so a larger step would block the event loop for too long.
+ * Limits the values that are fed into aggregates in one step of a grouping query. Each aggregate that reads a field
+ * takes one value for each row and each group that the row is in. An exact sum may take a microsecond per value, so a
+ * larger step would block the event loop for too long.
  */
 const operandsMax = 8 * pageRows;
 /** Limits the calls to `Intl` for time zones while one block of rows is grouped. The block ends early at this limit. */
@@ -26,25 +28,34 @@ const zoneAsksMax = 256;
 const pairOffsets = new Uint16Array(pairsMax + groupLimits.groupsOfRow);
 const pairGroups = new Int32Array(pairOffsets.length);
 const singleIds = new Int32Array(groupLimits.fields);
-/** `FieldCells.idOf` returns this if a row has zero or several values to group by, as with an array. The ids of those values are then in `FieldCells.ids`. */
+/**
+ * `FieldCells.idOf` returns this if a row has zero or several values to group by, as with an array. The ids of those
+ * values are then in `FieldCells.ids`.
+ */
 const several = -1;
 /**
- * The most ids that a grouping query caches for the arrays in one field. Grouping gives each distinct value an id. If a row's field holds an array, each item
- * has an id, and the list of those ids is cached for other rows with the same array.
+ * The most ids that a grouping query caches for the arrays in one field. Grouping gives each distinct value an id. If a
+ * row's field holds an array, each item has an id, and the list of those ids is cached for other rows with the same
+ * array.
  */
 const listedMax = 1 << 19;
 
-/** Reads the column of one field that the query groups by, and maps each row's value to the id that `Groups` has for that value. */
+/**
+ * Reads the column of one field that the query groups by, and maps each row's value to the id that `Groups` has for
+ * that value.
+ */
 class FieldCells {
   /**
-   * The extra result of `idOf` for a row that does not have exactly one value to group by, as with an array. Grouping gives each distinct value of the field an
-   * id, and this list has the ids of the row's values. It may be empty, and is valid only after `idOf` has returned `several`.
+   * The extra result of `idOf` for a row that does not have exactly one value to group by, as with an array. Grouping
+   * gives each distinct value of the field an id, and this list has the ids of the row's values. It may be empty, and
+   * is valid only after `idOf` has returned `several`.
    */
   ids: readonly number[] = [];
   #cells!: Cells;
   /**
-   * The times or numbers of the rows now being grouped, if the query groups this field into ranges (`every`). A row with another kind of value has NaN. The
-   * array is undefined in other groupings, or if the column has no suitable array of times or numbers for these rows.
+   * The times or numbers of the rows now being grouped, if the query groups this field into ranges (`every`). A row
+   * with another kind of value has NaN. The array is undefined in other groupings, or if the column has no suitable
+   * array of times or numbers for these rows.
    */
   #points: Float64Array | undefined;
   readonly #column: Column;
@@ -54,7 +65,8 @@ class FieldCells {
   readonly #field: number;
   readonly #idOfNumber = new Map<number, number>();
   /**
-   * Caches the group ids of each value in the column's dictionary, indexed by the value's dictionary code. An element `n` means:
+   * Caches the group ids of each value in the column's dictionary, indexed by the value's dictionary code. An element
+   * `n` means:
    * - 0: nothing is cached yet.
    * - Positive: the value has a single id, which is `n - 1`.
    * - Negative: the value has zero or several ids, which are in `#lists[-n - 1]`.
@@ -79,11 +91,11 @@ class FieldCells {
   }
 
   /**
-   * The fast path for a grouping by one field. For each row in `offsets` from the index `first` on, it writes the row and its group into `pairOffsets` and
-   * `pairGroups`. Returns the index at which it stopped.
+   * The fast path for a grouping by one field. For each row in `offsets` from the index `first` on, it writes the row
+   * and its group into `pairOffsets` and `pairGroups`. Returns the index at which it stopped.
    *
-   * It stops at or shortly before a row that is not in exactly one group. It may also stop if a group is not cached, or once the count of slow time zone
-   * look-ups reaches `asksEnd`.
+   * It stops at or shortly before a row that is not in exactly one group. It may also stop if a group is not cached, or
+   * once the count of slow time zone look-ups reaches `asksEnd`.
    */
   pairKnown(offsets: Uint16Array, first: number, count: number, asksEnd: number): number {
     const end =
@@ -139,7 +151,10 @@ class FieldCells {
 export class GroupCells {
   readonly #groups: Groups;
   readonly #fields: readonly FieldCells[];
-  /** For each aggregate of the query, such as a `$sum`, the column that it reads. `$count` reads no column, and has undefined. */
+  /**
+   * For each aggregate of the query, such as a `$sum`, the column that it reads. `$count` reads no column, and has
+   * undefined.
+   */
   readonly #operands: readonly (Column | undefined)[];
   readonly #pairsMax: number;
 
@@ -152,13 +167,15 @@ export class GroupCells {
   }
 
   /**
-   * Adds the block's rows to the query's groups, in order, until it reaches a limit on the work per block. Returns how many rows it has added, which is at
-   * least one. The query has to read the remaining rows one by one.
+   * Adds the block's rows to the query's groups, in order, until it reaches a limit on the work per block. Returns how
+   * many rows it has added, which is at least one. The query has to read the remaining rows one by one.
    */
   add({ page, offsets, count }: Block): number {
-    const [groups, fields] = [this.#groups, this.#fields];
+    const groups = this.#groups;
+    const fields = this.#fields;
     for (const field of fields) field.turnTo(page);
-    let [row, pairs] = [0, 0];
+    let row = 0;
+    let pairs = 0;
     const asksEnd = zoneWork.asks + zoneAsksMax;
     for (; row < count && pairs < this.#pairsMax && zoneWork.asks < asksEnd; row += 1) {
       if (fields.length === 1 && row === pairs) {
@@ -179,9 +196,9 @@ export class GroupCells {
   }
 
   /**
-   * Returns the group of a row that has exactly one value in each grouping field. Otherwise returns `several`, and the caller uses `#addPairs` to put the row
-   * into any number of groups. All fields are checked first, because combining their values may create a group, which must not happen for a row that belongs to
-   * no group.
+   * Returns the group of a row that has exactly one value in each grouping field. Otherwise returns `several`, and the
+   * caller uses `#addPairs` to put the row into any number of groups. All fields are checked first, because combining
+   * their values may create a group, which must not happen for a row that belongs to no group.
    */
   #groupOf(offset: number): number {
     const fields = this.#fields;
@@ -190,8 +207,9 @@ export class GroupCells {
       if (singleIds[field] === several) return several;
     }
     let group = 0;
-    for (let field = 0; field < fields.length; field += 1)
+    for (let field = 0; field < fields.length; field += 1) {
       group = this.#groups.combined(field, group, singleIds[field]!);
+    }
     return group;
   }
 

@@ -2,10 +2,12 @@ import type { Rows } from '../../store/rows.ts';
 import type { View } from '../view.ts';
 import { pageBits, pageRows } from './column.ts';
 
-export const [unknown, seen, hidden] = [0, 1, 2];
+export const unknown = 0;
+export const seen = 1;
+export const hidden = 2;
 /**
- * `HiddenRows` remembers the hidden rows of at most this many views. Each write has to invalidate its row's flag in every remembered view, so more views would
- * slow writes down.
+ * `HiddenRows` remembers the hidden rows of at most this many views. Each write has to invalidate its row's flag in
+ * every remembered view, so more views would slow writes down.
  */
 const viewsMax = 16;
 
@@ -14,8 +16,8 @@ export class HiddenRows {
   bytes = 0;
   readonly #rows: Rows;
   /**
-   * Maps a view's name to flags that say which rows the view hides. The flags are one byte per row, in one Buffer for each page of `pageRows` row ids. The map
-   * is ordered from the least to the most recently used view.
+   * Maps a view's name to flags that say which rows the view hides. The flags are one byte per row, in one Buffer for
+   * each page of `pageRows` row ids. The map is ordered from the least to the most recently used view.
    */
   readonly #views = new Map<string, Map<number, Buffer>>();
 
@@ -32,8 +34,9 @@ export class HiddenRows {
   }
 
   /**
-   * Computes which rows with ids from `from` up to `to` the view hides. The ids must lie in one page of `pageRows` ids. Returns one byte for each id of that
-   * page, in which the value `hidden` marks a hidden row. Returns undefined if the view hides no row in the range.
+   * Computes which rows with ids from `from` up to `to` the view hides. The ids must lie in one page of `pageRows` ids.
+   * Returns one byte for each id of that page, in which the value `hidden` marks a hidden row. Returns undefined if the
+   * view hides no row in the range.
    */
   flagsOf(view: View, from: number, to: number): Buffer | undefined {
     const pages = this.#pagesOf(view.name);

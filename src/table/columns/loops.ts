@@ -1,12 +1,13 @@
 import type { RangeIds } from '../../query/groups/range-ids.ts';
 
-// A scan of columns spends most of its time in the loops of this file. Each loop reads the values of four rows before it stores any result, which takes half as
-// long as going row by row. The parameter `offsets` lists the rows to process, as indexes into a column's arrays. The loops that filter move the passing rows
-// to the front of that list, without branching on whether a row passes.
+// A scan of columns spends most of its time in the loops of this file. Each loop reads the values of four rows before
+// it stores any result, which takes half as long as going row by row. The parameter `offsets` lists the rows to
+// process, as indexes into a column's arrays. The loops that filter move the passing rows to the front of that list,
+// without branching on whether a row passes.
 
 /**
- * Filters the first `count` items of `offsets`, which are indexes into `numbers`. An index `i` passes if `low <= numbers[i] <= high`. Moves the passing indexes
- * to the front of `offsets`, and returns how many there are.
+ * Filters the first `count` items of `offsets`, which are indexes into `numbers`. An index `i` passes if
+ * `low <= numbers[i] <= high`. Moves the passing indexes to the front of `offsets`, and returns how many there are.
  */
 export function between(numbers: Float64Array, low: number, high: number, offsets: Uint16Array, count: number): number {
   let kept = 0;
@@ -26,8 +27,9 @@ export function between(numbers: Float64Array, low: number, high: number, offset
     offsets[afterC] = d;
     kept = afterD;
   }
-  for (; i < count; i += 1)
+  for (; i < count; i += 1) {
     if (numbers[offsets[i]!]! >= low && numbers[offsets[i]!]! <= high) offsets[kept++] = offsets[i]!;
+  }
   return kept;
 }
 
@@ -38,8 +40,9 @@ export interface Progress {
 }
 
 /**
- * Filters rows by the cached test result for their dictionary code: in `verdicts`, 1 fails and 2 passes. It handles four rows at a time. It stops early if
- * one of the four has no cached result, or fewer than four are left, and records in `progress` how far it got.
+ * Filters rows by the cached test result for their dictionary code: in `verdicts`, 1 fails and 2 passes. It handles
+ * four rows at a time. It stops early if one of the four has no cached result, or fewer than four are left, and records
+ * in `progress` how far it got.
  */
 export function passing(
   codes: Uint32Array,
@@ -71,8 +74,9 @@ export function passing(
 }
 
 /**
- * Looks up each row's group by its dictionary code, and writes it into `found`. `known[code]` is the group plus 1. It handles four rows at a time, and stops
- * early if one of the four has no positive entry in `known`, or fewer than four are left. Returns the index at which it stopped.
+ * Looks up each row's group by its dictionary code, and writes it into `found`. `known[code]` is the group plus 1. It
+ * handles four rows at a time, and stops early if one of the four has no positive entry in `known`, or fewer than four
+ * are left. Returns the index at which it stopped.
  */
 export function lookUp(
   codes: Uint32Array,
@@ -103,13 +107,14 @@ export function lookUp(
 }
 
 /**
- * The fast path for a grouping by ranges. It finds the range of each row, and writes the range's id into `found`. `points` has each row's number or time.
+ * The fast path for a grouping by ranges. It finds the range of each row, and writes the range's id into `found`.
+ * `points` has each row's number or time.
  *
- * `slots` is a look-up table that divides the numbers from `base` on into equal intervals. Each element is the id of its interval's range plus 1, if that is
- * known.
+ * `slots` is a look-up table that divides the numbers from `base` on into equal intervals. Each element is the id of
+ * its interval's range plus 1, if that is known.
  *
- * The loop handles four rows at a time. It stops early if the table has no id for one of the four, or if fewer than four are left. Returns the index at which
- * it stopped.
+ * The loop handles four rows at a time. It stops early if the table has no id for one of the four, or if fewer than
+ * four are left. Returns the index at which it stopped.
  */
 export function lookUpSlots(
   points: Float64Array,

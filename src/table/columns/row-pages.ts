@@ -6,16 +6,23 @@ import { Cells, type Column, pageBits, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
 import { HiddenRows, hidden } from './hidden-rows.ts';
 
-/** These four constants are the states of a row id. `stale` means that the row has not been decoded into the columns since its last write. */
+/**
+ * These four constants are the states of a row id. `stale` means that the row has not been decoded into the columns
+ * since its last write.
+ */
 const stale = 0;
 const noRow = 1;
 /** The state of a row whose fields are cached in columns, so that queries need not read the row. */
 const plain = 2;
-/** The state of a row that is not cached in columns, because it is large, expired or not JSON. Each query has to read the row itself. */
+/**
+ * The state of a row that is not cached in columns, because it is large, expired or not JSON. Each query has to read
+ * the row itself.
+ */
 const special = 3;
 
 /**
- * Limits how much a scan decodes without a chance to pause, in units of `CellDecoder.work`. It equals fully decoding 16 KiB of rows, or a millisecond or two.
+ * Limits how much a scan decodes without a chance to pause, in units of `CellDecoder.work`. It equals fully decoding 16
+ * KiB of rows, or a millisecond or two.
  */
 const workMax = 16 * 1024;
 
@@ -24,18 +31,20 @@ const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) => offset
 class RowPage {
   readonly states = new Uint8Array(pageRows);
   /**
-   * For each row, a bit mask of the columns that hold its current value. The mask is valid only while the row's state is `plain`, which means decoded into
-   * columns and unchanged since.
+   * For each row, a bit mask of the columns that hold its current value. The mask is valid only while the row's state
+   * is `plain`, which means decoded into columns and unchanged since.
    */
   readonly known = new Int32Array(pageRows);
   /**
-   * A bit mask of the columns that have the current value of every row in this range of row ids. A scan that needs only these columns can skip checking each
-   * row. A write to any of the rows resets it to undefined. A scan sets it again once it has found all of the rows in its columns.
+   * A bit mask of the columns that have the current value of every row in this range of row ids. A scan that needs only
+   * these columns can skip checking each row. A write to any of the rows resets it to undefined. A scan sets it again
+   * once it has found all of the rows in its columns.
    */
   knownToAll: number | undefined;
   /**
-   * Lists the rows that exist in this range of row ids, each as its id minus the range's first id. A scan computes the list together with `knownToAll`. A write
-   * to any of the rows sets `knownToAll` to undefined, and the list is then outdated.
+   * Lists the rows that exist in this range of row ids, each as its id minus the range's first id. A scan computes the
+   * list together with `knownToAll`. A write to any of the rows sets `knownToAll` to undefined, and the list is then
+   * outdated.
    */
   offsets = everyOffset;
   /** A lower bound for the expiry times of this page's rows. Only rows that are cached in columns count. */
@@ -43,12 +52,15 @@ class RowPage {
 }
 
 /**
- * A batch of rows that a scan of columns handles in one step. Their ids are a consecutive range within one page of `pageRows` ids. All scans share one
- * instance, so its contents are valid only until the next step of any scan.
+ * A batch of rows that a scan of columns handles in one step. Their ids are a consecutive range within one page of
+ * `pageRows` ids. All scans share one instance, so its contents are valid only until the next step of any scan.
  */
 export class Block {
   page = 0;
-  /** The first `count` items list the rows for which the columns hold all values that the query needs. Each item is a row's index within its page of ids. */
+  /**
+   * The first `count` items list the rows for which the columns hold all values that the query needs. Each item is a
+   * row's index within its page of ids.
+   */
   readonly offsets = new Uint16Array(pageRows);
   count = 0;
   /** The ids of the rows for which the columns lack a needed value. The query has to read these rows one by one. */
@@ -64,8 +76,8 @@ export interface RowPagesOptions {
 }
 
 /**
- * Tracks for each row id whether a row exists, and which columns hold its current values. A write only marks the row as stale. The row is decoded into the
- * columns again when a query next needs it.
+ * Tracks for each row id whether a row exists, and which columns hold its current values. A write only marks the row as
+ * stale. The row is decoded into the columns again when a query next needs it.
  */
 export class RowPages {
   bytes = 0;
@@ -91,11 +103,12 @@ export class RowPages {
   }
 
   /**
-   * Fills `block` with the rows whose ids are from `from` up to `to`, for one step of a scan. The ids must be in one page. It may stop early; `block.end` says
-   * where. It skips the rows that `flags`, from `HiddenRows`, marks as hidden.
+   * Fills `block` with the rows whose ids are from `from` up to `to`, for one step of a scan. The ids must be in one
+   * page. It may stop early; `block.end` says where. It skips the rows that `flags`, from `HiddenRows`, marks as
+   * hidden.
    *
-   * If one of the query's columns (`used`, a subset of `all`) lacks a row's value, it decodes the row. It then fills the other columns of `all` too, to save
-   * decoding the row again.
+   * If one of the query's columns (`used`, a subset of `all`) lacks a row's value, it decodes the row. It then fills
+   * the other columns of `all` too, to save decoding the row again.
    */
   fill(
     block: Block,
@@ -117,13 +130,16 @@ export class RowPages {
     const { offsets, others } = block;
     others.length = 0;
     decoder.begin();
-    let [count, offset, end] = [0, from - base, to - base];
+    let count = 0;
+    let offset = from - base;
+    let end = to - base;
     const isWhole = end - offset === pageRows && flags === undefined;
     const isKnown = flags === undefined && page.knownToAll !== undefined && (page.knownToAll & needed) === needed;
     if (isKnown && (isWhole || (page.offsets === everyOffset && end - offset > 1))) {
       const all = isWhole ? page.offsets : everyOffset.subarray(offset, end);
       offsets.set(all);
-      [count, offset] = [all.length, end];
+      count = all.length;
+      offset = end;
     }
     for (; offset < end; offset += 1) {
       if (flags !== undefined && flags[offset] === hidden) continue;
@@ -159,8 +175,9 @@ export class RowPages {
       if (number < pages.length && pages[number] !== undefined) continue;
       place(pages, number, new Cells());
       if (isNew) continue;
-      // Each row has a mask with one bit for every column that holds its current value, and `knownToAll` summarizes those masks. This column has no values for
-      // these rows yet, but it may have inherited its bit from a dropped column. So reset the summary, and clear the bit in each row's mask.
+      // Each row has a mask with one bit for every column that holds its current value, and `knownToAll` summarizes
+      // those masks. This column has no values for these rows yet, but it may have inherited its bit from a dropped
+      // column. So reset the summary, and clear the bit in each row's mask.
       page.knownToAll = undefined;
       for (let offset = 0; offset < pageRows; offset += 1) page.known[offset]! &= ~bit;
     }
@@ -178,7 +195,10 @@ export class RowPages {
     }
   }
 
-  /** Decodes the row, and stores its values in the columns `all`. It skips each column that has not yet allocated storage for this row's range of ids. */
+  /**
+   * Decodes the row, and stores its values in the columns `all`. It skips each column that has not yet allocated
+   * storage for this row's range of ids.
+   */
   #decode(page: RowPage, id: number, all: readonly Column[], nowMs: number): void {
     const offset = id & (pageRows - 1);
     const entry = this.#options.rows.currentOf(id);

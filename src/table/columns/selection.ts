@@ -7,20 +7,24 @@ import { verdicts } from './folded-texts.ts';
 import { between, passing } from './loops.ts';
 
 /**
- * Filters rows by their values in columns. `offsets` has the indexes of `count` rows within the page numbered `page`. `select` moves the passing rows to the
- * front of `offsets`, keeping their order, and returns their number.
+ * Filters rows by their values in columns. `offsets` has the indexes of `count` rows within the page numbered `page`.
+ * `select` moves the passing rows to the front of `offsets`, keeping their order, and returns their number.
  */
 export interface Selector {
   select(page: number, offsets: Uint16Array, count: number): number;
 }
 
 /**
- * A filter caches its result for each distinct value of a column, and a fast loop looks those results up. When that loop meets a value without a cached result,
- * this many rows are tested one by one, because more such values are likely to follow.
+ * A filter caches its result for each distinct value of a column, and a fast loop looks those results up. When that
+ * loop meets a value without a cached result, this many rows are tested one by one, because more such values are likely
+ * to follow.
  */
 const rowsOneByOne = 32;
 
-/** Returns the selector for an expression. `selectorOf` makes the selector of each test. No column can judge a `$search`, so every row passes it. */
+/**
+ * Returns the selector for an expression. `selectorOf` makes the selector of each test. No column can judge a
+ * `$search`, so every row passes it.
+ */
 export function selectorFor(expr: Expr, selectorOf: (test: Test) => Selector): Selector {
   if (expr.op === 'test') return selectorOf(expr);
   if (expr.op === 'search') return allOf([]);
@@ -33,7 +37,8 @@ function allOf(parts: readonly Selector[]): Selector {
   const select: Selector['select'] = (page, offsets, count) => {
     let left = count;
     for (let i = 0; i < parts.length && left > 0; i += 1) {
-      const [part, next] = [parts[i]!, parts[i + 1]];
+      const part = parts[i]!;
+      const next = parts[i + 1];
       // A lower and an upper bound on the same field are tested together, in one loop over the rows.
       const arePair = part instanceof ColumnTest && next instanceof ColumnTest;
       const both = arePair ? part.selectWith(next, page, offsets, left) : undefined;
@@ -47,8 +52,8 @@ function allOf(parts: readonly Selector[]): Selector {
 
 function oppositeOf(inner: Selector): Selector {
   /**
-   * Scratch space for the rows that pass `inner`. It is allocated only at its first use. An `$or` is evaluated by negating each of its branches with this
-   * function, and may have thousands of branches that never run.
+   * Scratch space for the rows that pass `inner`. It is allocated only at its first use. An `$or` is evaluated by
+   * negating each of its branches with this function, and may have thousands of branches that never run.
    */
   let buffer: Uint16Array | undefined;
   const select: Selector['select'] = (page, offsets, count) => {
@@ -69,25 +74,29 @@ function oppositeOf(inner: Selector): Selector {
 }
 
 /**
- * Limits the work of `$contains` in one step of a scan. A column stores its distinct values in chunks of 64 KiB, and one step searches at most this many new
- * chunks. Normalizing and searching a chunk takes about a millisecond.
+ * Limits the work of `$contains` in one step of a scan. A column stores its distinct values in chunks of 64 KiB, and
+ * one step searches at most this many new chunks. Normalizing and searching a chunk takes about a millisecond.
  */
 const chunksAtOnce = 8;
 
-/** Applies one test of a filter to a column. It tests each distinct value once, and caches the result under the value's dictionary code for later rows. */
+/**
+ * Applies one test of a filter to a column. It tests each distinct value once, and caches the result under the value's
+ * dictionary code for later rows.
+ */
 export class ColumnTest implements Selector {
   readonly column: Column;
   readonly #test: Test;
   /**
-   * Caches whether each distinct value of the column passes this filter condition, indexed by the value's dictionary code: 0 is not tested yet, 1 fails and 2
-   * passes.
+   * Caches whether each distinct value of the column passes this filter condition, indexed by the value's dictionary
+   * code: 0 is not tested yet, 1 fails and 2 passes.
    */
   #verdicts = new Uint8Array(0);
   /** The range of the doubles that pass. It is computed when first needed. */
   #range: { readonly low: number; readonly high: number } | undefined;
   /**
-   * Set if the condition is an `$in` with several numbers. A row's number is looked up in this map, and fails if it is not there. For each listed number, the
-   * map caches whether a row with that number passes: 1 if it does, 0 if not, and -1 if that has not been tested yet.
+   * Set if the condition is an `$in` with several numbers. A row's number is looked up in this map, and fails if it is
+   * not there. For each listed number, the map caches whether a row with that number passes: 1 if it does, 0 if not,
+   * and -1 if that has not been tested yet.
    */
   readonly #points: Map<number, number> | undefined;
   #searchedChunks = 0;
@@ -102,8 +111,9 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Whether this filter condition cannot be evaluated on the column, so that the rows must be read. That is so for `$prefix` and `$contains` on times, or on
-   * fields that the setting `types` converts. These operators match the text that responses show, but the column holds only the converted form.
+   * Whether this filter condition cannot be evaluated on the column, so that the rows must be read. That is so for
+   * `$prefix` and `$contains` on times, or on fields that the setting `types` converts. These operators match the text
+   * that responses show, but the column holds only the converted form.
    */
   get needsRows(): boolean {
     return this.#test.isOfShownRow ?? (this.#test.onTimes !== undefined && this.column.dictionary.hasTimes);
@@ -114,16 +124,16 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Prepares a `$contains` condition for a scan of all rows. Each call searches one more chunk of the column's distinct values for the sought text, and caches
-   * which of them match. Returns false if no chunk was left.
+   * Prepares a `$contains` condition for a scan of all rows. Each call searches one more chunk of the column's distinct
+   * values for the sought text, and caches which of them match. Returns false if no chunk was left.
    */
   searchSome(): boolean {
     return this.#searchNext(this.#fullChunks);
   }
 
   /**
-   * Searches one more chunk of the column's distinct values for the text that `$contains` seeks, and caches which of them match. Returns false if all chunks
-   * before the index `end` have been searched already.
+   * Searches one more chunk of the column's distinct values for the text that `$contains` seeks, and caches which of
+   * them match. Returns false if all chunks before the index `end` have been searched already.
    */
   #searchNext(end: number): boolean {
     if (this.#searchedChunks >= end) return false;
@@ -134,8 +144,9 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Searches for the text that `$contains` seeks in the chunks of distinct values that have filled up during the scan, at most `chunksAtOnce` of them. It skips
-   * the last chunk, which is still growing. It also caches the chunks' normalized texts for later queries.
+   * Searches for the text that `$contains` seeks in the chunks of distinct values that have filled up during the scan,
+   * at most `chunksAtOnce` of them. It skips the last chunk, which is still growing. It also caches the chunks'
+   * normalized texts for later queries.
    */
   #searchNew(): void {
     const end = Math.min(this.column.dictionary.chunks.length - 1, this.#searchedChunks + chunksAtOnce);
@@ -166,8 +177,8 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * A fast path that applies this test and `other` in one loop, and returns the number of passing rows. Both must be ranges on the same column, and the page
-   * must have only doubles or only times. Otherwise it returns undefined.
+   * A fast path that applies this test and `other` in one loop, and returns the number of passing rows. Both must be
+   * ranges on the same column, and the page must have only doubles or only times. Otherwise it returns undefined.
    */
   selectWith(other: ColumnTest, page: number, offsets: Uint16Array, count: number): number | undefined {
     const cells = this.column.pages[page]!;
@@ -176,13 +187,15 @@ export class ColumnTest implements Selector {
     if (moments === undefined && (cells.codes !== noCodes || this.#points || other.#points)) return undefined;
     const own = moments ? this.#test.times! : (this.#range ?? this.#findRange());
     const others = moments ? other.#test.times! : (other.#range ?? other.#findRange());
-    const [low, high] = [Math.max(own.low, others.low), Math.min(own.high, others.high)];
+    const low = Math.max(own.low, others.low);
+    const high = Math.min(own.high, others.high);
     return between(moments ?? cells.numbers, low, high, offsets, count);
   }
 
   /**
-   * Returns the times of one page of the column, in milliseconds since 1970, so that a condition on a time range can simply compare numbers. Returns undefined
-   * if this filter condition cannot use them. For example, the column may have strings that look like times but must be compared as text.
+   * Returns the times of one page of the column, in milliseconds since 1970, so that a condition on a time range can
+   * simply compare numbers. Returns undefined if this filter condition cannot use them. For example, the column may
+   * have strings that look like times but must be compared as text.
    */
   #momentsOf({ moments }: Cells): Float64Array | undefined {
     const { times } = this.#test;
@@ -190,8 +203,8 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Filters rows by a time range, in a part of the column that holds other values besides times. `moments` has each row's time as a number, or NaN if the row's
-   * value must be tested the general way.
+   * Filters rows by a time range, in a part of the column that holds other values besides times. `moments` has each
+   * row's time as a number, or NaN if the row's value must be tested the general way.
    */
   #selectTimes(moments: Float64Array, page: number, offsets: Uint16Array, count: number): number {
     const { numbers, codes: byOffset } = this.column.pages[page]!;
@@ -219,11 +232,12 @@ export class ColumnTest implements Selector {
   }
 
   /**
-   * Computes the range of numbers that satisfy this filter condition, which has at most one numeric constant. For `$gt: 5`, the range is everything above 5.
+   * Computes the range of numbers that satisfy this filter condition, which has at most one numeric constant. For
+   * `$gt: 5`, the range is everything above 5.
    *
-   * All numbers below the constant give the same result, and so do all above it. So it is enough to evaluate the condition on three numbers: a lower one, the
-   * constant (0 if there is none), and a higher one. The results are never pass, fail, pass, which would need two ranges, because `$ne` is evaluated as a
-   * negated `$eq`.
+   * All numbers below the constant give the same result, and so do all above it. So it is enough to evaluate the
+   * condition on three numbers: a lower one, the constant (0 if there is none), and a higher one. The results are never
+   * pass, fail, pass, which would need two ranges, because `$ne` is evaluated as a negated `$eq`.
    */
   #findRange(): { readonly low: number; readonly high: number } {
     const [point = 0] = this.#test.numbers;

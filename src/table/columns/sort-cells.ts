@@ -10,23 +10,27 @@ import { codes, sharedCodesMax } from './dictionary.ts';
 import { between } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
-/** Computes where rows belong in a query's sort order. It uses the values cached in columns, so the rows need not be decoded again. */
+/**
+ * Computes where rows belong in a query's sort order. It uses the values cached in columns, so the rows need not be
+ * decoded again.
+ */
 export class SortCells {
   readonly #order: Order;
   readonly #columns: readonly Column[];
   readonly #after: Place | undefined;
   #bound: Place | undefined;
   /**
-   * The lowest and highest value that the first sort field can have on the result's page. These four fields hold each bound twice: as an order-preserving
-   * string, and as a double. A string is undefined if its bound is not known.
+   * The lowest and highest value that the first sort field can have on the result's page. These four fields hold each
+   * bound twice: as an order-preserving string, and as a double. A string is undefined if its bound is not known.
    */
   #lowText: string | undefined;
   #highText: string | undefined;
   #low = 0;
   #high = 0;
   /**
-   * Caches which of the column's distinct values are too low or too high for the page of results. `#isOutside[code]` is 1 if the value with that dictionary
-   * code sorts before the request's cursor, or after the last row of an already full page. These bounds only tighten, so the cache never becomes stale.
+   * Caches which of the column's distinct values are too low or too high for the page of results. `#isOutside[code]` is
+   * 1 if the value with that dictionary code sorts before the request's cursor, or after the last row of an already
+   * full page. These bounds only tighten, so the cache never becomes stale.
    */
   #isOutside = new Uint8Array(0);
 
@@ -38,14 +42,15 @@ export class SortCells {
   }
 
   /**
-   * Filters out rows that cannot be in the result, because they sort before its cursor or after `bound`. It checks only the first sort field. It moves the
-   * remaining rows to the front of the block, and returns their number.
+   * Filters out rows that cannot be in the result, because they sort before its cursor or after `bound`. It checks only
+   * the first sort field. It moves the remaining rows to the front of the block, and returns their number.
    */
   select({ page, offsets, count }: Block, bound: Place | undefined): number {
     if (this.#columns.length === 0 || (bound ?? this.#after) === undefined) return count;
     if (bound !== this.#bound) this.#narrow(bound);
     const { numbers, codes: byOffset } = this.#columns[0]!.pages[page]!;
-    const [low, high] = [this.#low, this.#high];
+    const low = this.#low;
+    const high = this.#high;
     if (byOffset === noCodes) return between(numbers, low, high, offsets, count);
     let kept = 0;
     for (let i = 0; i < count; i += 1) {
@@ -59,8 +64,8 @@ export class SortCells {
   }
 
   /**
-   * Returns the place of the block's first row in the query's sort order. `key` is the row's key, which breaks ties. Returns undefined if a sort field holds an
-   * array; the caller then has to read the row.
+   * Returns the place of the block's first row in the query's sort order. `key` is the row's key, which breaks ties.
+   * Returns undefined if a sort field holds an array; the caller then has to read the row.
    */
   placeOf({ page, offsets }: Block, key: string): Place | undefined {
     const texts: string[] = [];
@@ -77,7 +82,8 @@ export class SortCells {
   #narrow(bound: Place | undefined): void {
     this.#bound = bound;
     const [low, high] = this.#order.fields[0]?.isDescending ? [bound, this.#after] : [this.#after, bound];
-    [this.#lowText, this.#highText] = [low?.first, high?.first];
+    this.#lowText = low?.first;
+    this.#highText = high?.first;
     this.#low = (low && nearestOf(low.first)) ?? Number.NEGATIVE_INFINITY;
     this.#high = (high && nearestOf(high.first)) ?? Number.POSITIVE_INFINITY;
   }

@@ -19,8 +19,9 @@ export interface IndexAdvice {
 }
 
 /**
- * Returns the indexes that together would help the query. That is usually one, but may be none, or one for each branch of an `$or`. `fillsPage` says
- * whether the matches fill a page. An index in sort order helps only then, because the walk can stop early.
+ * Returns the indexes that together would help the query. That is usually one, but may be none, or one for each branch
+ * of an `$or`. `fillsPage` says whether the matches fill a page. An index in sort order helps only then, because the
+ * walk can stop early.
  */
 export function wantedIndexes({ filter, grouping, order }: Query, fillsPage = true): readonly WantedIndex[] {
   const sortedBy = grouping === undefined && fillsPage ? order.fields[0]?.path.name : undefined;

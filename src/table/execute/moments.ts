@@ -5,29 +5,42 @@ import type { StoredValue } from '../../store/store.ts';
 import { pageBits } from '../columns/column.ts';
 import type { Block } from '../columns/row-pages.ts';
 
-/** Keeps a query's result consistent with one point in time, although rows change while the query yields to other requests. */
+/**
+ * Keeps a query's result consistent with one point in time, although rows change while the query yields to other
+ * requests.
+ */
 export interface Moment {
   /** Estimates the memory that this object holds. */
   readonly bytes: number;
-  /** Returns whether the query should examine a row that it has reached. If this method is absent, every row is examined. */
+  /**
+   * Returns whether the query should examine a row that it has reached. If this method is absent, every row is
+   * examined.
+   */
   enters?(id: number): boolean;
   /**
-   * Adds a block of matches that were found in columns to the result. It removes from `block` the rows that the query must skip, and calls `add` for the rest.
-   * Returns what `add` returns: the number of rows that the caller still has to read one by one.
+   * Adds a block of matches that were found in columns to the result. It removes from `block` the rows that the query
+   * must skip, and calls `add` for the rest. Returns what `add` returns: the number of rows that the caller still has
+   * to read one by one.
    */
   take(block: Block, add: () => number): number;
   /** Notes that a row is about to change, or has just been added. */
   changing(id: number, isNew: boolean): void;
-  /** Sets aside a row that cannot be decoded until its schema is fetched. The query waits for the schema before it continues. */
+  /**
+   * Sets aside a row that cannot be decoded until its schema is fetched. The query waits for the schema before it
+   * continues.
+   */
   putOff(id: number, key: string, value: StoredValue): void;
   /**
-   * Examines the rows that were set aside because they changed during the query, or because their schema was missing. Returns false if the query has to pause
-   * before all are done.
+   * Examines the rows that were set aside because they changed during the query, or because their schema was missing.
+   * Returns false if the query has to pause before all are done.
    */
   catchUp(isWalkDone: boolean): boolean;
 }
 
-/** Makes a result reflect the table as it is when the query finishes. Rows that change during the query are examined again at the end. */
+/**
+ * Makes a result reflect the table as it is when the query finishes. Rows that change during the query are examined
+ * again at the end.
+ */
 export class End implements Moment {
   readonly #again = new Set<number>();
   readonly #examineAgain: (id: number) => boolean;
@@ -65,11 +78,15 @@ export class End implements Moment {
 /** Limits the bytes of the old values that a query saves when rows change before it has reached them. */
 const savedBytesMax = 64 * 1024 * 1024;
 
-/** Makes a result reflect the table as it was when the query began, by saving the old value of each row that is about to change. */
+/**
+ * Makes a result reflect the table as it was when the query began, by saving the old value of each row that is about to
+ * change.
+ */
 export class Beginning implements Moment {
   /**
-   * The ids of the rows that the query must skip, because it has handled them already or they were added after it began. A row that was tested and did not
-   * match may be missing from the set. That is harmless, because a second test would reject the same value again.
+   * The ids of the rows that the query must skip, because it has handled them already or they were added after it
+   * began. A row that was tested and did not match may be missing from the set. That is harmless, because a second test
+   * would reject the same value again.
    */
   readonly #done = new IdSet();
   readonly #saved: [key: string, value: StoredValue][] = [];
@@ -120,15 +137,17 @@ export class Beginning implements Moment {
   }
 
   /**
-   * Examines the values that were saved because their rows changed before the query reached them, or because their schema was missing. The query calls this
-   * after each pause, so that the values do not pile up. Returns false if the query has to pause before all are done.
+   * Examines the values that were saved because their rows changed before the query reached them, or because their
+   * schema was missing. The query calls this after each pause, so that the values do not pile up. Returns false if the
+   * query has to pause before all are done.
    */
   catchUp(): boolean {
-    if (this.#savedBytes > savedBytesMax)
+    if (this.#savedBytes > savedBytesMax) {
       throw new BitacoraError(
         'query_too_slow',
         'Rows change faster than the query can add them to its groups. Try again later.',
       );
+    }
     while (this.#saved.length > 0) {
       const [key, value] = this.#saved.pop()!;
       this.#savedBytes -= key.length + value.latin1.length;

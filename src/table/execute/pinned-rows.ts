@@ -46,11 +46,12 @@ export class PinnedRows implements PinnedMatches {
     if (this.#isReleased) throw notCaughtUp('The page would leave rows out.');
     const [id, place] = this.#matches.at(-1)!;
     const saved = this.#saved!.get(id);
-    if (saved === undefined && !this.#unchanged!.delete(id))
+    if (saved === undefined && !this.#unchanged!.delete(id)) {
       throw new BitacoraError(
         'query_too_slow',
         'Large rows change faster than the query can read them. Try again, or give it a lower "limit".',
       );
+    }
     this.#matches.pop();
     if (saved === undefined) return this.#copy(id, place);
     this.#saved!.delete(id);

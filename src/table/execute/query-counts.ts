@@ -36,8 +36,9 @@ export class QueryCounts {
       'Queries of the last five minutes by outcome, for readers that keep no history, such as the console.',
       () => {
         const sums = none();
-        for (const { counts } of this.#recentAt(clock.monotonicMs()))
+        for (const { counts } of this.#recentAt(clock.monotonicMs())) {
           for (const outcome of outcomes) sums[outcome] += counts[outcome];
+        }
         return sums;
       },
       'outcome',

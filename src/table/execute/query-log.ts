@@ -124,16 +124,20 @@ export class QueryLog {
     if (end === 'too_many_groups') return 'Narrow the filter, or group by fields with fewer different values.';
     if (typeof end === 'string') return `No index helps: see ${end} in docs/OPERATIONS.md.`;
     const examined = end.walked ?? end.examined;
-    if (examined < examinedMin)
+    if (examined < examinedMin) {
       return 'It examined few rows, so no index helps. The node was busy or had to wait, or the values are large.';
+    }
     const matches = end.count ?? end.groupedRows;
     const view = query.view?.named?.definition;
-    // If a view's query used no index and found nothing, the view's filter may have a misspelled field. Say so before advising an index.
-    if (view?.tested.length && !end.index && !matches && !end.entries?.length)
+    // If a view's query used no index and found nothing, the view's filter may have a misspelled field. Say so before
+    // advising an index.
+    if (view?.tested.length && !end.index && !matches && !end.entries?.length) {
       return `It found no row in view "${view.name}". If the log warns of a field of that view, correct the field. Otherwise give the table an index for the view's "where".`;
+    }
     const matchesMax = Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump);
-    if (matches !== undefined && (matches >= examined || matches > matchesMax))
+    if (matches !== undefined && (matches >= examined || matches > matchesMax)) {
       return 'It needs so many rows that no index helps. If only its first run is slow, name its fields in the table\'s "columns".';
+    }
     return wantedIndexes(query, end.after !== undefined);
   }
 
@@ -161,7 +165,8 @@ export class QueryLog {
 
   #log(shape: string, { atMs, durationMs, error, index, examined, wanted }: Run, outcome: QueryOutcome): void {
     const { table, logger } = this.#parts;
-    // Warn only of failures that the query itself causes. Any other failure has an outside cause, which is logged as a warning elsewhere.
+    // Warn only of failures that the query itself causes. Any other failure has an outside cause, which is logged as a
+    // warning elsewhere.
     const level = outcome === 'too_slow' || error === 'too_many_groups' ? 'warn' : 'info';
     const lines = this.#lines[level];
     if (atMs < lines.nextMs) {
@@ -177,6 +182,7 @@ export class QueryLog {
     logger[level](
       `a query of table "${table}" ${what}: ${shape}. ${this.#adviceOn(wanted).advice}${more} GET /queries/slow lists the slowest.`,
     );
-    [lines.nextMs, lines.leftOut] = [atMs + slowLimits.logEveryMs, 0];
+    lines.nextMs = atMs + slowLimits.logEveryMs;
+    lines.leftOut = 0;
   }
 }

@@ -8,7 +8,10 @@ export interface QueryResult {
   readonly entries: readonly QueryEntry[];
   /** The position in the sort order after which the next page begins. It is undefined on the last page. */
   readonly after: Place | undefined;
-  /** A position in the sort order beyond which a changed row cannot affect the page or `after`. If it is undefined, a change to any row may affect them. */
+  /**
+   * A position in the sort order beyond which a changed row cannot affect the page or `after`. If it is undefined, a
+   * change to any row may affect them.
+   */
   readonly horizon?: Place | undefined;
   /** The number of matches, if the query is a count. */
   readonly count: number | undefined;
@@ -23,12 +26,18 @@ export interface QueryResult {
    * query's `group.values`, followed by one for each field of `group.by`.
    */
   readonly passedOver?: readonly ReadonlySet<string>[];
-  /** Names the index that was used, if any, by its fields. Commas separate the fields, and ` or ` separates several indexes. */
+  /**
+   * Names the index that was used, if any, by its fields. Commas separate the fields, and ` or ` separates several
+   * indexes.
+   */
   readonly index: string | undefined;
   readonly examined: number;
   /** How many of the examined values were found not to be JSON. */
   readonly notJson: number;
-  /** In a table of records, this is set if a record that might match could not be decoded. It names a field that the query needed, or `$search`. */
+  /**
+   * In a table of records, this is set if a record that might match could not be decoded. It names a field that the
+   * query needed, or `$search`.
+   */
   readonly undecodedField?: string | undefined;
   readonly positions: readonly number[];
 }

@@ -37,24 +37,31 @@ import { TextSieve } from './text-sieve.ts';
 const sliceMs = 2;
 /** A query checks the clock each time that its conditions have searched this many bytes. */
 const bytesPerClockCheck = 32 * 1024;
-/** A query that reads in key order or through an index begins to use columns only after this many rows, so that a small query builds no columns. */
+/**
+ * A query that reads in key order or through an index begins to use columns only after this many rows, so that a small
+ * query builds no columns.
+ */
 const rowsWithoutColumns = 1_024;
 /**
- * A query starts with an allowance of this many rows that it may decode from stored JSON into columns, which speed up later queries. Each match adds to the
- * allowance, because columns pay off for matching rows. When the allowance is used up, the query tests its remaining rows on the stored JSON, which is faster,
- * and a background build completes the columns.
+ * A query starts with an allowance of this many rows that it may decode from stored JSON into columns, which speed up
+ * later queries. Each match adds to the allowance, because columns pay off for matching rows. When the allowance is
+ * used up, the query tests its remaining rows on the stored JSON, which is faster, and a background build completes the
+ * columns.
  */
 const storedRowsMax = 50_000;
 
 /** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
 const rowsPerPlanCheck = 256;
 /**
- * A query estimates its work in bytes read, to know when to check the clock. In a grouped query, each row is charged this many extra passes over its bytes. The
- * factor is high because even a small row may belong to many groups.
+ * A query estimates its work in bytes read, to know when to check the clock. In a grouped query, each row is charged
+ * this many extra passes over its bytes. The factor is high because even a small row may belong to many groups.
  */
 const groupPasses = 32;
 
-/** Answers a query. The store's keys must be sorted. Rejects with `query_too_slow`, `too_many_groups`, `schema_unavailable` or `not_caught_up`. */
+/**
+ * Answers a query. The store's keys must be sorted. Rejects with `query_too_slow`, `too_many_groups`,
+ * `schema_unavailable` or `not_caught_up`.
+ */
 export function runQuery(
   parts: QueryParts,
   query: ViewedQuery,
@@ -66,8 +73,9 @@ export function runQuery(
   let path = cheapest;
   let attempts = 0;
   return allowance.run(deadline, async (fits) => {
-    if (indexes.backlog.size > 0 && attempts === 0)
+    if (indexes.backlog.size > 0 && attempts === 0) {
       await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
+    }
     while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
     if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
     const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
@@ -80,15 +88,18 @@ export function runQuery(
 }
 
 /**
- * Tries to answer a query synchronously through an index. Returns undefined if the query has a grouping, if no index fits, or if the query would have to wait
- * or to run for longer than `sliceMs`.
+ * Tries to answer a query synchronously through an index. Returns undefined if the query has a grouping, if no index
+ * fits, or if the query would have to wait or to run for longer than `sliceMs`.
  */
 export function runAtOnce(parts: QueryParts, query: ViewedQuery): QueryResult | undefined {
   if (query.grouping !== undefined || parts.indexes.backlog.size > 0 || lacksKeys(parts)) return undefined;
   return new Run(parts, query, sinkOf(parts, query)).atOnce();
 }
 
-/** Whether the index of keys is still incomplete. Until it is complete, a query cannot tell which spelling of a key is current. */
+/**
+ * Whether the index of keys is still incomplete. Until it is complete, a query cannot tell which spelling of a key is
+ * current.
+ */
 function lacksKeys({ keys }: QueryParts): boolean {
   return keys?.haveSpellings === true && !keys.isWhole;
 }
@@ -98,8 +109,8 @@ function sinkOf({ rows }: QueryParts, query: ViewedQuery): Sink<QueryResult> {
 }
 
 /**
- * One attempt at a query. It reads the rows that the plan selects, applies the view and the filter to each, and gives the matches to a `Sink`, which builds the
- * result. It works in short time slices.
+ * One attempt at a query. It reads the rows that the plan selects, applies the view and the filter to each, and gives
+ * the matches to a `Sink`, which builds the result. It works in short time slices.
  */
 class Run<Result> implements Search {
   readonly parts: QueryParts;
@@ -114,9 +125,9 @@ class Run<Result> implements Search {
   /**
    * The filter that each row must pass. Usually it combines the client's filter with that of the named view.
    *
-   * It is only the client's filter if the query has a path such as `a.b`, and the named view shows `a` (`query.inner`). Such a path would also match a hidden
-   * field named "a.b", and so reveal its value. The view's filter is then applied first, to the whole row. The client's filter follows, after such hidden
-   * fields are removed.
+   * It is only the client's filter if the query has a path such as `a.b`, and the named view shows `a` (`query.inner`).
+   * Such a path would also match a hidden field named "a.b", and so reveal its value. The view's filter is then applied
+   * first, to the whole row. The client's filter follows, after such hidden fields are removed.
    */
   readonly #filter: Filter;
   /** The texts of the `$search` conditions that every match must pass. */
@@ -134,7 +145,10 @@ class Run<Result> implements Search {
   #walk: Walk | undefined;
   #keyCount: number | undefined;
   #notJson = 0;
-  /** The first field that the filter or the grouping reads from a record's value. The result names it if a record cannot be decoded. */
+  /**
+   * The first field that the filter or the grouping reads from a record's value. The result names it if a record cannot
+   * be decoded.
+   */
   #valueField: string | undefined;
   #hasUndecoded = false;
   #hasUnsearched = false;
@@ -142,14 +156,14 @@ class Run<Result> implements Search {
   #scan: ColumnScan | undefined;
   #hasAskedForColumns = false;
   /**
-   * A quick pre-filter for a query that requires a field to equal a string. It rejects rows whose bytes do not contain that string. It is used only without an
-   * index, because most rows that an index finds match anyway.
+   * A quick pre-filter for a query that requires a field to equal a string. It rejects rows whose bytes do not contain
+   * that string. It is used only without an index, because most rows that an index finds match anyway.
    */
   #sieve: Sieve | undefined;
   #lacking: StoredValue | undefined;
   /**
-   * A row that is too large to filter without yielding to the event loop, and that waits for `#considerLarge`. Its value is copied, because the store may
-   * change while the filter pauses.
+   * A row that is too large to filter without yielding to the event loop, and that waits for `#considerLarge`. Its
+   * value is copied, because the store may change while the filter pauses.
    */
   #large:
     | { readonly id: number; readonly key: string; readonly document: Document; readonly copy?: StoredValue }
@@ -157,8 +171,8 @@ class Run<Result> implements Search {
   /** The time at which the run began. The run ignores values that had expired by then. */
   #nowMs = 0;
   /**
-   * The partitions' positions when the run began. They are set only for a grouped query, whose result reflects the table at that time. Other results reflect
-   * the table when the run ends.
+   * The partitions' positions when the run began. They are set only for a grouped query, whose result reflects the
+   * table at that time. Other results reflect the table when the run ends.
    */
   #positions: readonly number[] | undefined;
   #budget!: WorkBudget;
@@ -196,8 +210,8 @@ class Run<Result> implements Search {
   }
 
   /**
-   * Runs the query, and yields to the event loop every `sliceMs`. Returns undefined if the caller must restart the query, because memory is short, the plan
-   * was abandoned, or the table's keys or rows were invalidated meanwhile.
+   * Runs the query, and yields to the event loop every `sliceMs`. Returns undefined if the caller must restart the
+   * query, because memory is short, the plan was abandoned, or the table's keys or rows were invalidated meanwhile.
    */
   async inSlices(path: AccessPath, deadline: Deadline, fits: Fits): Promise<Awaited<Result> | undefined> {
     const { clearings } = this.parts.indexes;
@@ -221,8 +235,8 @@ class Run<Result> implements Search {
         this.hasLostPlan = offer.isIntact?.() === false;
         if (this.hasLostPlan || this.#hasLostKeys || this.parts.indexes.clearings !== clearings) return undefined;
       }
-      // Check once more that the plan's index still exists. If it is the temporary `PagingIndex`, the memory budget may have evicted it since the last pause,
-      // to make room for columns. The result would then lack rows.
+      // Check once more that the plan's index still exists. If it is the temporary `PagingIndex`, the memory budget may
+      // have evicted it since the last pause, to make room for columns. The result would then lack rows.
       this.hasLostPlan = offer.isIntact?.() === false;
       if (this.hasLostPlan) return undefined;
       result = this.#result();
@@ -257,10 +271,13 @@ class Run<Result> implements Search {
     // `$search` has to read the rows themselves, so columns are useful only if the filter has other conditions too.
     if (filter.hasSearch && tested.length === 0) return undefined;
     this.#scan = this.parts.columns?.scan(filter.expr, tested, filter.hasSearch ? [] : this.#sink.paths, inner);
-    if (!this.hasColumns && this.#textSieve?.beatsNewColumns(this.parts.rows))
-      [this.#postponed, this.#scan] = [this.#scan, undefined];
-    // Limit how many rows this query decodes into columns. Beyond the limit it reads rows directly, and a background build completes the columns. There is no
-    // limit for a grouped query, or for a scan that has no columns to build, such as a count of all rows.
+    if (!this.hasColumns && this.#textSieve?.beatsNewColumns(this.parts.rows)) {
+      this.#postponed = this.#scan;
+      this.#scan = undefined;
+    }
+    // Limit how many rows this query decodes into columns. Beyond the limit it reads rows directly, and a background
+    // build completes the columns. There is no limit for a grouped query, or for a scan that has no columns to build,
+    // such as a count of all rows.
     if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
     return this.#scan;
   }
@@ -298,7 +315,10 @@ class Run<Result> implements Search {
     return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);
   }
 
-  /** The column scan whose columns are still missing and should be built in the background after this run, or undefined if there is none. */
+  /**
+   * The column scan whose columns are still missing and should be built in the background after this run, or undefined
+   * if there is none.
+   */
   get #unbuilt(): ColumnScan | undefined {
     return this.#scan?.isBuilding ? this.#scan : this.examined > costs.fewRows ? this.#postponed : undefined;
   }
@@ -312,7 +332,8 @@ class Run<Result> implements Search {
     if (this.parts.format.documents?.comparableAt === undefined) return;
     const paths = [...this.query.filter.fields.map(({ path }) => path), ...this.#sink.paths];
     this.#reader.parts = paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
-    // Find a field to name in the hint about records that cannot be decoded. Ignore the sort's fields, because a sort never excludes a record.
+    // Find a field to name in the hint about records that cannot be decoded. Ignore the sort's fields, because a sort
+    // never excludes a record.
     const deciding = this.query.grouping ? paths : paths.slice(0, this.query.filter.fields.length);
     this.#valueField = deciding.find(isValueField)?.name;
   }
@@ -323,8 +344,8 @@ class Run<Result> implements Search {
   }
 
   /**
-   * Examines rows until the current time slice is used up, or until a row needs asynchronous work because its schema is missing or its value is very large.
-   * Returns whether the run is done.
+   * Examines rows until the current time slice is used up, or until a row needs asynchronous work because its schema is
+   * missing or its value is very large. Returns whether the run is done.
    */
   #slice(): boolean {
     this.#sieve?.forget();
@@ -351,8 +372,8 @@ class Run<Result> implements Search {
   /**
    * Tests one row, and adds it to the result if it matches. Returns false if the query must pause.
    *
-   * `first` is the row's encoded value of the first sort field, or "" if the query has no sort. The caller passes it only if the row's index entry proves that
-   * the row matches, so that the row may not need decoding.
+   * `first` is the row's encoded value of the first sort field, or "" if the query has no sort. The caller passes it
+   * only if the row's index entry proves that the row matches, so that the row may not need decoding.
    */
   #examine(id: number, first?: string): boolean {
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
@@ -360,8 +381,9 @@ class Run<Result> implements Search {
     const { bytes } = entry;
     this.examined += 1;
     if (this.#sink.wants?.(entry) !== false) this.#consider(id, entry, first);
-    if (this.examined % rowsPerPlanCheck === 0 && this.#walk !== undefined)
+    if (this.examined % rowsPerPlanCheck === 0 && this.#walk !== undefined) {
       this.hasLostPlan ||= !pays(this.#offer!, this);
+    }
     return this.goesOn(bytes);
   }
 
@@ -391,24 +413,27 @@ class Run<Result> implements Search {
     if (isIndexed && sink.addIndexed?.(id, entry, first, indexes)) return;
     if (this.#textSieve?.rulesOut(entry)) return;
     const row = this.query.filter.needsShownRow ? shownRowIn(this.#rowFormat, this.#reader, entry) : undefined;
-    if (this.#sought.length === 0 || !this.#isRuledOut(row!, entry))
+    if (this.#sought.length === 0 || !this.#isRuledOut(row!, entry)) {
       this.#applyFilter(id, documentIn(this.#reader, entry), entry, row);
+    }
   }
 
   /**
-   * Whether a row can be skipped because it lacks a text that the query requires with `$search`. This check is cheaper than decoding the row for the whole
-   * filter. It works only in a table of records.
+   * Whether a row can be skipped because it lacks a text that the query requires with `$search`. This check is cheaper
+   * than decoding the row for the whole filter. It works only in a table of records.
    */
   #isRuledOut(row: ShownRow, entry: EntryCursor): boolean {
-    // Only a table of records, whose format has `searchedParts`, may reject a row without decoding it. Other tables must decode each value, because the result
-    // counts the values that are not JSON. A row that is too large to search without yielding to the event loop is not searched here either.
+    // Only a table of records, whose format has `searchedParts`, may reject a row without decoding it. Other tables
+    // must decode each value, because the result counts the values that are not JSON. A row that is too large to search
+    // without yielding to the event loop is not searched here either.
     if (this.parts.format.searchedParts === undefined || entry.bytes * this.#passes > searchBytesPerTurn) return false;
     const isSmall = row.bytes * this.#passes <= searchBytesPerTurn;
     return isSmall && this.#sought.some((sought) => !row.has(sought)) && !row.hasUnread;
   }
 
   /**
-   * Tests one row against the filter, and adds it to the result if it matches. A row that is very large, or whose schema is missing, is set aside for later.
+   * Tests one row against the filter, and adds it to the result if it matches. A row that is very large, or whose
+   * schema is missing, is set aside for later.
    */
   #applyFilter(
     id: number,
@@ -425,16 +450,19 @@ class Run<Result> implements Search {
       read = view.named!.withoutDotted(whole, inner);
     }
     const searchedBytes = filter.hasSearch && typeof read === 'object' ? row!.bytes : 0;
-    // `hasUnread` says that `$search` could not decode a part of the row. `read` does not show that if no other condition needs this part. So check the stored
-    // value for a missing schema. If one is missing, the query fetches it and examines the row again.
+    // `hasUnread` says that `$search` could not decode a part of the row. `read` does not show that if no other
+    // condition needs this part. So check the stored value for a missing schema. If one is missing, the query fetches
+    // it and examines the row again.
     const unread = row?.hasUnread ? entry.copy() : undefined;
     const document = unread && format.lacksSchema?.(unread.latin1, unread.contentType) ? 'lacking' : read;
     if (document === 'lacking') {
       this.#lacking = entry.copy();
       this.#moment.putOff(id, entry.keyText, this.#lacking);
-    } else if (document === 'not JSON') this.#notJson += 1;
-    else if (this.#valueField !== undefined)
+    } else if (document === 'not JSON') {
+      this.#notJson += 1;
+    } else if (this.#valueField !== undefined) {
       this.#hasUndecoded ||= isUndecoded(format, document, entry) && mayBe(true, filter.expr, document, row);
+    }
     if (typeof document === 'string' || this.#sieve?.mayMatch(document) === false) return;
     const { bytes, start, end, isTyped, types } = document;
     if (Math.max(end - start, searchedBytes) * filter.passes > searchBytesPerTurn && filter.passes > 1) {
@@ -445,15 +473,17 @@ class Run<Result> implements Search {
   }
 
   /**
-   * Applies the filter to the large value that was copied into `#large`. It yields to the event loop between the filter's conditions, so that other requests
-   * can run. The row may change meanwhile; `#moment` keeps the result consistent, as it does for any row that changes during the query.
+   * Applies the filter to the large value that was copied into `#large`. It yields to the event loop between the
+   * filter's conditions, so that other requests can run. The row may change meanwhile; `#moment` keeps the result
+   * consistent, as it does for any row that changes during the query.
    */
   async #considerLarge(pause: () => Promise<void>): Promise<void> {
     const { id, key, document, copy } = this.#large!;
     this.#large = undefined;
     const row = copy && ShownRow.of(this.#rowFormat, key, copy);
-    // `step` is called with the bytes that each condition of the filter has searched. It yields to the event loop only after `sliceMs`, or after
-    // `searchBytesPerTurn` bytes. On a busy node each yield takes long, so a query that yielded after every condition would time out.
+    // `step` is called with the bytes that each condition of the filter has searched. It yields to the event loop only
+    // after `sliceMs`, or after `searchBytesPerTurn` bytes. On a busy node each yield takes long, so a query that
+    // yielded after every condition would time out.
     const step = async (bytes: number): Promise<void> => {
       this.#largeBytes += bytes;
       if (!this.#budget.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
@@ -461,7 +491,8 @@ class Run<Result> implements Search {
     const matches = await holdsInSteps(this.#filter.expr, document, step, row);
     if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
     else if (!this.#sink.add(id, document, { keyText: key })) this.#notJson += 1;
-    // Call `step` once more, so that this large value counts toward the time slice even if the filter has evaluated no condition.
+    // Call `step` once more, so that this large value counts toward the time slice even if the filter has evaluated no
+    // condition.
     await step(document.end);
   }
 

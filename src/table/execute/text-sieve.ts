@@ -11,28 +11,34 @@ import { costs } from './search.ts';
 
 const sampledRows = 32;
 /**
- * A query samples rows to estimate how many of them a quick search of their stored bytes would rule out. A sampled row with more bytes than this is not
- * searched, and counts as not ruled out.
+ * A query samples rows to estimate how many of them a quick search of their stored bytes would rule out. A sampled row
+ * with more bytes than this is not searched, and counts as not ruled out.
  */
 const sampledBytesMax = 8 * 1024;
-/** The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the sample. */
+/**
+ * The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the
+ * sample.
+ */
 const goldenRatio = 0.618_033_988_75;
 
-/** A quick pre-filter that rules out rows whose stored bytes lack the text of a required `$search` or `$contains`. It decodes nothing. */
+/**
+ * A quick pre-filter that rules out rows whose stored bytes lack the text of a required `$search` or `$contains`. It
+ * decodes nothing.
+ */
 export class TextSieve {
   readonly #sought: readonly Sought[];
   readonly #format: RowFormat;
   readonly #reader: DocumentReader;
   readonly #hasVerbatimKeys: boolean;
   /**
-   * This pre-filter treats a row with more bytes than this as a possible match, without searching it. The query searches such a row later, with pauses, so that
-   * it does not block the event loop.
+   * This pre-filter treats a row with more bytes than this as a possible match, without searching it. The query
+   * searches such a row later, with pauses, so that it does not block the event loop.
    */
   readonly #rowBytesMax: number;
 
   /**
-   * Creates a pre-filter that rules out rows whose stored bytes lack a text that every match of the filter must contain. Returns undefined if the filter has no
-   * such text, or if the query goes through a named view.
+   * Creates a pre-filter that rules out rows whose stored bytes lack a text that every match of the filter must
+   * contain. Returns undefined if the filter has no such text, or if the query goes through a named view.
    */
   static of({ expr, passes, seeksText }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
     if (!seeksText || format.view !== undefined) return undefined;
@@ -62,8 +68,8 @@ export class TextSieve {
   }
 
   /**
-   * Whether searching the stored bytes of all rows for the query's text is faster than building columns for the query. That is so if the table is large, and
-   * the search rules out most rows of a small sample.
+   * Whether searching the stored bytes of all rows for the query's text is faster than building columns for the query.
+   * That is so if the table is large, and the search rules out most rows of a small sample.
    */
   beatsNewColumns(rows: Rows): boolean {
     if (rows.idEnd <= costs.fewRows) return false;

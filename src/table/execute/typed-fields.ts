@@ -19,7 +19,10 @@ import { rowOf } from './search.ts';
 type Sampled = Pick<ReplicaParts, 'store' | 'format' | 'clock' | 'replica'>;
 type Checked = readonly [Path, TypeCheck];
 
-/** Limits on the samples that this file takes. If you change the numbers of rows, update docs/contributors/NODE-API.md and docs/contributors/QUERIES.md. */
+/**
+ * Limits on the samples that this file takes. If you change the numbers of rows, update docs/contributors/NODE-API.md
+ * and docs/contributors/QUERIES.md.
+ */
 const limits = {
   timeRows: 16,
   checks: 16,
@@ -50,8 +53,9 @@ export function timeFieldsOf(
       const converted = types?.get(field)?.convert(document, at);
       const mark = converted === undefined ? timeMarkAt(document, at) : timeMarkAt(converted, 0);
       const form = timeForms[mark - 1];
-      if (form !== undefined && !isClock(form))
+      if (form !== undefined && !isClock(form)) {
         hasOnlyDates.set(field, form === 'date' && hasOnlyDates.get(field) !== false);
+      }
     });
   }
   if (table.format.hasRecords && !view.isEmpty && view.named?.definition.shows(recordTime) !== false) {
@@ -64,8 +68,9 @@ export function timeFieldsOf(
 }
 
 /**
- * Returns the fields of a named view that queries compare as points in time, judging by the view's first rows. It gets those rows with a query, because the
- * usual sampling ignores the view's filter, and would include rows that the client may not see.
+ * Returns the fields of a named view that queries compare as points in time, judging by the view's first rows. It gets
+ * those rows with a query, because the usual sampling ignores the view's filter, and would include rows that the client
+ * may not see.
  */
 export async function timeFieldsOfView(
   table: Sampled & { query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> },
@@ -93,7 +98,10 @@ export async function timeFieldsOfView(
   );
 }
 
-/** Returns hints about fields of the query whose values do not fit their type, or need a type. It judges by a sample of the query's view. */
+/**
+ * Returns hints about fields of the query whose values do not fit their type, or need a type. It judges by a sample of
+ * the query's view.
+ */
 export function typeHints(table: Sampled, query: ViewedQuery, examined: number): Hint[] {
   const { types } = table.format.value;
   const unfit = types === undefined ? [] : unfitChecks(query, types);
@@ -106,8 +114,9 @@ export function typeHints(table: Sampled, query: ViewedQuery, examined: number):
   if (unfit.length + textTimes.length === 0) return [];
   const open = new Set([...unfit, ...textTimes].slice(0, limits.checks));
   const hints = new Map<string, Hint>();
-  // Choose the sample's size. To check fields that have a configured type (`unfit`), sample as many rows as the query has examined, so that hints do not slow a
-  // small query down much. The size is kept between a minimum and a maximum. For the other checks, the minimum is enough.
+  // Choose the sample's size. To check fields that have a configured type (`unfit`), sample as many rows as the query
+  // has examined, so that hints do not slow a small query down much. The size is kept between a minimum and a maximum.
+  // For the other checks, the minimum is enough.
   const rows = Math.min(Math.max(unfit.length === 0 ? 0 : examined, limits.checkedRowsMin), limits.checkedRowsMax);
   for (const row of sampleOf(table, query.view, rows)) {
     for (const checked of open) {
@@ -135,15 +144,19 @@ function unfitChecks({ filter, grouping, order }: ViewedQuery, types: FieldTypes
   });
 }
 
-/** Yields a sample of the view's valid documents. The sample is so small that it need not give other requests a turn. */
+/**
+ * Yields a sample of the view's valid documents. The sample is so small that it need not give other requests a turn.
+ */
 function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsMax: number): Generator<Document, void> {
-  // Check whether the store can list row ids for the sample. A table may be ready before its keys are sorted. A view of all keys can be sampled even then, but
-  // a view with key prefixes needs the sorted keys.
+  // Check whether the store can list row ids for the sample. A table may be ready before its keys are sorted. A view of
+  // all keys can be sampled even then, but a view with key prefixes needs the sorted keys.
   const hasIds = store.isOrdered || (store.rows !== undefined && view.hasAllKeys && replica.hasCaughtUp);
   if (!hasIds || view.isEmpty) return;
   const reader = new DocumentReader(format.value);
   const nowMs = clock.nowMs();
-  let [rows, ids, bytes] = [0, 0, 0];
+  let rows = 0;
+  let ids = 0;
+  let bytes = 0;
   for (const id of idsOf(store.rows!, view)) {
     if (rows === rowsMax || ids++ === limits.ids || bytes >= limits.bytes) return;
     const entry = rowOf(store.rows!, view, id, nowMs);
@@ -152,7 +165,8 @@ function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsM
     bytes += entry.bytes;
     const document = reader.of(entry.copy());
     if (typeof document === 'string') continue;
-    // Apply the sample's byte limits to the decoded size too, because a decoded value may be much larger than the stored one.
+    // Apply the sample's byte limits to the decoded size too, because a decoded value may be much larger than the
+    // stored one.
     const size = document.end - document.start;
     bytes += Math.max(0, size - entry.bytes);
     if (size <= limits.valueBytes) yield document;

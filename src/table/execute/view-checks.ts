@@ -15,8 +15,9 @@ const claimAdvice =
   'and a claim does not fit that. If either has a number as text, give the field the type number in the table\'s setting "types".';
 
 /**
- * Finds mistakes in a table's named views, such as a misspelled field, and logs them. The checks use a sample of the whole table, including rows that a view
- * hides. So their findings go to the log, and never to the view's clients as hints.
+ * Finds mistakes in a table's named views, such as a misspelled field, and logs them. The checks use a sample of the
+ * whole table, including rows that a view hides. So their findings go to the log, and never to the view's clients as
+ * hints.
  */
 export class ViewChecks {
   readonly #parts: Parts;
@@ -27,8 +28,8 @@ export class ViewChecks {
   }
 
   /**
-   * Checks a named view for mistakes in the background, such as a field that no sampled row has, and logs a warning for each new one. It does nothing if the
-   * view was checked within the last minute.
+   * Checks a named view for mistakes in the background, such as a field that no sampled row has, and logs a warning for
+   * each new one. It does nothing if the view was checked within the last minute.
    */
   consider(view: BoundView, relations: Relations): void {
     const { clock, logger } = this.#parts;
@@ -43,18 +44,21 @@ export class ViewChecks {
     const linking = relations.all
       .filter(({ name }) => definition.settings.relations.some((each) => each.split('.')[0] === name))
       .flatMap(({ link }) => link!.parentFields.map(({ name }) => name));
-    // Also check that each field exists. A condition such as $ne holds for a missing field, so a misspelled name would silently hide no row.
+    // Also check that each field exists. A condition such as $ne holds for a missing field, so a misspelled name would
+    // silently hide no row.
     const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
-      // Yield to the event loop before each sample, because a sample may run for a full time slice before its own first pause.
+      // Yield to the event loop before each sample, because a sample may run for a full time slice before its own first
+      // pause.
       await nextTurn();
       const hints = await inSteps(hintsFor(this.#parts, allRows, fields.slice(at, at + fieldsPerSample), undefined));
       for (const { code, field, message } of hints) {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
         logged.add(mistake);
-        // Find out whether the view compares this field with a claim from the client's token. If so, the last clause of `message` may quote the claim's value,
-        // which is personal data and must not be logged. The next line then replaces that clause with general advice.
+        // Find out whether the view compares this field with a claim from the client's token. If so, the last clause of
+        // `message` may quote the claim's value, which is personal data and must not be logged. The next line then
+        // replaces that clause with general advice.
         const isOfClaim = code !== 'field_unknown' && definition.claimed.includes(field);
         const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
         this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);

@@ -2,11 +2,17 @@ import { createHash } from 'node:crypto';
 import type { TopicDescription } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 
-/** How far the search for a key's history has got in one partition. The search goes backwards, from the end of the partition. */
+/**
+ * How far the search for a key's history has got in one partition. The search goes backwards, from the end of the
+ * partition.
+ */
 export interface Place {
   /** The offsets below this one have yet to be searched. */
   readonly below: number;
-  /** An estimate of the latest timestamp that the next version found in this partition can have. It only decides which partition is searched first. */
+  /**
+   * An estimate of the latest timestamp that the next version found in this partition can have. It only decides which
+   * partition is searched first.
+   */
   readonly latestMs: number;
 }
 
@@ -20,7 +26,10 @@ export interface Cursor {
 const formatVersion = '1';
 const finished: Place = { below: 0, latestMs: 0 };
 
-/** Returns a hash of the topic and key. A cursor includes it, so that its offsets cannot be used with another topic or key. */
+/**
+ * Returns a hash of the topic and key. A cursor includes it, so that its offsets cannot be used with another topic or
+ * key.
+ */
 export function searchName({ topic, topicId }: TopicDescription, key: Buffer): string {
   return createHash('sha256').update(`${topic} ${topicId} `).update(key).digest('hex').slice(0, 12);
 }
@@ -33,8 +42,8 @@ export function formatCursor(name: string, { places, hasHoles }: Cursor): string
 }
 
 /**
- * Parses a cursor that `formatCursor` has made. `name` is the hash of the topic and key whose history is being read. Throws `parameter_invalid` if the text is
- * malformed, or was made for another topic or key.
+ * Parses a cursor that `formatCursor` has made. `name` is the hash of the topic and key whose history is being read.
+ * Throws `parameter_invalid` if the text is malformed, or was made for another topic or key.
  */
 export function parseCursor(name: string, text: string, partitions: number): Cursor {
   const [version, given, holes, ...texts] = text.split('.', partitions + 4);

@@ -28,7 +28,10 @@ export interface HistoryRequest {
   readonly limit: number;
   /** The cursor that the previous page of the history returned, or undefined for the first page. */
   readonly after: string | undefined;
-  /** The request's deadline and consistency level. The level must be `linearizable`, because the history relies on memory to tell which record is current. */
+  /**
+   * The request's deadline and consistency level. The level must be `linearizable`, because the history relies on
+   * memory to tell which record is current.
+   */
   readonly consistency: Consistency;
 }
 
@@ -41,7 +44,8 @@ export interface HistoryPage {
   /** The key's bytes, in the spelling that the table uses now. */
   readonly key: Buffer;
   /**
-   * The key's versions on this page, the newest first. An empty list does not mean that the history has ended: it ends only when a page has no `after` cursor.
+   * The key's versions on this page, the newest first. An empty list does not mean that the history has ended: it ends
+   * only when a page has no `after` cursor.
    */
   readonly versions: readonly KeyVersion[];
   readonly after: string | undefined;
@@ -55,14 +59,17 @@ const searchesMax = 4;
 const searchBytesMax = 64 * 1024 * 1024;
 const searchMsMax = 2_000;
 /**
- * The time limit for reading one page of a key's history, counted from the start of the search in Kafka. It applies only once a record of the key has been
- * found. Until then, the longer `searchMsMax` applies.
+ * The time limit for reading one page of a key's history, counted from the start of the search in Kafka. It applies
+ * only once a record of the key has been found. Until then, the longer `searchMsMax` applies.
  */
 const patienceMs = 500;
 const pageBytesMax = 2 * 1024 * 1024;
 /** The bytes that the JSON of a header takes besides its name and value. */
 const headerJsonBytes = 24;
-/** The partition with the latest timestamp is searched first. This time is later than any timestamp that counts as valid, so it gives a partition priority. */
+/**
+ * The partition with the latest timestamp is searched first. This time is later than any timestamp that counts as
+ * valid, so it gives a partition priority.
+ */
 const searchedFirstMs = 2 ** 42;
 
 /** Reads the records of a key from Kafka, on demand. It writes nothing there, and keeps nothing between requests. */
@@ -74,7 +81,10 @@ export class History {
     this.#parts = parts;
   }
 
-  /** Returns a page of a key's history. `find` must read the row linearizably. Only records within `view` exist for the client. */
+  /**
+   * Returns a page of a key's history. `find` must read the row linearizably. Only records within `view` exist for the
+   * client.
+   */
   async page(request: HistoryRequest, find: () => Promise<Row>, view: View): Promise<HistoryPage> {
     if (this.#searches >= searchesMax) {
       const detail = `The node searches this table for ${searchesMax} histories already. Try again in a moment.`;
@@ -120,8 +130,8 @@ export class History {
   }
 
   /**
-   * Merges the partitions' records, newest first, until a limit is reached. `favoured` is the partition with the current record, and wins if
-   * times are equal.
+   * Merges the partitions' records, newest first, until a limit is reached. `favoured` is the partition with the
+   * current record, and wins if times are equal.
    */
   async #merge(
     searches: readonly PartitionSearch[],
@@ -134,7 +144,9 @@ export class History {
     let open = searches
       .filter(({ offsetsLeft }) => offsetsLeft > 0)
       .sort((a, b) => Number(a === favoured) - Number(b === favoured));
-    let [pageBytes, readBytes, windows] = [0, 0, 0];
+    let pageBytes = 0;
+    let readBytes = 0;
+    let windows = 0;
     while (open.length > 0 && records.length < limit && pageBytes < pageBytesMax) {
       const search = open.reduce((a, b) => (b.place.latestMs >= a.place.latestMs ? b : a));
       const record = search.take();
@@ -175,15 +187,17 @@ export class History {
   }
 
   /**
-   * Returns the cursor for the first page of a key's history. It ranks first the partitions in which this node's memory has the key. The cursor covers all
-   * other partitions too. Kafka may still have records of the key there, because a node may forget a deleted key before Kafka removes its records.
+   * Returns the cursor for the first page of a key's history. It ranks first the partitions in which this node's memory
+   * has the key. The cursor covers all other partitions too. Kafka may still have records of the key there, because a
+   * node may forget a deleted key before Kafka removes its records.
    */
   #start(row: Row, { lasts, winner }: Contest, ends: readonly PartitionEnds[]): Cursor {
     const { replica, homes, holders, finder } = this.#parts;
     const home = homes.of(row.key, replica.partitions ?? 1);
     const knowsAll = holders === undefined && replica.status().skipped === undefined && !finder?.index.working;
-    // A shortcut for a key that has exactly one record in memory, if that record holds a value. A later record in the same partition would have replaced it in
-    // memory. So the backward search of that partition can start at this record, instead of at the partition's end.
+    // A shortcut for a key that has exactly one record in memory, if that record holds a value. A later record in the
+    // same partition would have replaced it in memory. So the backward search of that partition can start at this
+    // record, instead of at the partition's end.
     const only = knowsAll && lasts.length === 1 && winner?.copy.isLive ? winner.copy : undefined;
     const places = ends.map(({ partition, end }) => {
       const times = lasts.flatMap(({ copy }) => (copy.partition === partition ? [rankMs(copy.timestampMs)] : []));

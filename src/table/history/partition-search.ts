@@ -21,19 +21,22 @@ export interface SearchParts {
   readonly recordsMax: number;
 }
 
-/** The search reads a range of offsets, called a window, at a time. If a window exceeds this many bytes, the search retries with a shorter one. */
+/**
+ * The search reads a range of offsets, called a window, at a time. If a window exceeds this many bytes, the search
+ * retries with a shorter one.
+ */
 const windowBytesMax = 4 * 1024 * 1024;
 /**
- * Limits the number of record headers that the search keeps from one range of offsets, because even a two-byte header takes about 100 bytes of memory. At the
- * limit, the older records of the range are left for the next step.
+ * Limits the number of record headers that the search keeps from one range of offsets, because even a two-byte header
+ * takes about 100 bytes of memory. At the limit, the older records of the range are left for the next step.
  */
 const windowHeadersMax = 50_000;
 const firstSpan = 1_024;
 const growthMax = 8;
 
 /**
- * Finds a key's records in one partition, from the newest to the oldest. Kafka reads only forwards, so the search reads one range of offsets (a window) at a
- * time, each before the previous one.
+ * Finds a key's records in one partition, from the newest to the oldest. Kafka reads only forwards, so the search reads
+ * one range of offsets (a window) at a time, each before the previous one.
  */
 export class PartitionSearch {
   /** Whether Kafka has removed records, by compaction or retention, from the offsets searched so far. */
@@ -58,7 +61,10 @@ export class PartitionSearch {
     this.#latestMs = latestMs;
   }
 
-  /** The point from which a later request can resume this search. Records that were found but not yet handed to the caller will be found again from there. */
+  /**
+   * The point from which a later request can resume this search. Records that were found but not yet handed to the
+   * caller will be found again from there.
+   */
   get place(): Place {
     const next = this.#found.at(-1);
     if (next !== undefined) return { below: next.offset + 1, latestMs: Math.max(0, rankMs(next.timestampMs)) };
@@ -74,18 +80,23 @@ export class PartitionSearch {
     return this.#found.pop();
   }
 
-  /** Searches the next range of offsets, going backwards. If the range holds too many bytes, it retries with shorter ones. */
+  /**
+   * Searches the next range of offsets, going backwards. If the range holds too many bytes, it retries with shorter
+   * ones.
+   */
   async readWindow(): Promise<void> {
     while (this.#below > this.#earliest && !(await this.#tryWindow()));
   }
 
   /**
-   * Searches the range of offsets just before the part that has been searched. Returns false if the range holds too many bytes, or if Kafka has deleted its
-   * beginning. The range has then been shortened, and the caller must try again.
+   * Searches the range of offsets just before the part that has been searched. Returns false if the range holds too
+   * many bytes, or if Kafka has deleted its beginning. The range has then been shortened, and the caller must try
+   * again.
    */
   async #tryWindow(): Promise<boolean> {
     const { log, matches, recordsMax } = this.#parts;
-    const [partition, to] = [this.#partition, this.#below];
+    const partition = this.#partition;
+    const to = this.#below;
     const from = Math.max(this.#earliest, to - this.#span);
     let found: FoundRecord[] = [];
     let isFull = false;
@@ -101,7 +112,9 @@ export class PartitionSearch {
       }
       for (let i = 0; i < count; i += 1) latestMs = Math.max(latestMs ?? 0, rankMs(timestampsMs[i]!));
     };
-    let [first, next, bytes] = [from, from, 0];
+    let first = from;
+    let next = from;
+    let bytes = 0;
     while (next < to) {
       if (bytes >= windowBytesMax) {
         this.#span = Math.ceil(Math.min(next - from, to - next) / 2);
@@ -109,7 +122,9 @@ export class PartitionSearch {
       }
       const stretch = await log.readStretch({ partition, from: next, to, onRecords });
       if (stretch === undefined) return this.#skipDeleted(next);
-      [first, next, bytes] = [Math.min(first, stretch.first), stretch.next, bytes + stretch.bytes];
+      first = Math.min(first, stretch.first);
+      next = stretch.next;
+      bytes = bytes + stretch.bytes;
       this.bytes += stretch.bytes;
       this.hasHoles ||= stretch.hasHoles;
     }
@@ -122,15 +137,19 @@ export class PartitionSearch {
 
   async #skipDeleted(missing: number): Promise<false> {
     const { earliest = 0 } = (await this.#parts.log.ends())[this.#partition] ?? {};
-    if (earliest <= missing)
+    if (earliest <= missing) {
       throw new BitacoraError('log_unavailable', 'The topic has lost records during the search. Begin again.');
+    }
     this.#earliest = earliest;
     this.hasHoles = true;
     return false;
   }
 }
 
-/** Returns the index at which the newest records reach `windowHeadersMax` headers, or 0 if all records together have fewer. */
+/**
+ * Returns the index at which the newest records reach `windowHeadersMax` headers, or 0 if all records together have
+ * fewer.
+ */
 function oldestToKeep(records: readonly FoundRecord[]): number {
   let headerCount = 0;
   for (let i = records.length - 1; i > 0; i -= 1) {
@@ -145,11 +164,15 @@ function foundAt(slices: RecordSlices, i: number): FoundRecord {
   return { ...recordAt(slices, i), headers: headers === undefined ? [] : copyOfHeaderList(headers) };
 }
 
-/** Returns a function that finds the row's records in a batch, under every spelling within the view. The function may reject with `schema_unavailable`. */
+/**
+ * Returns a function that finds the row's records in a batch, under every spelling within the view. The function may
+ * reject with `schema_unavailable`.
+ */
 export function matchesOf(row: Row, values: KeyValues | undefined, view: View): SearchParts['matches'] {
   if (values === undefined || row.value === undefined) return async (slices) => withBytes(slices, row.key);
   const pace = paced();
-  let [version, wanted] = [Number.NaN, values.valueOf(row.key, false)];
+  let version = Number.NaN;
+  let wanted = values.valueOf(row.key, false);
   return async ({ count, buffer, keyStarts, keyLengths }) => {
     const found: number[] = [];
     for (let i = 0; i < count; i += 1) {
@@ -158,9 +181,13 @@ export function matchesOf(row: Row, values: KeyValues | undefined, view: View): 
       if (!view.has(key)) continue;
       const waiting = values.prepare(key) ?? pace();
       if (waiting !== undefined) await waiting;
-      // `wanted` is the row's decoded key, as a string to compare other keys with. That string depends on the order of the key's fields, which the node learns
-      // from stored keys. `values.version` changes when that order does, so `wanted` is then computed again.
-      if (version !== values.version) [version, wanted] = [values.version, values.valueOf(row.key, false)];
+      // `wanted` is the row's decoded key, as a string to compare other keys with. That string depends on the order of
+      // the key's fields, which the node learns from stored keys. `values.version` changes when that order does, so
+      // `wanted` is then computed again.
+      if (version !== values.version) {
+        version = values.version;
+        wanted = values.valueOf(row.key, false);
+      }
       if (key.equals(row.key) || (typeof wanted === 'string' && values.valueOf(key, false) === wanted)) found.push(i);
     }
     return found;

@@ -8,8 +8,8 @@ import type { Link } from '../../query/include.ts';
 import { keyBytesMax } from '../key-limits.ts';
 
 /**
- * Returns the foreign key of `parent`, the row to which an include joins related rows, as one JSON text for each field. Returns undefined if a field is
- * missing, null, an array or too long, because no row can match then.
+ * Returns the foreign key of `parent`, the row to which an include joins related rows, as one JSON text for each field.
+ * Returns undefined if a field is missing, null, an array or too long, because no row can match then.
  */
 export function foreignValues(
   { parentFields, childFields }: Link,
@@ -19,8 +19,9 @@ export function foreignValues(
   if (parent === undefined) return undefined;
   const values: string[] = [];
   for (const [i, path] of parentFields.entries()) {
-    // Decide whether to read this foreign-key field as it is stored, without the conversion that the setting `types` prescribes, for example to a time. The
-    // stored value is needed if the join compares it with a key of the joined table, or with a field that has no such conversion there.
+    // Decide whether to read this foreign-key field as it is stored, without the conversion that the setting `types`
+    // prescribes, for example to a time. The stored value is needed if the join compares it with a key of the joined
+    // table, or with a field that has no such conversion there.
     const isStored = path.typeIn(parent.types) !== undefined && childFields[i]?.typeIn(childTypes) === undefined;
     const value = jsonIn(path, isStored ? { ...parent, types: undefined } : parent);
     if (value === undefined) return undefined;
@@ -42,8 +43,9 @@ function jsonIn(path: Path, parent: Document): string | undefined {
 }
 
 /**
- * Builds the key of a joined row from `values`, the JSON of the foreign-key fields that refer to it. The result is the key as a client would write it in a
- * request. Returns undefined if the values make no valid key. Set `quotesStrings` if the joined table's keys are JSON.
+ * Builds the key of a joined row from `values`, the JSON of the foreign-key fields that refer to it. The result is the
+ * key as a client would write it in a request. Returns undefined if the values make no valid key. Set `quotesStrings`
+ * if the joined table's keys are JSON.
  */
 export function keyTextOf({ names }: Link, values: readonly string[], quotesStrings: boolean): Buffer | undefined {
   let text = values[0]!;

@@ -14,8 +14,8 @@ export interface OtherTables {
 }
 
 /**
- * The parsed `include` parameter of one request, which joins related rows from other tables to each row of the result. The tables and the client's rights to
- * them are fixed when the request begins. See docs/adr/0036-includes.md.
+ * The parsed `include` parameter of one request, which joins related rows from other tables to each row of the result.
+ * The tables and the client's rights to them are fixed when the request begins. See docs/adr/0036-includes.md.
  */
 export class Includes {
   readonly own: Source;
@@ -25,7 +25,10 @@ export class Includes {
   readonly #text: string;
   readonly #others: OtherTables;
 
-  /** Throws `parameter_invalid`, `table_unknown`, `access_denied` or `index_missing`. With `isQuiet`, a refusal is not logged. */
+  /**
+   * Throws `parameter_invalid`, `table_unknown`, `access_denied` or `index_missing`. With `isQuiet`, a refusal is not
+   * logged.
+   */
   constructor(text: string, own: Rights, others: OtherTables | undefined, isQuiet = false) {
     if (others === undefined) throw invalid('"include" needs a node, which has the other tables. Leave it out here.');
     const sources: Source[] = [];
@@ -39,8 +42,8 @@ export class Includes {
     this.plan = planIncludes(asked, this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
-      // Open the table that the request's `include` parameter joins. If the request is on a named view, open it without the client's rights. The view's
-      // definition lists the joins that it allows, and that list grants the access.
+      // Open the table that the request's `include` parameter joins. If the request is on a named view, open it without
+      // the client's rights. The view's definition lists the joins that it allows, and that list grants the access.
       const source =
         name === this.own.name && named === undefined
           ? this.own
@@ -58,8 +61,8 @@ export class Includes {
   }
 
   /**
-   * A text that identifies what is joined, from which tables, and with which rights. Two requests with the same text get the same related rows, so they can
-   * share a live query.
+   * A text that identifies what is joined, from which tables, and with which rights. Two requests with the same text
+   * get the same related rows, so they can share a live query.
    */
   get name(): string {
     const parts = [this.own, ...this.sources].map(({ table, relations, view }) => [
@@ -72,8 +75,8 @@ export class Includes {
   }
 
   /**
-   * Returns a function that reports whether the includes have become outdated since this call. That happens if a table, its relations, an index in
-   * use, or the client's right to read a table changes.
+   * Returns a function that reports whether the includes have become outdated since this call. That happens if a table,
+   * its relations, an index in use, or the client's right to read a table changes.
    */
   watch(): () => boolean {
     const rights = this.sources.map(({ rights }) => rights.watch());
@@ -90,8 +93,8 @@ export class Includes {
   }
 
   /**
-   * For a linearizable read, waits until each table that the request joins has applied all acknowledged writes. At the other levels it does not wait, because a
-   * session's positions say nothing about the joined tables.
+   * For a linearizable read, waits until each table that the request joins has applied all acknowledged writes. At the
+   * other levels it does not wait, because a session's positions say nothing about the joined tables.
    */
   async reach(consistency: Consistency): Promise<void> {
     if (consistency.level === 'linearizable') await Promise.all(this.sources.map((each) => each.reach(consistency)));
@@ -102,17 +105,21 @@ function flattened(plan: readonly PlannedInclude<Source>[]): PlannedInclude<Sour
   return plan.flatMap((each) => [each, ...flattened(each.include)]);
 }
 
-/** Throws `parameter_invalid` if an include misspells or omits a part of a composite key. It would otherwise find nothing, as if all rows were missing. */
+/**
+ * Throws `parameter_invalid` if an include misspells or omits a part of a composite key. It would otherwise find
+ * nothing, as if all rows were missing.
+ */
 function checkKeyParts({ name, link: { by, names }, source, include }: PlannedInclude<Source>): void {
   include.forEach(checkKeyParts);
   if (by !== 'key' || names.length === 0) return;
   const { table, view } = source;
   const { finder } = table.keys;
   const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
-  if (finder === undefined || (finder.values.areUnique && finder.values.shapes === undefined))
+  if (finder === undefined || (finder.values.areUnique && finder.values.shapes === undefined)) {
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
-  // The field names of the stored keys tell which parts a key has. They are not used if the client may see only some rows, because keys that it may not see
-  // must not affect its response.
+  }
+  // The field names of the stored keys tell which parts a key has. They are not used if the client may see only some
+  // rows, because keys that it may not see must not affect its response.
   const stored = finder.isWhole && !view.isPrivate ? [...finder.values.orders.shapes] : [];
   const shapes = finder.values.shapes ?? stored.map((shape) => shape.names);
   const fits = (parts: readonly string[]): boolean =>

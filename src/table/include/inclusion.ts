@@ -36,38 +36,55 @@ export interface IncludedTables {
     readonly positions: readonly number[];
   })[];
   /**
-   * The age of the oldest data in the response, if any of its tables is being served from a snapshot because Kafka has not answered since the start. Otherwise
-   * it is undefined.
+   * The age of the oldest data in the response, if any of its tables is being served from a snapshot because Kafka has
+   * not answered since the start. Otherwise it is undefined.
    */
   readonly staleMs: number | undefined;
 }
 
-/** Is told which related rows a request looks up in other tables. A live query uses this to run again when those rows change. */
+/**
+ * Is told which related rows a request looks up in other tables. A live query uses this to run again when those rows
+ * change.
+ */
 export interface ReadListener {
-  /** Is called before a related row is looked up by its key, so that a live query can watch that key. `text` is the key as a client would write it. */
+  /**
+   * Is called before a related row is looked up by its key, so that a live query can watch that key. `text` is the key
+   * as a client would write it.
+   */
   key(source: Source, text: Buffer): void;
   /**
-   * Is called before a join queries the table `source` for a list of related rows. It tells a live query which rows its result depends on: those that match
-   * `equal`. That filter is the join condition alone, without the join's own `where` filter.
+   * Is called before a join queries the table `source` for a list of related rows. It tells a live query which rows its
+   * result depends on: those that match `equal`. That filter is the join condition alone, without the join's own
+   * `where` filter.
    */
   children(source: Source, equal: Filter): void;
 }
 
-/** Limits the related rows that all includes together may join to one row of the result. docs/INCLUDES.md quotes these numbers. */
+/**
+ * Limits the related rows that all includes together may join to one row of the result. docs/INCLUDES.md quotes these
+ * numbers.
+ */
 const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
 const defaultLimit = 100;
 const plainQuery = parseQuery({});
 const nestedMember = '$included';
 
-/** Finds the included rows for one response. Its steps throw `include_too_large`, or any error that a query can throw. */
+/**
+ * Finds the included rows for one response. Its steps throw `include_too_large`, or any error that a query can throw.
+ */
 export class Inclusion {
   readonly #includes: Includes;
   readonly #onRead: ReadListener | undefined;
   readonly #pace: ReturnType<typeof paced>;
   readonly #deadline: Deadline;
-  /** The threshold for `isLate`: once less time than this is left until the deadline, the page takes no more entries. */
+  /**
+   * The threshold for `isLate`: once less time than this is left until the deadline, the page takes no more entries.
+   */
   readonly #reserveMs: number;
-  /** The positions of the included tables. They are taken before any row is read, so that the rows include every write up to them. */
+  /**
+   * The positions of the included tables. They are taken before any row is read, so that the rows include every write
+   * up to them.
+   */
   readonly #positions: readonly (readonly number[])[];
   readonly #mismatches = new Map<Planned, Mismatch>();
   /** How many related rows have been joined so far to the result row that is being built. */
@@ -89,8 +106,9 @@ export class Inclusion {
   }
 
   /**
-   * Whether the page should take no more rows, because joining their related rows is taking too long. The joins may use half of the request's timeout. If less
-   * than that was left when they began, they may run until the request's deadline.
+   * Whether the page should take no more rows, because joining their related rows is taking too long. The joins may use
+   * half of the request's timeout. If less than that was left when they began, they may run until the request's
+   * deadline.
    */
   get isLate(): boolean {
     return this.#deadline.leftMs < this.#reserveMs;
@@ -107,24 +125,27 @@ export class Inclusion {
   }
 
   /**
-   * Returns hints about the request's joins that can never find a row, for example because of a misspelled field. Call it after all rows of the response have
-   * been joined.
+   * Returns hints about the request's joins that can never find a row, for example because of a misspelled field. Call
+   * it after all rows of the response have been joined.
    */
   *hints(): Steps<Hint[]> {
     const hints: Hint[] = [];
-    // A request on a named view gets no hints. Hints are made from samples of the tables, and so could reveal rows and fields that the view hides.
+    // A request on a named view gets no hints. Hints are made from samples of the tables, and so could reveal rows and
+    // fields that the view hides.
     if (this.#includes.own.view.named !== undefined) return hints;
     for (const mismatch of this.#mismatches.values()) hints.push(...(yield* mismatch.hints(this.#deadline)));
     return hints;
   }
 
   /**
-   * Returns the positions that the response reports for the queried table and for each joined table. Call it after the last row of the response. The caller
-   * supplies those of the queried table as `ownPositions`, and must ensure that its rows include every write before them.
+   * Returns the positions that the response reports for the queried table and for each joined table. Call it after the
+   * last row of the response. The caller supplies those of the queried table as `ownPositions`, and must ensure that
+   * its rows include every write before them.
    */
   end(ownPositions: readonly number[]): IncludedTables {
     const { own, sources } = this.#includes;
-    // Throw if a joined table was closed or cleared while the response was being built. Some of its rows may then have been reported as missing.
+    // Throw if a joined table was closed or cleared while the response was being built. Some of its rows may then have
+    // been reported as missing.
     for (const source of sources) source.checkWhole();
     let staleMs: number | undefined;
     const tables = [own, ...sources.filter((source) => source !== own)].map((source) => {
@@ -168,8 +189,9 @@ export class Inclusion {
     if (entry === undefined) return 'null';
     const [key, stored] = entry;
     const document = yield* documentOf(source, stored);
-    if (document === undefined)
+    if (document === undefined) {
       return this.#counted(withoutJson(include, stored, this.#includes.own.view.named !== undefined));
+    }
     const matches = where?.matchesInTurns(document, where.rowOf(format, key, stored)) ?? true;
     if (!(matches instanceof Promise ? yield* awaited(() => matches) : matches)) return 'null';
     return yield* this.#row(include, stored, document, place);
@@ -177,14 +199,14 @@ export class Inclusion {
 
   *#list(include: Planned, values: readonly string[] | undefined, place: string): Steps<string> {
     const { source, where, index, order = plainQuery.order, limit = defaultLimit } = include;
-    // Builds the filter that finds the related rows: their join fields must equal the foreign key in `values`. If a filter cannot hold one of these values, no
-    // row can match, and the list is empty.
+    // Builds the filter that finds the related rows: their join fields must equal the foreign key in `values`. If a
+    // filter cannot hold one of these values, no row can match, and the list is empty.
     const equal = values && attempt(() => Filter.equal(include.link.childFields, values).typed(source.types));
     if (equal === undefined) return '[]';
     const filter = where === undefined ? equal : Filter.both(equal, where);
     this.#onRead?.children(source, equal);
-    // The whole list comes from one run of the query, so that it shows one moment. A run drops the rows that stop matching
-    // meanwhile, and may end with too few. The next run then asks for spare rows.
+    // The whole list comes from one run of the query, so that it shows one moment. A run drops the rows that stop
+    // matching meanwhile, and may end with too few. The next run then asks for spare rows.
     for (let asked = limit; ; asked *= 2) {
       const pinned = new PinnedRows();
       try {
@@ -240,7 +262,9 @@ export class Inclusion {
   }
 }
 
-/** Returns the value as a document, after fetching its schema if necessary. Returns undefined if the value is not JSON. */
+/**
+ * Returns the value as a document, after fetching its schema if necessary. Returns undefined if the value is not JSON.
+ */
 function* documentOf(source: Source, stored: StoredValue): Steps<Document | undefined> {
   const format = source.table.format.value;
   const document = new DocumentReader(format).of(stored);
@@ -252,7 +276,8 @@ function* documentOf(source: Source, stored: StoredValue): Steps<Document | unde
 /**
  * Returns the JSON that stands for a related row whose value is not JSON.
  *
- * - Plain text becomes a string. Text has no fields, so it becomes `null` (no match) if the include has `where`, and `{}` if it has `fields`.
+ * - Plain text becomes a string. Text has no fields, so it becomes `null` (no match) if the include has `where`, and
+ *   `{}` if it has `fields`.
  * - Any other value becomes a `$decodeError` object, so that it is not mistaken for a missing row.
  *
  * `hidesReason` leaves out the decoder's message, which may quote data that a named view hides.
@@ -264,9 +289,10 @@ function withoutJson(
 ): string {
   const members = source.table.format.value.members(latin1, contentType);
   const { value, encoding, decodeError } = JSON.parse(`{${members}}`) as Record<string, unknown>;
-  if (decodeError !== undefined || encoding !== undefined)
+  if (decodeError !== undefined || encoding !== undefined) {
     return JSON.stringify({
       $decodeError: hidesReason ? 'It cannot be decoded.' : (decodeError ?? 'It is neither JSON nor text.'),
     });
+  }
   return where !== undefined ? 'null' : fields !== undefined ? '{}' : JSON.stringify(value);
 }

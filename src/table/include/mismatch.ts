@@ -14,14 +14,16 @@ import type { Steps } from '../steps.ts';
 import type { Source } from './source.ts';
 
 /**
- * Limits the sample of a table's keys that is used to explain why an include finds nothing. `ids` limits the store's slots that are examined. It is higher than
- * `keys`, because some slots hold no visible row. docs/contributors/QUERIES.md quotes the value of `keys`.
+ * Limits the sample of a table's keys that is used to explain why an include finds nothing. `ids` limits the store's
+ * slots that are examined. It is higher than `keys`, because some slots hold no visible row.
+ * docs/contributors/QUERIES.md quotes the value of `keys`.
  */
 const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
 const allRows = parseQuery({});
 
 /**
- * Explains why one join of the `include` parameter finds no related rows. It observes the foreign key of each row in a response, and afterwards gives hints.
+ * Explains why one join of the `include` parameter finds no related rows. It observes the foreign key of each row in a
+ * response, and afterwards gives hints.
  */
 export class Mismatch {
   /** Whether this join (one item of the `include` parameter) has found at least one related row for the response. */
@@ -29,13 +31,13 @@ export class Mismatch {
   readonly #include: PlannedInclude<Source>;
   readonly #parent: Source;
   /**
-   * An example foreign key, from which the hints about an empty join are made. It is the first one in the response that has a usable value in every field, and
-   * holds the JSON of each field.
+   * An example foreign key, from which the hints about an empty join are made. It is the first one in the response that
+   * has a usable value in every field, and holds the JSON of each field.
    */
   #values: readonly string[] | undefined;
   /**
-   * The join's foreign-key fields that were found in some row, even with the value null. Only rows without a usable foreign key are checked. If no row has a
-   * usable one, a field that is absent from this set may be misspelled.
+   * The join's foreign-key fields that were found in some row, even with the value null. Only rows without a usable
+   * foreign key are checked. If no row has a usable one, a field that is absent from this set may be misspelled.
    */
   readonly #present = new Set<Path>();
   #arrayField: string | undefined;
@@ -46,8 +48,8 @@ export class Mismatch {
   }
 
   /**
-   * Records the foreign key of `parent`, a row to which the include joins related rows, so that hints can later explain an empty join. `values` is that foreign
-   * key, or undefined if the row has no usable one.
+   * Records the foreign key of `parent`, a row to which the include joins related rows, so that hints can later explain
+   * an empty join. `values` is that foreign key, or undefined if the row has no usable one.
    */
   see(parent: Document | undefined, values: readonly string[] | undefined): void {
     this.#values ??= values;
@@ -60,8 +62,9 @@ export class Mismatch {
   }
 
   /**
-   * Returns hints on why the join can never match, such as a misspelled field. It gives no hint if the related rows simply do not exist. The hints are based on
-   * samples of the two tables, which have only rows that the client may read.
+   * Returns hints on why the join can never match, such as a misspelled field. It gives no hint if the related rows
+   * simply do not exist. The hints are based on samples of the two tables, which have only rows that the client may
+   * read.
    */
   *hints(deadline: Deadline): Steps<Hint[]> {
     const { name, link, source, where } = this.#include;
@@ -106,20 +109,23 @@ export class Mismatch {
 }
 
 /**
- * Returns a hint if the joined table has composite keys, but the join does not name their parts correctly. Otherwise returns undefined. It checks a sample of
- * the table's keys, and stops at the first that fits, so it is cheap for a correct join. `value` is the JSON of an example foreign key's first field.
+ * Returns a hint if the joined table has composite keys, but the join does not name their parts correctly. Otherwise
+ * returns undefined. It checks a sample of the table's keys, and stops at the first that fits, so it is cheap for a
+ * correct join. `value` is the JSON of an example foreign key's first field.
  */
 function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value: string): string | undefined {
   const { table, view } = source;
-  // Skip the check if the store cannot list its keys. Also skip it if the whole key comes from one field (`names` is empty) that holds an object or its JSON
-  // text, because that object may have all parts of the key.
+  // Skip the check if the store cannot list its keys. Also skip it if the whole key comes from one field (`names` is
+  // empty) that holds an object or its JSON text, because that object may have all parts of the key.
   if (!table.store.isOrdered || (names.length === 0 && /^"?\s*\{/.test(value))) return undefined;
   const fits = (parts: readonly string[]): boolean =>
     names.length === 0
       ? parts.length === 1 && table.keys.finder !== undefined
       : names.every((name) => parts.includes(name));
-  const [rows, nowMs] = [table.store.rows!, table.clock.nowMs()];
-  let [keys, ids] = [0, 0];
+  const rows = table.store.rows!;
+  const nowMs = table.clock.nowMs();
+  let keys = 0;
+  let ids = 0;
   let example: readonly string[] | undefined;
   for (const id of idsOf(rows, view)) {
     if (keys === limits.keys || ids++ === limits.ids) break;

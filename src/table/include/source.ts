@@ -15,7 +15,10 @@ import type { PinnedMatches, View } from '../view.ts';
 
 const lookForIndexMs = 20;
 
-/** A table that one client's includes read. It reads only this node's memory, and treats rows that the client may not read as missing. */
+/**
+ * A table that one client's includes read. It reads only this node's memory, and treats rows that the client may not
+ * read as missing.
+ */
 export class Source implements Includable {
   readonly rights: Rights;
   readonly view: View;
@@ -46,14 +49,19 @@ export class Source implements Includable {
     return this.table.indexes?.all.map(({ fields }) => fields) ?? [];
   }
 
-  /** Throws `not_caught_up` unless this node has read the whole table. Until then, a row that seems missing may exist. */
+  /**
+   * Throws `not_caught_up` unless this node has read the whole table. Until then, a row that seems missing may exist.
+   */
   checkWhole(): void {
     if (this.table.count() !== undefined) return;
     const detail = `This node has not read all of table "${this.name}", so includes would leave rows out. Try again later, or ask another node.`;
     throw new BitacoraError('not_caught_up', detail);
   }
 
-  /** Waits until this node's table meets `consistency`, and its index of keys is complete. Rejects with the same errors as a read. */
+  /**
+   * Waits until this node's table meets `consistency`, and its index of keys is complete. Rejects with the same errors
+   * as a read.
+   */
   async reach(consistency: Consistency): Promise<void> {
     await this.table.reads.reach(consistency);
     await this.table.keys.whole(consistency.deadline);
@@ -69,7 +77,10 @@ export class Source implements Includable {
     return value && [key!, value];
   }
 
-  /** Runs a query with the index that `query.index` names. It waits until the deadline if that index is still being built. */
+  /**
+   * Runs a query with the index that `query.index` names. It waits until the deadline if that index is still being
+   * built.
+   */
   *resultOf(query: Query, deadline: Deadline, pinned: PinnedMatches): Steps<QueryResult> {
     const { table } = this;
     this.checkWhole();

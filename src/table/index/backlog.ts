@@ -4,17 +4,22 @@ import { SharedWork } from '../../runtime/promises.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
 
-/** In each turn of the event loop, changes are indexed immediately for this long. Further changes go to the backlog. Only a large batch takes that long. */
+/**
+ * In each turn of the event loop, changes are indexed immediately for this long. Further changes go to the backlog.
+ * Only a large batch takes that long.
+ */
 const turnMsMax = 15;
 /**
- * The next two constants limit the backlog of changed rows that wait to be indexed: by count, and by the bytes of their old and new values. The limits are low,
- * because every query must wait for these rows or read them one by one. They are just above the size of the largest write request.
+ * The next two constants limit the backlog of changed rows that wait to be indexed: by count, and by the bytes of their
+ * old and new values. The limits are low, because every query must wait for these rows or read them one by one. They
+ * are just above the size of the largest write request.
  */
 const keysMax = 2_000;
 const bytesMax = 16 * 1024 * 1024;
 /**
- * A full backlog means that rows change faster than they are indexed. It then refuses further rows, so they are indexed at once. It accepts rows again when
- * indexing has stayed within `turnMsMax` in every turn of the event loop for this long.
+ * A full backlog means that rows change faster than they are indexed. It then refuses further rows, so they are indexed
+ * at once. It accepts rows again when indexing has stayed within `turnMsMax` in every turn of the event loop for this
+ * long.
  */
 const restMs = 1_000;
 
@@ -25,11 +30,14 @@ interface Waiting {
 }
 
 /**
- * Holds the changed rows that wait to be indexed. Their index entries still belong to an earlier value. A query therefore waits briefly for these rows to be
- * indexed, and then reads the remaining ones itself.
+ * Holds the changed rows that wait to be indexed. Their index entries still belong to an earlier value. A query
+ * therefore waits briefly for these rows to be indexed, and then reads the remaining ones itself.
  */
 export class Backlog {
-  /** Whether the last call of `offer` was refused because of overload. The backlog refuses rows while it is full, and for a while afterwards. */
+  /**
+   * Whether the last call of `offer` was refused because of overload. The backlog refuses rows while it is full, and
+   * for a while afterwards.
+   */
   isOverrun = false;
   /** The changed rows that wait to be indexed, by row id. */
   readonly #waiting = new Map<number, Waiting>();
@@ -38,8 +46,8 @@ export class Backlog {
   #bytes = 0;
   #taken = 0;
   /**
-   * Lets all waiting queries share one wait for the next turn of the event loop. If each took a turn of its own, the indexing would get too
-   * few turns to empty the backlog.
+   * Lets all waiting queries share one wait for the next turn of the event loop. If each took a turn of its own, the
+   * indexing would get too few turns to empty the backlog.
    */
   readonly #turn = new SharedWork();
   /** The time budget of this turn. It starts with the turn's first change. */
@@ -64,8 +72,9 @@ export class Backlog {
   }
 
   /**
-   * Puts off indexing a changed row, if this turn of the event loop has used up its time for indexing. Returns whether the row was added to the backlog. For
-   * an existing key, call this before the change, so that the old value can be saved.
+   * Puts off indexing a changed row, if this turn of the event loop has used up its time for indexing. Returns whether
+   * the row was added to the backlog. For an existing key, call this before the change, so that the old value can be
+   * saved.
    */
   offer(id: number, isNew: boolean): boolean {
     const isLong = this.#budget?.spend(stepUnits) === false;
@@ -99,7 +108,8 @@ export class Backlog {
 
   /** Waits until the keys that are in the backlog now have been indexed, but no longer than `msMax`. */
   async workedOff(msMax: number): Promise<void> {
-    const [takenThen, budget] = [this.#taken + this.size, new WorkBudget(this.#clock, msMax)];
+    const takenThen = this.#taken + this.size;
+    const budget = new WorkBudget(this.#clock, msMax);
     while (this.size > 0 && this.#taken < takenThen && budget.spend(stepUnits)) await this.#turn.join(nextTurn);
     // Each query waits for a turn of its own, so that they do not all start at once and block the event loop.
     await nextTurn();

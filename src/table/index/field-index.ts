@@ -5,25 +5,29 @@ import { type Document, missing } from '../../formats/json/bytes.ts';
 import { copyText, IdSet, SortedTexts, TextList, TextSorter, uint32Text } from '../../store/sorted-texts.ts';
 
 /**
- * An index is one sorted set of strings, called entries. The first character of an entry is one of these prefixes, which divide the index into sections. A
- * query looks into all sections except `dotted`.
+ * An index is one sorted set of strings, called entries. The first character of an entry is one of these prefixes,
+ * which divide the index into sections. A query looks into all sections except `dotted`.
  */
 export const sections = {
-  /** The prefix of the index entries for rows with exactly one, untruncated value in each indexed field. Only these entries can give a query its sort order. */
+  /**
+   * The prefix of the index entries for rows with exactly one, untruncated value in each indexed field. Only these
+   * entries can give a query its sort order.
+   */
   single: 's',
   /**
-   * The prefix of the index entries for rows with an array or a truncated value in an indexed field. Such a row has an entry for each combination of its
-   * values, and these entries do not give its exact sort order.
+   * The prefix of the index entries for rows with an array or a truncated value in an indexed field. Such a row has an
+   * entry for each combination of its values, and these entries do not give its exact sort order.
    */
   several: 'm',
   /**
-   * The prefix of the placeholder entry for a row that has too many combinations of values, or could not be decoded. Every query that uses the index has to
-   * read these rows.
+   * The prefix of the placeholder entry for a row that has too many combinations of values, or could not be decoded.
+   * Every query that uses the index has to read these rows.
    */
   unindexed: 'u',
   /**
-   * The prefix of an additional entry for a row in which a path leads through a member with a dot in its name. A byte with
-   * the lowest `Path.dottedDepth` follows. A named view may hide that member, and then cannot go by the row's other entries.
+   * The prefix of an additional entry for a row in which a path leads through a member with a dot in its name. A byte
+   * with the lowest `Path.dottedDepth` follows. A named view may hide that member, and then cannot go by the row's
+   * other entries.
    */
   dotted: 'd',
 } as const;
@@ -36,25 +40,31 @@ const singleByte = sections.single.charCodeAt(0);
 const severalByte = sections.several.charCodeAt(0);
 const unindexedByte = sections.unindexed.charCodeAt(0);
 
-/** Scratch space for the indexed values of one row, as order-preserving strings, field after field. The values of field `i` begin at `firstValues[i]`. */
+/**
+ * Scratch space for the indexed values of one row, as order-preserving strings, field after field. The values of field
+ * `i` begin at `firstValues[i]`.
+ */
 const values = new TextList();
 const firstValues = [0];
 let valuesMax = 0;
 
 /** The saved form of an index, as read from a snapshot. */
 export interface SavedIndex {
-  /** The serialized chunks of the index that were read from the snapshot, and have not been loaded into the index yet. */
+  /**
+   * The serialized chunks of the index that were read from the snapshot, and have not been loaded into the index yet.
+   */
   readonly pieces: Buffer[];
   /**
-   * The serialized schemas with which the saved index was built. The registry must confirm that they are unchanged before the index is loaded. The field is set
-   * only until that confirmation.
+   * The serialized schemas with which the saved index was built. The registry must confirm that they are unchanged
+   * before the index is loaded. The field is set only until that confirmation.
    */
   schemas: string | undefined;
 }
 
 /**
- * A secondary index, which finds rows by the values of some fields. It is a sorted set of strings, called entries. Each entry consists of a one-character
- * prefix (see `sections`), an order-preserving encoding of each field's value, and the row's id.
+ * A secondary index, which finds rows by the values of some fields. It is a sorted set of strings, called entries. Each
+ * entry consists of a one-character prefix (see `sections`), an order-preserving encoding of each field's value, and
+ * the row's id.
  */
 export class FieldIndex {
   /** The fields, separated by commas. */
@@ -65,18 +75,20 @@ export class FieldIndex {
   /** The index is complete for the ids below this one. */
   builtTo = 0;
   /**
-   * An index is built in two steps. First, sorted entries are loaded in bulk, for the row ids below this number. Then the remaining rows, and rows that have
-   * changed meanwhile, are inserted one by one. The index is incomplete until both steps are done.
+   * An index is built in two steps. First, sorted entries are loaded in bulk, for the row ids below this number. Then
+   * the remaining rows, and rows that have changed meanwhile, are inserted one by one. The index is incomplete until
+   * both steps are done.
    */
   sortedTo = 0;
   /**
-   * The ids of rows that have changed since their index entries were collected for sorting, or saved in a snapshot. Those entries are stale, so they are
-   * skipped when the index is loaded in bulk. The rows are inserted one by one afterwards.
+   * The ids of rows that have changed since their index entries were collected for sorting, or saved in a snapshot.
+   * Those entries are stale, so they are skipped when the index is loaded in bulk. The rows are inserted one by one
+   * afterwards.
    */
   changed = new IdSet();
   /**
-   * Collects and sorts the index's entries while the index is built from scratch. It is undefined once the sorted entries have been moved into the index, or if
-   * the index comes from a snapshot.
+   * Collects and sorts the index's entries while the index is built from scratch. It is undefined once the sorted
+   * entries have been moved into the index, or if the index comes from a snapshot.
    */
   sorter: TextSorter | undefined = new TextSorter();
   saved: SavedIndex | undefined;
@@ -130,8 +142,9 @@ export class FieldIndex {
       dottedDepth = Math.min(dottedDepth, paths[i]!.dottedDepth);
       firstValues[i + 1] = values.count;
     }
-    if (Number.isFinite(dottedDepth))
+    if (Number.isFinite(dottedDepth)) {
       list.pushString(sections.dotted + String.fromCharCode(dottedDepth) + uint32Text(id));
+    }
     for (let i = 0; i < count; i += 1) writeEntry(list, isSingle ? singleByte : severalByte, paths.length, i, id);
     return list;
   }
@@ -143,8 +156,9 @@ export class FieldIndex {
   }
 
   /**
-   * Prepares to load the index from a snapshot, instead of building it from the rows. `changed` has the ids of the rows that have changed since the snapshot
-   * began to be written. Their saved index entries are skipped, and these rows are indexed again.
+   * Prepares to load the index from a snapshot, instead of building it from the rows. `changed` has the ids of the rows
+   * that have changed since the snapshot began to be written. Their saved index entries are skipped, and these rows are
+   * indexed again.
    */
   restore(saved: SavedIndex, changed: IdSet): void {
     this.clear();
@@ -155,16 +169,17 @@ export class FieldIndex {
   }
 
   /**
-   * Notes that a row has changed while the index is being built. The build may already have collected index entries for the row's old value. It then discards
-   * them, and indexes the row again at the end. Call this only for a row that the build has not finished, which is one with an id of `builtTo` or more.
+   * Notes that a row has changed while the index is being built. The build may already have collected index entries for
+   * the row's old value. It then discards them, and indexes the row again at the end. Call this only for a row that the
+   * build has not finished, which is one with an id of `builtTo` or more.
    */
   outdate(id: number): void {
     if (id < this.sortedTo) this.changed.add(id);
   }
 
   /**
-   * Returns the id of the next row to index in the second phase of a build. The first phase loads sorted entries in bulk, and must have finished. The second
-   * inserts the rows that the first has missed, or that have changed since.
+   * Returns the id of the next row to index in the second phase of a build. The first phase loads sorted entries in
+   * bulk, and must have finished. The second inserts the rows that the first has missed, or that have changed since.
    * This method skips all other rows, by advancing `builtTo`, the id below which the index is complete.
    */
   passSorted(): number {
@@ -196,9 +211,9 @@ function addValue(document: Document, at: number, isSpread: boolean): boolean {
 }
 
 /**
- * Appends one index entry to `list`: the prefix byte `section`, one value for each of the `fields` indexed fields, and the row's `id`. The values come from the
- * module's scratch list `values`. If fields hold arrays, the row has an entry for each element of their cross product, and `combination` is the index of that
- * element.
+ * Appends one index entry to `list`: the prefix byte `section`, one value for each of the `fields` indexed fields, and
+ * the row's `id`. The values come from the module's scratch list `values`. If fields hold arrays, the row has an entry
+ * for each element of their cross product, and `combination` is the index of that element.
  */
 function writeEntry(list: TextList, section: number, fields: number, combination: number, id: number): TextList {
   const { bytes, starts } = values;

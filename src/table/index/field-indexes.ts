@@ -27,30 +27,37 @@ export interface IndexStatus {
 type FieldIndexesOptions = IndexParts & Pick<Basics, 'logger'>;
 
 /**
- * Under overload, each change to a row also indexes this many rows from the backlog of rows that wait to be indexed. The backlog then drains even if the node
- * is never idle.
+ * Under overload, each change to a row also indexes this many rows from the backlog of rows that wait to be indexed.
+ * The backlog then drains even if the node is never idle.
  */
 const keysPerChange = 2;
 const lookForRoomMs = 2_000;
-/** An index that ran out of memory is rebuilt only when the free memory exceeds its former size by this factor. That keeps failed attempts rare. */
+/**
+ * An index that ran out of memory is rebuilt only when the free memory exceeds its former size by this factor. That
+ * keeps failed attempts rare.
+ */
 const retryFactor = 1.1;
 const retryBytesMin = 64 * 1024;
 
 /**
  * Keeps a table's secondary indexes in step with its store. See docs/adr/0027-queries.md.
  *
- * If a key has several spellings, the values of all of them are indexed, although only the latest counts. Snapshots do not record which spelling is the latest,
- * so an index that is saved in a snapshot must not depend on that.
+ * If a key has several spellings, the values of all of them are indexed, although only the latest counts. Snapshots do
+ * not record which spelling is the latest, so an index that is saved in a snapshot must not depend on that.
  */
 export class FieldIndexes implements Listener, Indexes {
   all: readonly FieldIndex[] = [];
   /** Whether memory has the whole topic, and the table is in use. */
   isComplete = false;
-  /** Counts how often all indexes were rebuilt, because the store was cleared or a schema change altered how values decode. */
+  /**
+   * Counts how often all indexes were rebuilt, because the store was cleared or a schema change altered how values
+   * decode.
+   */
   clearings = 0;
   /**
-   * The changed rows that wait to be indexed, because a large batch of writes used up the time for indexing. No row is added while an index is being built;
-   * changes are then handled at once. A build starts only when the backlog is empty.
+   * The changed rows that wait to be indexed, because a large batch of writes used up the time for indexing. No row is
+   * added while an index is being built; changes are then handled at once. A build starts only when the backlog is
+   * empty.
    */
   readonly backlog: Backlog;
   readonly #options: FieldIndexesOptions;
@@ -59,11 +66,13 @@ export class FieldIndexes implements Listener, Indexes {
   #before: readonly TextList[] = [];
   readonly #entries = new TextList();
   readonly #builder: IndexBuilder;
-  /** Caches the ids of rows whose values are known to be readable as valid JSON. An id is removed when its row changes. */
+  /**
+   * Caches the ids of rows whose values are known to be readable as valid JSON. An id is removed when its row changes.
+   */
   #checked = new IdSet();
   /**
-   * The ids of rows that may have stale index entries. Those entries could not be removed, because the schema of the old value was unavailable when the row
-   * changed.
+   * The ids of rows that may have stale index entries. Those entries could not be removed, because the schema of the
+   * old value was unavailable when the row changed.
    */
   #withLeftovers = new IdSet();
   #isBuilding = false;
@@ -138,8 +147,9 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   /**
-   * Collects in `changes` the id of every row whose index entries cannot be trusted from now on. These are the rows whose entries are already outdated, for
-   * example because they wait to be indexed, and all rows that change later. Call the returned function to stop collecting.
+   * Collects in `changes` the id of every row whose index entries cannot be trusted from now on. These are the rows
+   * whose entries are already outdated, for example because they wait to be indexed, and all rows that change later.
+   * Call the returned function to stop collecting.
    */
   track(changes: Set<number> | IdSet): () => void {
     for (const id of this.backlog.ids) changes.add(id);
@@ -154,14 +164,16 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   /**
-   * Returns whether an indexed row's value is certain to be readable as valid JSON, so that a query can accept the row without decoding it. Returns false if
-   * the value is malformed, or needs a schema that may be unavailable now. A true result is cached until the row changes.
+   * Returns whether an indexed row's value is certain to be readable as valid JSON, so that a query can accept the row
+   * without decoding it. Returns false if the value is malformed, or needs a schema that may be unavailable now. A true
+   * result is cached until the row changes.
    */
   isSurelyDocument(id: number, entry: EntryCursor): boolean {
     if (this.#checked.has(id)) return true;
     const reader = this.#reader;
-    if (!reader.staysDocument(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry)))
+    if (!reader.staysDocument(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry))) {
       return false;
+    }
     this.#checked.add(id);
     return true;
   }
@@ -170,7 +182,10 @@ export class FieldIndexes implements Listener, Indexes {
     if (this.all.length > 0 && !this.#defersToBacklog(id, false)) this.#noteEntries(id);
   }
 
-  /** Defers the row's indexing to the backlog if this turn has used up its time. Returns whether the row is in the backlog afterwards. */
+  /**
+   * Defers the row's indexing to the backlog if this turn has used up its time. Returns whether the row is in the
+   * backlog afterwards.
+   */
   #defersToBacklog(id: number, isNew: boolean): boolean {
     if (this.backlog.has(id)) return true;
     if (!this.isComplete || this.all.some(needsBuild) || !this.backlog.offer(id, isNew)) return false;
@@ -192,17 +207,19 @@ export class FieldIndexes implements Listener, Indexes {
       }
       const entries = index.writeEntries(document, id, this.#before[i]!.clear());
       if (id < builtTo) continue;
-      // This index is still being built, but may already hold entries for the row's old value. Remove them; the build inserts the new ones later. Also remove
-      // the placeholder entry (`lacking`), which the row has if its schema was missing when the build read it.
+      // This index is still being built, but may already hold entries for the row's old value. Remove them; the build
+      // inserts the new ones later. Also remove the placeholder entry (`lacking`), which the row has if its schema was
+      // missing when the build read it.
       texts.deleteAll(index.writeEntries('lacking', id, entries));
       entries.clear();
     }
   }
 
   /**
-   * Tries to remove a row from an index although its old value cannot be decoded. Normally the index has only a placeholder entry for such a row, and that
-   * entry is deleted. But the value may have been decodable when it was indexed. Its entries then cannot be found without decoding it, so they stay, and the
-   * row is marked as having stale entries.
+   * Tries to remove a row from an index although its old value cannot be decoded. Normally the index has only a
+   * placeholder entry for such a row, and that entry is deleted. But the value may have been decodable when it was
+   * indexed. Its entries then cannot be found without decoding it, so they stay, and the row is marked as having stale
+   * entries.
    */
   #removeUnread({ texts }: FieldIndex, id: number): void {
     if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
@@ -214,8 +231,8 @@ export class FieldIndexes implements Listener, Indexes {
     if (isNew ? this.#defersToBacklog(id, true) : this.backlog.has(id)) this.backlog.changed(id);
     else {
       this.#replaceEntries(id);
-      // Under overload, each change also indexes a few rows from the backlog. Otherwise the backlog might never empty: a backlog makes queries slow, and slow
-      // queries leave no time for indexing.
+      // Under overload, each change also indexes a few rows from the backlog. Otherwise the backlog might never empty:
+      // a backlog makes queries slow, and slow queries leave no time for indexing.
       if (this.backlog.isOverrun && this.backlog.size > 0) this.#catchUp(keysPerChange);
     }
   }
@@ -233,8 +250,8 @@ export class FieldIndexes implements Listener, Indexes {
       const { texts } = index;
       const after = index.writeEntries(document, id, this.#entries.clear());
       const before = this.#before[i]!;
-      // If the old value's schema was missing when the row was indexed, the row has only a placeholder entry. In that case, remove the placeholder instead of
-      // the entries in `before`, which were never added.
+      // If the old value's schema was missing when the row was indexed, the row has only a placeholder entry. In that
+      // case, remove the placeholder instead of the entries in `before`, which were never added.
       if (this.#reader.decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) before.clear();
       if (!before.equals(after)) {
         texts.deleteAll(before);
@@ -245,7 +262,8 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   /**
-   * Indexes the changed rows that wait in the backlog. It stops after `keysMax` rows, or when it has used up the time budget for one turn of the event loop.
+   * Indexes the changed rows that wait in the backlog. It stops after `keysMax` rows, or when it has used up the time
+   * budget for one turn of the event loop.
    */
   #catchUp(keysMax = Number.POSITIVE_INFINITY): void {
     const budget = new WorkBudget(this.#options.clock);
@@ -290,8 +308,8 @@ export class FieldIndexes implements Listener, Indexes {
   #documentIn(entry: EntryCursor): Document | NoDocument {
     const document = documentIn(this.#reader, entry);
     if (typeof document === 'object' || document === 'lacking' || !this.#reader.decodes) return document;
-    // The value is not readable as JSON. If its first byte and content type show that it needs decoding, report it as `lacking` a schema. It may become
-    // readable later, when somebody registers that schema.
+    // The value is not readable as JSON. If its first byte and content type show that it needs decoding, report it as
+    // `lacking` a schema. It may become readable later, when somebody registers that schema.
     const { latin1, contentType } = entry.copy();
     return this.#options.format.documents!.isAsStored(latin1.charCodeAt(0), contentType) ? document : 'lacking';
   }
@@ -310,18 +328,22 @@ export class FieldIndexes implements Listener, Indexes {
       const open = this.all.filter(needsBuild);
       if (open.length === 0) break;
       try {
-        // Work first on the indexes that are nearest to completion, so that an index from a snapshot does not wait for one that is built from scratch. Indexes
-        // that have finished their bulk load (`loaded`) come first, then one that is loading from a snapshot, and then the rest.
+        // Work first on the indexes that are nearest to completion, so that an index from a snapshot does not wait for
+        // one that is built from scratch. Indexes that have finished their bulk load (`loaded`) come first, then one
+        // that is loading from a snapshot, and then the rest.
         const loaded = open.filter(({ sorter, saved }) => sorter === undefined && saved === undefined);
         const first = loaded.length > 0 ? undefined : open.find(({ saved }) => saved !== undefined);
         const next = loaded.length > 0 ? loaded : open;
-        // `fresh` has the unfinished indexes that are built from scratch. The lines below give them up if memory runs short. Indexes from a snapshot are not
-        // included, because their data is in memory already, so loading them takes little more.
+        // `fresh` has the unfinished indexes that are built from scratch. The lines below give them up if memory runs
+        // short. Indexes from a snapshot are not included, because their data is in memory already, so loading them
+        // takes little more.
         const fresh = open.filter(({ isRestored }) => !isRestored);
-        if (fresh.length < open.length || memory?.hasRoomForIndex(rows) !== false)
+        if (fresh.length < open.length || memory?.hasRoomForIndex(rows) !== false) {
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
-        if (memory?.hasRoomForIndex(rows) === false && !memory.makeRoomForIndex(rows))
+        }
+        if (memory?.hasRoomForIndex(rows) === false && !memory.makeRoomForIndex(rows)) {
           this.#giveUp(fresh.filter(({ failure }) => failure === undefined));
+        }
         memory?.takeBack();
       } catch (error) {
         this.#giveUp(open, String(error));
@@ -330,8 +352,9 @@ export class FieldIndexes implements Listener, Indexes {
     this.#isBuilding = false;
     memory?.builds.delete(this);
     this.#cancelRetry();
-    if (this.isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined))
+    if (this.isComplete && this.all.some(({ retryBytes }) => retryBytes !== undefined)) {
       this.#cancelRetry = this.#options.clock.after(lookForRoomMs, () => this.#retry());
+    }
   }
 
   #retry(): void {
@@ -350,10 +373,11 @@ export class FieldIndexes implements Listener, Indexes {
     const { pieces, schemas } = saved;
     const { changed } = index;
     try {
-      // The snapshot's index is usable only if all schemas that it was built with are available and unchanged. When a row changes, its old value must be
-      // decoded in the same way to find the index entries to remove.
-      if (schemas !== undefined && !(await format.schemas?.adopt(schemas, true)))
+      // The snapshot's index is usable only if all schemas that it was built with are available and unchanged. When a
+      // row changes, its old value must be decoded in the same way to find the index entries to remove.
+      if (schemas !== undefined && !(await format.schemas?.adopt(schemas, true))) {
         throw new Error('a schema of its values is missing or has changed');
+      }
       if (index.saved !== saved) return;
       saved.schemas = undefined;
       const budget = new WorkBudget(clock);
@@ -366,7 +390,10 @@ export class FieldIndexes implements Listener, Indexes {
     }
   }
 
-  /** Gives up the indexes. Without a `fault`, the reason is lack of memory, and they are built again when there is room for them. */
+  /**
+   * Gives up the indexes. Without a `fault`, the reason is lack of memory, and they are built again when there is room
+   * for them.
+   */
   #giveUp(indexes: readonly FieldIndex[], fault?: string): void {
     const { logger } = this.#options;
     const takenBytes = indexes.reduce((sum, { heldBytes }) => sum + heldBytes, 0);

@@ -20,8 +20,8 @@ type IndexBuilderOptions = IndexParts & { documentOf(entry: EntryCursor): Docume
 const bytesPerLook = 32 * 1024;
 
 /**
- * Builds indexes while their rows change. It collects the entries of all rows, fills the leaves with them in order, and then inserts those of the
- * rows that have changed meanwhile. See docs/adr/0037-work-in-batches.md.
+ * Builds indexes while their rows change. It collects the entries of all rows, fills the leaves with them in order, and
+ * then inserts those of the rows that have changed meanwhile. See docs/adr/0037-work-in-batches.md.
  */
 export class IndexBuilder {
   readonly #options: IndexBuilderOptions;
@@ -35,16 +35,17 @@ export class IndexBuilder {
   }
 
   /**
-   * Continues building the unfinished indexes `open`, for one turn of the event loop. If a row's schema has to be fetched from the registry, it stops early and
-   * returns a promise that resolves when that fetch has ended.
+   * Continues building the unfinished indexes `open`, for one turn of the event loop. If a row's schema has to be
+   * fetched from the registry, it stops early and returns a promise that resolves when that fetch has ended.
    */
   buildSome(open: readonly FieldIndex[]): Promise<unknown> | undefined {
     this.#budget = new WorkBudget(this.#options.clock);
     this.#bytes = 0;
     this.#schema = undefined;
     const collecting = open.filter(({ sorter }) => sorter?.isMerging === false);
-    // A build has three phases: collect and sort the index entries, fill the index with them, and insert the rows that changed meanwhile. Each of the first two
-    // returns false if it had to pause, for example because this turn's time is used up. The next call then resumes it.
+    // A build has three phases: collect and sort the index entries, fill the index with them, and insert the rows that
+    // changed meanwhile. Each of the first two returns false if it had to pause, for example because this turn's time
+    // is used up. The next call then resumes it.
     if (this.#collect(collecting) && open.every((index) => this.#fill(index))) this.#insert(open);
     return this.#schema;
   }
@@ -58,8 +59,9 @@ export class IndexBuilder {
         sorter!.endRun();
         if (!this.#hasTime()) return false;
       }
-      // Stop collecting index entries for the bulk sort if memory is short, because the sort may take more memory than the finished index. The remaining rows
-      // are then inserted one by one. `ownBytes` is the memory that these indexes have taken so far.
+      // Stop collecting index entries for the bulk sort if memory is short, because the sort may take more memory than
+      // the finished index. The remaining rows are then inserted one by one. `ownBytes` is the memory that these
+      // indexes have taken so far.
       const ownBytes = indexes.reduce((sum, { bytes }) => sum + bytes, 0);
       if (memory?.hasRoom(3 * Math.max(ownBytes, memory.runBytes)) === false) break;
       for (let isFull = false; id < rows.idEnd && !isFull; id += 1) {

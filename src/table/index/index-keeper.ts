@@ -6,8 +6,8 @@ import type { FieldIndex } from './field-index.ts';
 import type { FieldIndexes } from './field-indexes.ts';
 
 /**
- * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, to the JSON that a format makes of a
- * value, or to the leaves of `SortedTexts`. Nodes then rebuild their indexes once.
+ * Increase this with every change to what `FieldIndex.writeEntries` writes for a stored value, to the JSON that a
+ * format makes of a value, or to the leaves of `SortedTexts`. Nodes then rebuild their indexes once.
  */
 const version = 3;
 /** An index on a nested field is one version ahead, because only it has the section `dotted`. */
@@ -19,7 +19,8 @@ const noSchemas = 'null';
 export class IndexKeeper implements PartKeeper {
   readonly #indexes: FieldIndexes;
   /**
-   * Identifies how the table decodes values for indexing, such as the format's name. An index in a snapshot is used only if it was saved with the same text.
+   * Identifies how the table decodes values for indexing, such as the format's name. An index in a snapshot is used
+   * only if it was saved with the same text.
    */
   readonly #reading: string;
   readonly #schemas: Format['schemas'];
@@ -65,7 +66,8 @@ export class IndexKeeper implements PartKeeper {
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {
     yield* index.texts.pieces();
-    // The saved index is incomplete if it was cleared meanwhile (removed from the settings, given up or built again), or if some values lack their schema.
+    // The saved index is incomplete if it was cleared meanwhile (removed from the settings, given up or built again),
+    // or if some values lack their schema.
     const isWhole = clearings === index.clearings && !this.#schemas?.lacksSome;
     yield Buffer.from(changed.bits);
     yield Buffer.from(isWhole ? (this.#schemas?.toText() ?? noSchemas) : '');

@@ -14,7 +14,10 @@ import { lastsOf, ranked, type Spelled } from './spelled.ts';
 
 export interface KeyIndexOptions extends Pick<Basics, 'store' | 'memory' | 'clock'> {
   readonly values: KeyValues;
-  /** Whether to postpone indexing as long as all keys are plain bytes. Indexing then begins at the first key that can be decoded. */
+  /**
+   * Whether to postpone indexing as long as all keys are plain bytes. Indexing then begins at the first key that can be
+   * decoded.
+   */
   readonly skipsBytes: boolean;
 }
 
@@ -27,17 +30,18 @@ const fewSpellingsMax = 8;
 const lastsBytes = 400;
 const retryMs = 1_000;
 /**
- * The most new keys that are queued for indexing because their schema has not been fetched yet. Beyond this, it is cheaper to drop the queue and rebuild the
- * whole index from the store.
+ * The most new keys that are queued for indexing because their schema has not been fetched yet. Beyond this, it is
+ * cheaper to drop the queue and rebuild the whole index from the store.
  */
 const waitingMax = 100_000;
 
 /**
- * Finds stored keys by what they decode to, and lists them in that order. In this class, a `value` is a decoded key in the form of an order-preserving string,
- * its *sort text*. Each index entry has that string, and the hash by which the store finds the key's bytes.
+ * Finds stored keys by what they decode to, and lists them in that order. In this class, a `value` is a decoded key in
+ * the form of an order-preserving string, its *sort text*. Each index entry has that string, and the hash by which the
+ * store finds the key's bytes.
  *
- * If a row has several spellings, the one with the latest record is *current*, and gives the row its value. Only this index decides which that is, and marks
- * the others in `Rows`. See docs/adr/0025-keys-by-value.md.
+ * If a row has several spellings, the one with the latest record is *current*, and gives the row its value. Only this
+ * index decides which that is, and marks the others in `Rows`. See docs/adr/0025-keys-by-value.md.
  */
 export class KeyIndex implements Listener {
   /** Whether the index has all keys, except those that came after the build and wait for their schema. */
@@ -54,29 +58,33 @@ export class KeyIndex implements Listener {
   hidden = 0;
   readonly #options: KeyIndexOptions;
   readonly #texts = new SortedTexts();
-  /** Lists the spellings of the rows that have more than one. Each entry is the hash of a spelling's bytes, followed by the decoded key. */
+  /**
+   * Lists the spellings of the rows that have more than one. Each entry is the hash of a spelling's bytes, followed by
+   * the decoded key.
+   */
   readonly #shared = new SortedTexts();
   /**
-   * The spellings whose values are hidden by a later record under another spelling. Each entry is the hash of the bytes, followed by the decoded key. This set
-   * is used only if the store has no row ids; otherwise `Rows` has a flag for each id.
+   * The spellings whose values are hidden by a later record under another spelling. Each entry is the hash of the
+   * bytes, followed by the decoded key. This set is used only if the store has no row ids; otherwise `Rows` has a flag
+   * for each id.
    */
   readonly #superseded = new SortedTexts();
   /**
-   * The rows for which the latest spelling must be decided again when the present batch of records ends. It maps a row's decoded key to the hashes of the
-   * spellings that the batch has changed.
+   * The rows for which the latest spelling must be decided again when the present batch of records ends. It maps a
+   * row's decoded key to the hashes of the spellings that the batch has changed.
    */
   readonly #unsettled = new Map<string, number[]>();
   /**
-   * A cache for rows with many spellings. It maps a row's decoded key to a list with one spelling per partition: the one with the last record there. After a
-   * batch of records, the row's latest record must belong to a listed spelling or to one that the batch changed. So the index need not compare thousands of
-   * spellings.
+   * A cache for rows with many spellings. It maps a row's decoded key to a list with one spelling per partition: the
+   * one with the last record there. After a batch of records, the row's latest record must belong to a listed spelling
+   * or to one that the batch changed. So the index need not compare thousands of spellings.
    */
   readonly #lasts = new Map<string, HashedKey[]>();
   /** The hashes of the keys that have yet to be added. */
   #waiting: number[] = [];
   /**
-   * The index is built by scanning the store's keys step by step, in the order of their hashes. This is the hash at which the next step begins. It is undefined
-   * while the index is not maintained.
+   * The index is built by scanning the store's keys step by step, in the order of their hashes. This is the hash at
+   * which the next step begins. It is undefined while the index is not maintained.
    */
   #next: number | undefined;
   #working: Promise<void> | undefined;
@@ -105,7 +113,10 @@ export class KeyIndex implements Listener {
     return this.#working;
   }
 
-  /** A promise that resolves when indexing finishes or meets a `problem`. It is undefined if no work is under way, or there is a problem already. */
+  /**
+   * A promise that resolves when indexing finishes or meets a `problem`. It is undefined if no work is under way, or
+   * there is a problem already.
+   */
   get trying(): Promise<void> | undefined {
     return this.problem === undefined ? this.#working && this.#trying.promise : undefined;
   }
@@ -124,14 +135,16 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * Starts to index decoded keys while the topic is read into an empty store, which is cheaper than scanning the store later. The caller must still call
-   * `build` once the topic is read, and `build` then reuses this work. The early work is discarded if a key's schema has to be fetched, or if a new key changes
-   * how all keys sort.
+   * Starts to index decoded keys while the topic is read into an empty store, which is cheaper than scanning the store
+   * later. The caller must still call `build` once the topic is read, and `build` then reuses this work. The early work
+   * is discarded if a key's schema has to be fetched, or if a new key changes how all keys sort.
    */
   buildEarly(): void {
     const { store, values } = this.#options;
     if (store.size.values + store.size.tombstones > 0) return;
-    [this.#isEarly, this.#next, this.#valuesVersion] = [true, 2 ** 32, values.version];
+    this.#isEarly = true;
+    this.#next = 2 ** 32;
+    this.#valuesVersion = values.version;
   }
 
   stop(): void {
@@ -149,8 +162,9 @@ export class KeyIndex implements Listener {
   }
 
   keyRewritten(hash: number): void {
-    if (this.respelled > 0)
+    if (this.respelled > 0) {
       for (const value of this.#sharedValues(hash)) getOrAdd(this.#unsettled, value, () => []).push(hash);
+    }
   }
 
   keyRemoved(key: Buffer, hash: number, id: number): void {
@@ -159,8 +173,9 @@ export class KeyIndex implements Listener {
     this.keyRewritten(hash);
     this.#setSuperseded(value, hash, id, false);
     const isLeft = this.#keysWithValue(value, this.#options.store.keysWithHash(hash, 0)).length > 0;
-    if (isLeft || !this.#texts.delete(value + uint32Text(hash)) || !this.#shared.delete(uint32Text(hash) + value))
+    if (isLeft || !this.#texts.delete(value + uint32Text(hash)) || !this.#shared.delete(uint32Text(hash) + value)) {
       return;
+    }
     const [other, third] = this.#hashesOf(value, 2);
     if (third === undefined) {
       this.#shared.delete(uint32Text(other!) + value);
@@ -174,22 +189,26 @@ export class KeyIndex implements Listener {
     for (const [value, changed] of this.#unsettled) {
       const contenders = this.#contenders(value, changed);
       const spellings = contenders ?? this.spellings(value);
-      // Remove the row from `#unsettled`, the map that this loop iterates over. If the row is no longer there, looking up its spellings has revealed a schema
-      // change, which restarted the index and cleared the map. `spellings` is then outdated, so stop.
+      // Remove the row from `#unsettled`, the map that this loop iterates over. If the row is no longer there, looking
+      // up its spellings has revealed a schema change, which restarted the index and cleared the map. `spellings` is
+      // then outdated, so stop.
       if (!this.#unsettled.delete(value)) return;
       const lasts = lastsOf(spellings);
       if (contenders !== undefined || spellings.length > fewSpellingsMax * lasts.length) this.#lasts.set(value, lasts);
       else this.#lasts.delete(value);
-      for (const [i, { key, copy, id }] of spellings.entries())
+      for (const [i, { key, copy, id }] of spellings.entries()) {
         this.#setSuperseded(value, this.#hashOf(key), id, i > 0 && !copy.isTombstone);
+      }
     }
   }
 
   /**
-   * Returns the few spellings that can have a row's latest record, the latest first. This spares a row with thousands of spellings from comparing them all.
+   * Returns the few spellings that can have a row's latest record, the latest first. This spares a row with thousands
+   * of spellings from comparing them all.
    *
-   * The candidates are the spellings that this batch of records has changed (`changed` has their hashes), and the cached last spelling of each partition.
-   * Returns undefined if the row has no such cache, or a cached record has been dropped. The caller must then compare all spellings.
+   * The candidates are the spellings that this batch of records has changed (`changed` has their hashes), and the
+   * cached last spelling of each partition. Returns undefined if the row has no such cache, or a cached record has been
+   * dropped. The caller must then compare all spellings.
    */
   #contenders(value: string, changed: readonly number[]): HashedKey[] | undefined {
     const lasts = this.#lasts.get(value);
@@ -218,10 +237,14 @@ export class KeyIndex implements Listener {
     this.#forget();
     this.stop();
     this.#options.values.clear();
-    [this.example, this.#exampleMs] = [undefined, Number.NEGATIVE_INFINITY];
+    this.example = undefined;
+    this.#exampleMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Returns whether the key's last record must stay in memory, because an older spelling might become current without it. */
+  /**
+   * Returns whether the key's last record must stay in memory, because an older spelling might become current without
+   * it.
+   */
   needs(key: Buffer): boolean {
     if (this.#options.values.areUnique) return false;
     if (!this.isBuilt || this.#working !== undefined) return true;
@@ -240,8 +263,8 @@ export class KeyIndex implements Listener {
   }
 
   /**
-   * Returns the string by which the index orders this key. It is made from the decoded key, or from the raw bytes if the key cannot be decoded. The key's
-   * schema must have been fetched.
+   * Returns the string by which the index orders this key. It is made from the decoded key, or from the raw bytes if
+   * the key cannot be decoded. The key's schema must have been fetched.
    */
   placeOf(key: Buffer): string {
     return this.#options.values.valueOf(key, false) ?? bytesSortText(key);
@@ -267,7 +290,10 @@ export class KeyIndex implements Listener {
     return this.#options.values.rowNameOf(key);
   }
 
-  /** Returns all spellings of a stored key's row, the current one first. Returns an empty list if the row has only one spelling. */
+  /**
+   * Returns all spellings of a stored key's row, the current one first. Returns an empty list if the row has only one
+   * spelling.
+   */
   respelledAs(key: Buffer): Spelled[] {
     for (const value of this.#sharedValuesOf(key)) {
       const spellings = this.spellings(value);
@@ -276,26 +302,36 @@ export class KeyIndex implements Listener {
     return [];
   }
 
-  /** Returns all spellings of a stored key, or an empty list if it has only one. Returns undefined if there are more than `fewSpellingsMax`. */
+  /**
+   * Returns all spellings of a stored key, or an empty list if it has only one. Returns undefined if there are more
+   * than `fewSpellingsMax`.
+   */
   fewSpellings(key: Buffer): Spelled[] | undefined {
     const isCrowded = (value: string): boolean => this.#hashesOf(value, fewSpellingsMax + 1).length > fewSpellingsMax;
     return this.#sharedValuesOf(key).some(isCrowded) ? undefined : this.respelledAs(key);
   }
 
-  /** Returns whether a later record of another spelling hides the value of this key. The store must keep its keys in order. */
+  /**
+   * Returns whether a later record of another spelling hides the value of this key. The store must keep its keys in
+   * order.
+   */
   isSuperseded(key: Buffer): boolean {
     const { store } = this.#options;
     const stored = this.hidden === 0 ? [] : store.keysWithHash(this.#hashOf(key), 0);
     return stored.some((each) => each.key.equals(key) && store.rows!.currentOf(each.id) === undefined);
   }
 
-  /** Yields each decoded key from `first` on, in order, with its spellings. Neither the index nor the store may change meanwhile. */
+  /**
+   * Yields each decoded key from `first` on, in order, with its spellings. Neither the index nor the store may change
+   * meanwhile.
+   */
   *from(first: string): Generator<readonly [value: string, spellings: Spelled[]], void> {
     let [value, spellings]: [string | undefined, Spelled[]] = [undefined, []];
     for (const text of this.#texts.from(first)) {
       if (value === undefined || !text.startsWith(value)) {
         if (value !== undefined) yield [value, ranked(spellings)];
-        [value, spellings] = [text.slice(0, -hashChars), []];
+        value = text.slice(0, -hashChars);
+        spellings = [];
       }
       spellings.push(...this.#spelled(value, hashIn(text)));
     }
@@ -312,8 +348,9 @@ export class KeyIndex implements Listener {
     const value = values.valueOf(key);
     if (value === null) return false;
     if (rankMs(timestampMs) >= this.#exampleMs && (value !== undefined || !values.mayHaveValue(key))) {
-      // Make this key the `example` whose encoding new keys copy. During the build, keys come in any order, so the latest timestamp wins. After the build, the
-      // last key to arrive wins, so that a key from a producer with a fast clock does not remain the example.
+      // Make this key the `example` whose encoding new keys copy. During the build, keys come in any order, so the
+      // latest timestamp wins. After the build, the last key to arrive wins, so that a key from a producer with a fast
+      // clock does not remain the example.
       this.#exampleMs = this.isBuilt ? 0 : rankMs(timestampMs);
       this.example = values.mayHaveValue(key) ? Buffer.from(key) : undefined;
     }
@@ -326,8 +363,9 @@ export class KeyIndex implements Listener {
       else store.listeners.tell('keysChanged');
       this.#lessons = values.lessons;
     } else {
-      // The index may have had this key's entry already. An entry is a decoded key plus a hash of the key's bytes, so two spellings whose hashes collide share
-      // one entry. This key may thus be a new spelling, and have the row's latest record. `keyRewritten` makes the index check that at the end of the batch.
+      // The index may have had this key's entry already. An entry is a decoded key plus a hash of the key's bytes, so
+      // two spellings whose hashes collide share one entry. This key may thus be a new spelling, and have the row's
+      // latest record. `keyRewritten` makes the index check that at the end of the batch.
       this.keyRewritten(hash);
     }
     return true;
@@ -347,7 +385,10 @@ export class KeyIndex implements Listener {
     return this.respelled === 0 ? [] : this.#sharedValues(this.#hashOf(key));
   }
 
-  /** Returns the decoded form of each stored key that has this hash and whose row has several spellings. There is nearly always one such key or none. */
+  /**
+   * Returns the decoded form of each stored key that has this hash and whose row has several spellings. There is nearly
+   * always one such key or none.
+   */
   #sharedValues(hash: number): string[] {
     const start = uint32Text(hash);
     const values: string[] = [];
@@ -367,7 +408,9 @@ export class KeyIndex implements Listener {
     return hashes;
   }
 
-  /** Returns those of `keys` that decode to `value`. A matching hash is not enough, because unrelated keys may share it. */
+  /**
+   * Returns those of `keys` that decode to `value`. A matching hash is not enough, because unrelated keys may share it.
+   */
   #keysWithValue(value: string, keys: readonly HashedKey[]): HashedKey[] {
     return keys.filter(({ key }) => this.placeOf(key) === value);
   }
@@ -381,7 +424,8 @@ export class KeyIndex implements Listener {
   #forget(): void {
     const { rows, listeners } = this.#options.store;
     for (const each of [this.#texts, this.#shared, this.#superseded, this.#unsettled, this.#lasts]) each.clear();
-    [this.respelled, this.hidden] = [0, 0];
+    this.respelled = 0;
+    this.hidden = 0;
     this.#hasSkipped = false;
     this.isBuilt = false;
     rows?.forgetSuperseded();
@@ -394,7 +438,8 @@ export class KeyIndex implements Listener {
       this.stop();
       return;
     }
-    [this.#next, this.#waiting] = [0, []];
+    this.#next = 0;
+    this.#waiting = [];
     this.#valuesVersion = this.#options.values.version;
     this.#work();
   }
@@ -414,7 +459,8 @@ export class KeyIndex implements Listener {
       if (this.#waiting.length === 0) {
         if (this.#next >= 2 ** 32) break;
         const { hashes, end } = store.hashesFrom(this.#next);
-        [this.#waiting, this.#next] = [hashes.toReversed(), end];
+        this.#waiting = hashes.toReversed();
+        this.#next = end;
         store.touch(Int32Array.from(hashes), hashes.length);
       }
       const lacking = this.#addWaiting();
@@ -430,14 +476,17 @@ export class KeyIndex implements Listener {
       }
     }
     this.isBuilt = this.#next !== undefined;
-    if (this.isBuilt) [this.#exampleMs, this.wasBuilt] = [0, true];
+    if (this.isBuilt) {
+      this.#exampleMs = 0;
+      this.wasBuilt = true;
+    }
     this.#working = undefined;
     this.#endTrying();
   }
 
   /**
-   * Adds the next few keys from the queue of keys that are not indexed yet. If a key's schema has not been fetched, it stops and returns that key, which stays
-   * in the queue.
+   * Adds the next few keys from the queue of keys that are not indexed yet. If a key's schema has not been fetched, it
+   * stops and returns that key, which stays in the queue.
    */
   #addWaiting(): Buffer | undefined {
     const { store } = this.#options;

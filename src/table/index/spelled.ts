@@ -10,8 +10,8 @@ export interface Spelled {
 }
 
 /**
- * Combines a key's bytes with its winning copy, and notes whether that copy is a tombstone that hides a value in another partition. The winning copy must be
- * first in `copies`.
+ * Combines a key's bytes with its winning copy, and notes whether that copy is a tombstone that hides a value in
+ * another partition. The winning copy must be first in `copies`.
  */
 export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
   const copy = copies[0]!;
@@ -19,14 +19,18 @@ export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
 }
 
 /**
- * Whether any partition still has a value under these key bytes. That includes a value that is hidden by a later tombstone in another partition. Compaction
- * never removes such a value, so it comes back when Kafka removes the tombstone.
+ * Whether any partition still has a value under these key bytes. That includes a value that is hidden by a later
+ * tombstone in another partition. Compaction never removes such a value, so it comes back when Kafka removes the
+ * tombstone.
  */
 export function holdsValue({ copy, hidesValue }: Spelled): boolean {
   return !copy.isTombstone || hidesValue === true;
 }
 
-/** Puts the current spelling first. As with the copies of a key, the offset decides within a partition, and the time decides between partitions. */
+/**
+ * Puts the current spelling first. As with the copies of a key, the offset decides within a partition, and the time
+ * decides between partitions.
+ */
 export function ranked<T extends Spelled>(spellings: T[]): T[] {
   if (spellings.length < 2) return spellings;
   const first = lastsOf(spellings).reduce((a, b) => (beats(b.copy, a.copy) ? b : a));

@@ -3,14 +3,14 @@ import type { Rows } from '../../store/rows.ts';
 import { hasPrefix, type View } from '../view.ts';
 
 /**
- * A resumable iteration over the row ids that a query has to examine. The function calls `examine` for each id, and pauses when `examine` returns false. Call
- * it again to continue. It returns true once no id is left.
+ * A resumable iteration over the row ids that a query has to examine. The function calls `examine` for each id, and
+ * pauses when `examine` returns false. Call it again to continue. It returns true once no id is left.
  *
- * Ids may come in any order, may repeat, and may have no row. Rows that change or are added during the iteration may be missed, so the query tracks such rows
- * separately.
+ * Ids may come in any order, may repeat, and may have no row. Rows that change or are added during the iteration may be
+ * missed, so the query tracks such rows separately.
  *
- * An index may pass `first`, the row's first sort field as an order-preserving string, so that the query need not decode the row. It does so only if it knows
- * that the row matches, and the sort needs no other field.
+ * An index may pass `first`, the row's first sort field as an order-preserving string, so that the query need not
+ * decode the row. It does so only if it knows that the row matches, and the sort needs no other field.
  */
 export type Walk = (examine: (id: number, first?: string) => boolean) => boolean;
 
@@ -65,7 +65,8 @@ export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, 
 /** Compares bytes with a text that has one character for each byte. */
 export function compare(bytes: Buffer, start: number, end: number, text: string): number {
   const length = Math.min(end - start, text.length);
-  for (let i = 0; i < length; i += 1)
+  for (let i = 0; i < length; i += 1) {
     if (bytes[start + i] !== text.charCodeAt(i)) return bytes[start + i]! - text.charCodeAt(i);
+  }
   return end - start - text.length;
 }

@@ -15,8 +15,8 @@ import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
 
 /**
- * The reason for looking up a row. `read` is a read, and `put` is a write without a condition. `change` is a deletion or a new expiry, and
- * `condition` is a conditional write.
+ * The reason for looking up a row. `read` is a read, and `put` is a write without a condition. `change` is a deletion
+ * or a new expiry, and `condition` is a conditional write.
  */
 export type Purpose = 'read' | 'put' | 'change' | 'condition';
 
@@ -28,8 +28,9 @@ export interface Search {
 
 export interface KeyFinderOptions extends ReadParts {
   /**
-   * Whether this process can become the owner of a partition, as conditional writes require. The default is true. If it is false, as in `bitacora load`, the
-   * process writes like any other Kafka producer, and puts no conditions on its writes.
+   * Whether this process can become the owner of a partition, as conditional writes require. The default is true. If it
+   * is false, as in `bitacora load`, the process writes like any other Kafka producer, and puts no conditions on its
+   * writes.
    */
   readonly isOwner?: boolean;
   readonly values: KeyValues;
@@ -38,8 +39,9 @@ export interface KeyFinderOptions extends ReadParts {
 }
 
 /**
- * With SHARD, asks the table's holders for stored keys. `texts` are keys as a client wrote them, such as `42`, and `keys` are encoded bytes. The result has
- * every stored key that one of the texts may mean, and every spelling of each of `keys`.
+ * With SHARD, asks the table's holders for stored keys. `texts` are keys as a client wrote them, such as `42`, and
+ * `keys` are encoded bytes. The result has every stored key that one of the texts may mean, and every spelling of each
+ * of `keys`.
  */
 export type Gather = (texts: readonly Buffer[], keys: readonly Buffer[], consistency: Consistency) => Promise<Lookup>;
 
@@ -54,9 +56,10 @@ export class KeyFinder implements Lookup {
   readonly #options: KeyFinderOptions;
   readonly #newKeys: NewKeys;
   /**
-   * A cache for looking up a key such as `{"id":42}` by the text `42`. The key index stores that key as the encoded number, followed by an `ending` that stands
-   * for the field name. The ending is the same for all such keys. The cache is valid while two counters are unchanged: `lessons` counts newly seen forms of
-   * keys, and `version` counts changes to the order of key fields.
+   * A cache for looking up a key such as `{"id":42}` by the text `42`. The key index stores that key as the encoded
+   * number, followed by an `ending` that stands for the field name. The ending is the same for all such keys. The cache
+   * is valid while two counters are unchanged: `lessons` counts newly seen forms of keys, and `version` counts changes
+   * to the order of key fields.
    */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
 
@@ -89,14 +92,18 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * The version of the keys' sort order. Each decoded key is turned into an order-preserving string, called its *place*. This number changes whenever keys may
-   * get different strings, and the caller must then discard the strings that it has computed.
+   * The version of the keys' sort order. Each decoded key is turned into an order-preserving string, called its
+   * *place*. This number changes whenever keys may get different strings, and the caller must then discard the strings
+   * that it has computed.
    */
   get placesVersion(): number {
     return 2 * this.values.version + Number(this.values.hasAny);
   }
 
-  /** Whether a scan can be ordered by the decoded keys. Holders that run release 0.1.0 can order only by the keys' bytes. */
+  /**
+   * Whether a scan can be ordered by the decoded keys. Holders that run release 0.1.0 can order only by the keys'
+   * bytes.
+   */
   get haveOrder(): boolean {
     const { peers, topic } = this.#options;
     return !this.isPlain && (this.gather === undefined || peers?.oldNode(topic) === undefined);
@@ -116,16 +123,18 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Tells users why the index of decoded keys keeps the node from being ready, or returns undefined if it does not. The first build of the index counts, but a
-   * later rebuild counts only if it is stalled. One record can make all nodes rebuild the index, and they would then all be unready at once.
+   * Tells users why the index of decoded keys keeps the node from being ready, or returns undefined if it does not. The
+   * first build of the index counts, but a later rebuild counts only if it is stalled. One record can make all nodes
+   * rebuild the index, and they would then all be unready at once.
    */
   get whyNotReady(): string | undefined {
     return this.index.wasBuilt && this.index.problem === undefined ? undefined : this.delay;
   }
 
   /**
-   * Starts to build the index of decoded keys. Call this when memory has the whole topic. If each key has only one spelling, look-ups do not need the index, so
-   * the build is left to the first request that does, such as a scan in key order.
+   * Starts to build the index of decoded keys. Call this when memory has the whole topic. If each key has only one
+   * spelling, look-ups do not need the index, so the build is left to the first request that does, such as a scan in
+   * key order.
    */
   begin(): void {
     if (!this.values.areUnique) this.index.build();
@@ -148,8 +157,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Returns the stored bytes of the key that a client has written as `text`, or undefined if that row has no value. It never waits, so that the library can
-   * read synchronously. Throws `not_caught_up` until the index of keys is built.
+   * Returns the stored bytes of the key that a client has written as `text`, or undefined if that row has no value. It
+   * never waits, so that the library can read synchronously. Throws `not_caught_up` until the index of keys is built.
    */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     if (!this.index.isBuilt) throw notCaughtUp('It does not know all keys yet.');
@@ -164,20 +173,25 @@ export class KeyFinder implements Lookup {
   /** Returns the row of a key that is given as bytes. Returns undefined if that needs a wait; call `find` then. */
   rowAtOnce(key: Buffer, view: View): Row | undefined {
     if (this.values.areUnique || (this.isPlain && !this.values.mayHaveValue(key))) return rowOfBytes(key);
-    // While the index is `working`, a key that it has yet to add may be another spelling of this row, so the caller must wait. But if the index is stalled by a
-    // `problem`, such as a registry that is down, the spellings known so far have to do.
+    // While the index is `working`, a key that it has yet to add may be another spelling of this row, so the caller
+    // must wait. But if the index is stalled by a `problem`, such as a registry that is down, the spellings known so
+    // far have to do.
     const value = this.#isHere && this.index.isSettled ? this.values.valueOf(key, false) : null;
     return value === null ? undefined : this.#rowOfKey(key, value, this, view);
   }
 
-  /** Returns the row of a key that is given as bytes, without waiting. It uses only the spellings that this node has indexed so far. */
+  /**
+   * Returns the row of a key that is given as bytes, without waiting. It uses only the spellings that this node has
+   * indexed so far.
+   */
   rowSoFar(key: Buffer, view: View): Row {
     return this.#rowOfKey(key, this.values.valueOf(key, false) ?? undefined, this, view);
   }
 
   /**
-   * Looks up the row for each of `keys`. Rejects with `parameter_invalid` if a key given as text does not fit the table's key format, and with
-   * `schema_unavailable` if a key's schema cannot be fetched. It can also reject with any error of a read, such as `not_caught_up`.
+   * Looks up the row for each of `keys`. Rejects with `parameter_invalid` if a key given as text does not fit the
+   * table's key format, and with `schema_unavailable` if a key's schema cannot be fetched. It can also reject with any
+   * error of a read, such as `not_caught_up`.
    */
   async find(keys: readonly Key[], search: Search): Promise<readonly Row[]> {
     const { replica, reads, readTimeoutMs, clock } = this.#options;
@@ -186,8 +200,9 @@ export class KeyFinder implements Lookup {
       const encoded = await this.#encoded(keys);
       const isAsGiven = (key: Key, i: number): boolean =>
         Buffer.isBuffer(key) ? !this.values.mayHaveValue(key) : encoded[i] === key.text;
-      if (this.values.areUnique || keys.every(isAsGiven))
+      if (this.values.areUnique || keys.every(isAsGiven)) {
         return encoded.map((key) => rowOfBytes(view.isPrivate ? orThrow(key) : this.#newKeys.orThrow(key)));
+      }
     }
     let lookup: Lookup = this;
     if (this.gather !== undefined) {
@@ -197,10 +212,12 @@ export class KeyFinder implements Lookup {
     } else {
       if (consistency.level !== 'local') await reads.reach(consistency);
       const isBytesWrite = purpose !== 'read' && keys.every((key) => Buffer.isBuffer(key));
-      // For any write but a plain put, the node must know all spellings of its key, so it must have caught up.
-      // Clients that send keys as raw bytes do not expect a `not_caught_up` error, so wait for the node instead of failing at once.
-      if (isBytesWrite && purpose !== 'put' && !replica.hasCaughtUp)
+      // For any write but a plain put, the node must know all spellings of its key, so it must have caught up. Clients
+      // that send keys as raw bytes do not expect a `not_caught_up` error, so wait for the node instead of failing at
+      // once.
+      if (isBytesWrite && purpose !== 'put' && !replica.hasCaughtUp) {
         await withDeadline(replica.caughtUp, readTimeoutMs, clock);
+      }
       if (!replica.hasCaughtUp) return this.#findEarly(keys, search);
       if (purpose === 'read' && consistency.level !== 'local') await this.whole(consistency.deadline);
       else await this.ready(purpose !== 'read', isBytesWrite, consistency.deadline);
@@ -210,14 +227,16 @@ export class KeyFinder implements Lookup {
       if (Buffer.isBuffer(key)) rows.push(this.#rowOfKey(key, await this.valueOf(key), lookup, view));
       else rows.push(await this.#rowOfText(key.text, search, lookup));
     }
-    // With SHARD (`gather` is set), repeat the search if `placesVersion` has changed during the awaits above. The keys from the holders were filed under
-    // strings made from their decoded values. A new version means that keys now get different strings, so the look-ups may have missed a row.
+    // With SHARD (`gather` is set), repeat the search if `placesVersion` has changed during the awaits above. The keys
+    // from the holders were filed under strings made from their decoded values. A new version means that keys now get
+    // different strings, so the look-ups may have missed a row.
     return this.gather !== undefined && version !== this.placesVersion ? this.find(keys, search) : rows;
   }
 
   /**
-   * Returns the decoded keys, in the index's string form, that a client's `text` may refer to, even if no such row exists yet. For example, `42` may mean the
-   * number, the string `"42"`, or `{"id":42}`. They come in the order in which a look-up tries them.
+   * Returns the decoded keys, in the index's string form, that a client's `text` may refer to, even if no such row
+   * exists yet. For example, `42` may mean the number, the string `"42"`, or `{"id":42}`. They come in the order in
+   * which a look-up tries them.
    */
   candidates(text: Buffer, view: View): readonly string[] {
     const { exact, short } = this.values.meanings(text);
@@ -228,11 +247,14 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Waits until the index of decoded keys is built. Keys that arrive after the build are indexed only once their schema has been fetched.
-   * - With `isWhole`, it waits for these later keys too, and returns false if that wait times out. Otherwise it returns true.
+   * Waits until the index of decoded keys is built. Keys that arrive after the build are indexed only once their schema
+   * has been fetched.
+   * - With `isWhole`, it waits for these later keys too, and returns false if that wait times out. Otherwise it returns
+   *   true.
    * - With `givesUp`, it rejects as soon as fetching a schema fails, instead of waiting for retries until the timeout.
    *
-   * Rejects with `schema_unavailable` if a schema still cannot be fetched, and with `not_caught_up` if the index is not built in time.
+   * Rejects with `schema_unavailable` if a schema still cannot be fetched, and with `not_caught_up` if the index is not
+   * built in time.
    */
   async ready(isWhole: boolean, givesUp = false, deadline?: Deadline): Promise<boolean> {
     const { replica, readTimeoutMs, clock } = this.#options;
@@ -242,24 +264,30 @@ export class KeyFinder implements Lookup {
     if (index.isBuilt && !isWhole) return true;
     const working = givesUp ? index.trying : index.working;
     if (working !== undefined) await withDeadline(working, waitMsOf(deadline, readTimeoutMs), clock);
-    if (index.problem !== undefined)
+    if (index.problem !== undefined) {
       throw new BitacoraError('schema_unavailable', `The node cannot read some of its keys. ${index.problem}`);
+    }
     if (!index.isBuilt) throw stillIndexing();
     return working === undefined || index.working !== working;
   }
 
-  /** Waits until all keys are indexed. If `deadline` passes first, it rejects, so that the request does not miss a key. */
+  /**
+   * Waits until all keys are indexed. If `deadline` passes first, it rejects, so that the request does not miss a key.
+   */
   async whole(deadline: Deadline | undefined): Promise<void> {
     if (!(await this.ready(true, false, deadline)) && deadline !== undefined) throw stillIndexing();
   }
 
-  /** Makes the nodes agree on a spelling for new keys, unless they have one. `key` is the key of a conditional write. */
+  /**
+   * Makes the nodes agree on a spelling for new keys, unless they have one. `key` is the key of a conditional write.
+   */
   async agree(key: Key, view: View): Promise<void> {
     const { agreement, admission } = this.#options.writes;
     if (agreement.spelling !== undefined) return;
     const own = Buffer.isBuffer(key) ? key : await this.#newKeys.spell(key.text, view);
-    // Stop if the client may not write `own`, the bytes of the key in its request. The lines below make all nodes agree for good on how to encode new keys,
-    // which conditional writes need. A write that will be refused for lack of rights must not decide that.
+    // Stop if the client may not write `own`, the bytes of the key in its request. The lines below make all nodes agree
+    // for good on how to encode new keys, which conditional writes need. A write that will be refused for lack of
+    // rights must not decide that.
     if (own === undefined || !view.grants(own)) return;
     const example = this.#newKeys.example(view) ?? own;
     if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
@@ -274,14 +302,15 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Finds stored keys for a node that asks this holder. `texts` are keys as a client wrote them, such as `42`, and `keys` are encoded bytes. Returns every
-   * stored key that one of the texts may mean, and every spelling of each of `keys`. The caller supplies `wait`, a function that waits until the index of
-   * decoded keys is built.
+   * Finds stored keys for a node that asks this holder. `texts` are keys as a client wrote them, such as `42`, and
+   * `keys` are encoded bytes. Returns every stored key that one of the texts may mean, and every spelling of each of
+   * `keys`. The caller supplies `wait`, a function that waits until the index of decoded keys is built.
    */
   async meant(texts: readonly Buffer[], keys: readonly Buffer[], wait: () => Promise<unknown>): Promise<Buffer[]> {
     for (const key of keys) await this.values.prepare(key);
-    // `isPlain` says that no key has a schema, so that there is no need to wait for the index of decoded keys. Read the getter only once, before the loop. A
-    // rebuild of that index may begin during a wait and make the node forget which key schemas it has seen. The getter could then wrongly return true.
+    // `isPlain` says that no key has a schema, so that there is no need to wait for the index of decoded keys. Read the
+    // getter only once, before the loop. A rebuild of that index may begin during a wait and make the node forget which
+    // key schemas it has seen. The getter could then wrongly return true.
     const { isPlain } = this;
     let stored: Buffer[];
     do {
@@ -292,13 +321,16 @@ export class KeyFinder implements Lookup {
         for (const value of [...exact, ...short]) values.add(value);
       }
       stored = [...values].flatMap((value) => this.spellings(value).map(({ key }) => key));
-      // Repeat if a rebuild of the index has begun meanwhile, because the results may be incomplete. Another request can start a rebuild. So can the look-ups
-      // above, if they find that a key schema which was missing has turned up.
+      // Repeat if a rebuild of the index has begun meanwhile, because the results may be incomplete. Another request
+      // can start a rebuild. So can the look-ups above, if they find that a key schema which was missing has turned up.
     } while (!isPlain && !this.index.isBuilt);
     const hasSchema = (key: Buffer): boolean => this.values.mayHaveValue(key);
-    // The asking node learns from this reply how the table's keys are encoded. So add an unrelated key as a sample in two cases:
-    // - A requested key has a schema, but no found key has. The asker treats plain-text keys as spellings only after it has seen a stored key with a schema.
-    // - Fewer keys were found than `texts` names. The asker may have to create the others, and may store no key whose encoding it could copy.
+    // The asking node learns from this reply how the table's keys are encoded. So add an unrelated key as a sample in
+    // two cases:
+    // - A requested key has a schema, but no found key has. The asker treats plain-text keys as spellings only after it
+    //   has seen a stored key with a schema.
+    // - Fewer keys were found than `texts` names. The asker may have to create the others, and may store no key whose
+    //   encoding it could copy.
     const needsSchema = keys.some(hasSchema) && !stored.some(hasSchema);
     const example = this.index.example ?? (needsSchema ? this.values.example : undefined);
     return example !== undefined && (needsSchema || stored.length < texts.length) ? [...stored, example] : stored;
@@ -307,16 +339,18 @@ export class KeyFinder implements Lookup {
   /** Returns the strings by which this node's index would order the given keys, which are stored at other nodes. */
   async placesOf(keys: readonly Buffer[]): Promise<string[]> {
     for (const key of keys) await this.values.prepare(key);
-    // First let the node learn the order of fields in each of these keys. Keys are sorted field by field, so an order not seen before can change the sort
-    // strings of all keys. `index.learn` below then restarts the key index, so that no request uses outdated strings.
+    // First let the node learn the order of fields in each of these keys. Keys are sorted field by field, so an order
+    // not seen before can change the sort strings of all keys. `index.learn` below then restarts the key index, so that
+    // no request uses outdated strings.
     for (const key of keys) this.values.valueOf(key, true);
     this.index.learn([]);
     return keys.map((key) => this.index.placeOf(key));
   }
 
   /**
-   * Decodes a key to an order-preserving string that is the same for all its spellings. Returns undefined if the key cannot be decoded. With `learns`, the node
-   * remembers the key's encoding and field order as one that the table uses. So set it only for keys that some node stores, not for a client's input.
+   * Decodes a key to an order-preserving string that is the same for all its spellings. Returns undefined if the key
+   * cannot be decoded. With `learns`, the node remembers the key's encoding and field order as one that the table uses.
+   * So set it only for keys that some node stores, not for a client's input.
    */
   async valueOf(key: Buffer, learns = false): Promise<string | undefined> {
     await this.values.prepare(key);
@@ -324,10 +358,12 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * A fast path for tables whose keys are Connect records with one integer field. It guesses that a client's text such as `42` means `{"id":42}`, without
-   * trying any schema, and returns that key's string in the key index. Returns undefined for other tables and texts.
+   * A fast path for tables whose keys are Connect records with one integer field. It guesses that a client's text such
+   * as `42` means `{"id":42}`, without trying any schema, and returns that key's string in the key index. Returns
+   * undefined for other tables and texts.
    *
-   * That string is the encoded number, followed by a suffix for the field name. The suffix is cached from the general conversion of the text `1`.
+   * That string is the encoded number, followed by a suffix for the field name. The suffix is cached from the general
+   * conversion of the text `1`.
    */
   #shortMeaning(text: Buffer): string | undefined {
     if (text.length > 9 || this.#options.format.names.key !== 'connect') return undefined;
@@ -348,8 +384,9 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Returns the stored row that best matches a client's key text. A text can match several rows: `42` matches the key `42` exactly, and `{"id":42}` as a short
-   * form. An exact match wins even if it is deleted, so that repeating a deletion does not delete the next best match.
+   * Returns the stored row that best matches a client's key text. A text can match several rows: `42` matches the key
+   * `42` exactly, and `{"id":42}` as a short form. An exact match wins even if it is deleted, so that repeating a
+   * deletion does not delete the next best match.
    */
   #stored(text: Buffer, lookup: Lookup, view: View): Row | undefined {
     const likely = this.#shortMeaning(text);
@@ -361,8 +398,9 @@ export class KeyFinder implements Lookup {
       const [first] = spellings;
       if (first === undefined || !view.has(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
-      // The exact match is deleted, which normally ends the search. But if the table's keys are records with a schema, such as `{"id":42}`, then a bare key
-      // such as `42` was written by mistake. Skip its tombstone, so that the text `42` still finds the real row.
+      // The exact match is deleted, which normally ends the search. But if the table's keys are records with a schema,
+      // such as `{"id":42}`, then a bare key such as `42` was written by mistake. Skip its tombstone, so that the text
+      // `42` still finds the real row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
       if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
@@ -400,9 +438,10 @@ export class KeyFinder implements Lookup {
       const isAstray = this.isAgreed && !home?.equals(found.key);
       return { key: found.key, value: found.value, spellings: withCopies(found.spellings, lookup), isAstray };
     }
-    // At this point the row has no live value. So if it is stored and is not a tombstone, its value has expired, and the write should reuse its key bytes. A
-    // node is about to write a tombstone for the expired value, unless those bytes get a newer record first. A value under other bytes would not stop that
-    // tombstone, and would be hidden by it.
+    // At this point the row has no live value. So if it is stored and is not a tombstone, its value has expired, and
+    // the write should reuse its key bytes. A node is about to write a tombstone for the expired value, unless those
+    // bytes get a newer record first. A value under other bytes would not stop that tombstone, and would be hidden by
+    // it.
     const isExpired = stored !== undefined && !stored.spellings[0]!.copy.isTombstone;
     let key = home ?? (isExpired ? stored.key : await this.#newKey(text, view, stored));
     if (key === undefined) return { ...rowOfBytes(text), isRefused: true };
@@ -410,15 +449,17 @@ export class KeyFinder implements Lookup {
     if (stored !== undefined && value !== stored.value) ({ key, value } = stored);
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const [first] = spellings;
-    // Encoding the client's key can reveal an existing row that the earlier look-up missed, because that look-up tried only the schemas of known keys. If that
-    // row has a value, use the bytes of its current spelling, which comes first in `spellings`.
+    // Encoding the client's key can reveal an existing row that the earlier look-up missed, because that look-up tried
+    // only the schemas of known keys. If that row has a value, use the bytes of its current spelling, which comes first
+    // in `spellings`.
     if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
     return { key, value, spellings, isAbsent: value !== undefined };
   }
 
   /**
-   * Chooses the key bytes for a row that has no value, by encoding the client's key `text`. Encoding can fail, for example if the key does not fit the present
-   * schema. A `deleted` row then reuses its former bytes, so that it stays writable.
+   * Chooses the key bytes for a row that has no value, by encoding the client's key `text`. Encoding can fail, for
+   * example if the key does not fit the present schema. A `deleted` row then reuses its former bytes, so that it stays
+   * writable.
    */
   async #newKey(text: Buffer, view: View, deleted: Row | undefined): Promise<Buffer | undefined> {
     if (deleted === undefined) return this.#newKeys.spell(text, view);
@@ -426,8 +467,8 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Finds a row whose key has fields that the client's `text` leaves out. Encoding the text with the latest schema fills in the defaults of those fields, and
-   * the completed key is then looked up.
+   * Finds a row whose key has fields that the client's `text` leaves out. Encoding the text with the latest schema
+   * fills in the defaults of those fields, and the completed key is then looked up.
    */
   async #byDefaults(text: Buffer, lookup: Lookup, view: View): Promise<Row | undefined> {
     const key = await this.#newKeys.encoded(text);
@@ -435,7 +476,10 @@ export class KeyFinder implements Lookup {
     return value === undefined ? undefined : liveAmong([value], lookup, view);
   }
 
-  /** Finds rows before the node has caught up. It can only look for the encoded bytes then, and cannot rule out other spellings. */
+  /**
+   * Finds rows before the node has caught up. It can only look for the encoded bytes then, and cannot rule out other
+   * spellings.
+   */
   async #findEarly(keys: readonly Key[], { purpose, view }: Search): Promise<readonly Row[]> {
     const encoded = await this.#encoded(keys);
     const isUsable = async (key: Buffer | BitacoraError): Promise<boolean> =>

@@ -14,7 +14,10 @@ import { RowWrites } from './row-writes.ts';
 
 const hasValidLength = ({ length }: Buffer): boolean => length > 0 && length <= keyBytesMax;
 
-/** The `Keys` of a table that identifies keys by their decoded values, which producers may spell in several ways. See docs/adr/0025-keys-by-value.md. */
+/**
+ * The `Keys` of a table that identifies keys by their decoded values, which producers may spell in several ways. See
+ * docs/adr/0025-keys-by-value.md.
+ */
 export class KeysByValue extends RowWrites {
   override recall(text: Buffer, view: View, { level }: Consistency = local): Buffer | undefined {
     return level === 'local' ? this.finder.recall(text, view)?.key : undefined;
@@ -37,9 +40,9 @@ export class KeysByValue extends RowWrites {
     const ofTexts = (await inSlicesOfBytes(texts, lengthOf, (slice) => this.finder.find(slice, search))).values();
     const ofBytes = (await inSlicesOfBytes(bytes, lengthOf, (slice) => this.#rowsOfBytes(slice, search))).values();
     const rows = keys.map((key) => (Buffer.isBuffer(key) ? ofBytes : ofTexts).next().value!);
-    // Avoid asking Kafka twice where the partitions end. A linearizable `find` has just done that, and has returned the latest record of each row that it
-    // found. If it found all rows, it is enough for the read to wait for those records. A row that was not found has no record to wait for, so the read then
-    // stays linearizable.
+    // Avoid asking Kafka twice where the partitions end. A linearizable `find` has just done that, and has returned the
+    // latest record of each row that it found. If it found all rows, it is enough for the read to wait for those
+    // records. A row that was not found has no record to wait for, so the read then stays linearizable.
     const hasAsked = consistency.level === 'linearizable' && rows.every(({ spellings }) => spellings.length > 0);
     if (!hasAsked) return { rows, consistency };
     const session = sessionAfter(rows.map(({ spellings }) => spellings[0]!.copy));
@@ -47,8 +50,8 @@ export class KeysByValue extends RowWrites {
   }
 
   /**
-   * Finds the rows of keys that are given as bytes. Such a read does not depend on the registry or on the first build of
-   * the index: if other spellings cannot be known, it goes by the bytes and by the spellings that are known so far.
+   * Finds the rows of keys that are given as bytes. Such a read does not depend on the registry or on the first build
+   * of the index: if other spellings cannot be known, it goes by the bytes and by the spellings that are known so far.
    */
   async #rowsOfBytes(keys: readonly Buffer[], search: Search): Promise<readonly Row[]> {
     const { finder } = this;
@@ -76,8 +79,8 @@ export class KeysByValue extends RowWrites {
   }
 
   /**
-   * Waits until all stored keys are indexed. A key stays out of the index until its schema has been fetched. Until then, a read could miss its row, or return
-   * an older value from another spelling.
+   * Waits until all stored keys are indexed. A key stays out of the index until its schema has been fetched. Until
+   * then, a read could miss its row, or return an older value from another spelling.
    */
   override async whole(deadline?: Deadline): Promise<void> {
     if (this.finder.haveSpellings) await this.finder.whole(deadline);

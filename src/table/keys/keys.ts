@@ -30,30 +30,44 @@ export interface RowRequest<T> {
   readonly view: View;
   /** The client's name, for the author header. It also goes on the tombstones that are written for other spellings. */
   readonly author: string | undefined;
-  /** The prefixes that limit the client, for the owner's check of other spellings. They are undefined if it has none. */
+  /**
+   * The prefixes that limit the client, for the owner's check of other spellings. They are undefined if it has none.
+   */
   readonly rowRights: RowTerms | undefined;
   readonly wait: Wait;
-  /** Throws if the client may not write these rows. `rows` has the row that each write of the request goes to, in the order of the writes. */
+  /**
+   * Throws if the client may not write these rows. `rows` has the row that each write of the request goes to, in the
+   * order of the writes.
+   */
   check(rows: readonly Row[]): void;
-  /** Performs the request's writes. `plans` has one item for each write, in order. A plan gives the key bytes to write to, and the write's condition. */
+  /**
+   * Performs the request's writes. `plans` has one item for each write, in order. A plan gives the key bytes to write
+   * to, and the write's condition.
+   */
   make(plans: readonly WritePlan[], terms?: RowTerms): Promise<T>;
-  /** Lists the records that the request has written, in their order. `made` is the result of the request's write function, `make`. */
+  /**
+   * Lists the records that the request has written, in their order. `made` is the result of the request's write
+   * function, `make`.
+   */
   recordsOf(made: T): readonly Pick<WrittenRecord, 'key' | 'isDeletion'>[];
 }
 
-/** The result of a look-up that the caller has already done for a write request: one row for each key that the request writes. */
+/**
+ * The result of a look-up that the caller has already done for a write request: one row for each key that the request
+ * writes.
+ */
 export interface FoundRows {
   readonly rows: readonly Row[];
   /**
-   * Set if an earlier write may have changed the rows since the caller looked them up. The rows are then used only to queue the new write behind earlier writes
-   * to the same rows. They are looked up again before the new write runs.
+   * Set if an earlier write may have changed the rows since the caller looked them up. The rows are then used only to
+   * queue the new write behind earlier writes to the same rows. They are looked up again before the new write runs.
    */
   readonly mayBeOld: boolean;
 }
 
 /**
- * An unconditional put that can be sent at once, as a single record. It needs no tombstones for other spellings of its key, and need not wait for earlier
- * writes to its row.
+ * An unconditional put that can be sent at once, as a single record. It needs no tombstones for other spellings of its
+ * key, and need not wait for earlier writes to its row.
  */
 export interface DirectPut {
   readonly row: Row;
@@ -62,17 +76,23 @@ export interface DirectPut {
 }
 
 /**
- * The rows that a request's keys name, and the consistency with which to read them. That consistency may be weaker than the client's, if finding the rows has
- * already done a part of the waiting.
+ * The rows that a request's keys name, and the consistency with which to read them. That consistency may be weaker than
+ * the client's, if finding the rows has already done a part of the waiting.
  */
 export interface RowsToRead {
   readonly rows: readonly Row[];
   readonly consistency: Consistency;
 }
 
-/** Finds, lists, watches and writes the rows that keys name. This class identifies a key by its bytes; `KeysByValue` and `RecordKeys` override that. */
+/**
+ * Finds, lists, watches and writes the rows that keys name. This class identifies a key by its bytes; `KeysByValue` and
+ * `RecordKeys` override that.
+ */
 export class Keys {
-  /** Finds stored keys by their decoded values, and lists them in that order for scans. It is undefined if the table identifies keys by their bytes. */
+  /**
+   * Finds stored keys by their decoded values, and lists them in that order for scans. It is undefined if the table
+   * identifies keys by their bytes.
+   */
   readonly finder: KeyFinder | undefined;
   protected readonly options: KeysOptions;
 
@@ -82,24 +102,25 @@ export class Keys {
   }
 
   /**
-   * Whether keys are identified by their bytes. A write is then just one record. Otherwise, a write must first work out which spellings of its key to overwrite
-   * or delete.
+   * Whether keys are identified by their bytes. A write is then just one record. Otherwise, a write must first work out
+   * which spellings of its key to overwrite or delete.
    */
   get areBytes(): boolean {
     return this.finder === undefined;
   }
 
   /**
-   * Converts a key as the client wrote it (`text`) to the stored bytes of that key, synchronously. Returns undefined if that is not possible, for example
-   * because the keys are still being indexed. Call `rowsToRead` then.
+   * Converts a key as the client wrote it (`text`) to the stored bytes of that key, synchronously. Returns undefined if
+   * that is not possible, for example because the keys are still being indexed. Call `rowsToRead` then.
    */
   recall(text: Buffer, _view: View, _consistency?: Consistency): Buffer | undefined {
     return this.bytesOf({ text });
   }
 
   /**
-   * Converts a client's key `text` to the bytes under which the row is stored, without waiting and without checking rights. The library's synchronous reads use
-   * it. If the table finds keys by decoded value, it returns undefined for a row that has no value, and throws `not_caught_up` until the keys are indexed.
+   * Converts a client's key `text` to the bytes under which the row is stored, without waiting and without checking
+   * rights. The library's synchronous reads use it. If the table finds keys by decoded value, it returns undefined for
+   * a row that has no value, and throws `not_caught_up` until the keys are indexed.
    */
   recallOrAbsent(text: Buffer): Buffer | undefined {
     return this.bytesOf({ text });
@@ -154,14 +175,20 @@ export class Keys {
     return after;
   }
 
-  /** Returns the bytes of a scan's `from` or `to`. With the format `auto`, a text that does not fit the key schema is used as it is. */
+  /**
+   * Returns the bytes of a scan's `from` or `to`. With the format `auto`, a text that does not fit the key schema is
+   * used as it is.
+   */
   async boundOf(text: Buffer): Promise<Buffer> {
     const { key, names } = this.options.format;
     const bytes = await errorAsAnswer(() => key.bytesOf(text, 'text'));
     return hasCode(bytes, 'parameter_invalid') && names.key === 'auto' ? text : orThrow(bytes);
   }
 
-  /** Wraps a watch of stored keys so that it reports changes of rows. In this class each key is a row, so the watch is returned unchanged. */
+  /**
+   * Wraps a watch of stored keys so that it reports changes of rows. In this class each key is a row, so the watch is
+   * returned unchanged.
+   */
   watch(watch: Watch, _rows: WatchedRows): Watch {
     return watch;
   }
@@ -172,8 +199,9 @@ export class Keys {
   }
 
   /**
-   * Performs a write request. It finds the row of each write, lets the request's `check` verify the client's rights, and chooses the key bytes and condition
-   * for each write. It then passes these to the request's `make`, which writes the records. An error may be thrown synchronously, or come as a rejection.
+   * Performs a write request. It finds the row of each write, lets the request's `check` verify the client's rights,
+   * and chooses the key bytes and condition for each write. It then passes these to the request's `make`, which writes
+   * the records. An error may be thrown synchronously, or come as a rejection.
    */
   write<T>({ changes, check, make }: RowRequest<T>, _found?: FoundRows): Promise<T> {
     const rows = changes.map(({ key }) => rowOfBytes(this.bytesOf(key)));
@@ -182,17 +210,17 @@ export class Keys {
   }
 
   /**
-   * Chooses the key bytes for an unconditional put that the caller sends itself, as a single record. Returns undefined if the put has to go through `write`
-   * instead. After this call, and before any `await`, the caller must call `takeTurn` to enter the put in the row's queue of writes. Otherwise another write
-   * could make the result outdated.
+   * Chooses the key bytes for an unconditional put that the caller sends itself, as a single record. Returns undefined
+   * if the put has to go through `write` instead. After this call, and before any `await`, the caller must call
+   * `takeTurn` to enter the put in the row's queue of writes. Otherwise another write could make the result outdated.
    */
   planDirectPut(_key: Key, _view: View, _rowRights: RowTerms | undefined, _found?: Row): DirectPut | undefined {
     return undefined;
   }
 
   /**
-   * Enters a put in the row's queue of writes, so that later writes cannot overtake it. Use it for a put that the caller sends itself instead of calling
-   * `write`. Call the returned function when the put has ended.
+   * Enters a put in the row's queue of writes, so that later writes cannot overtake it. Use it for a put that the
+   * caller sends itself instead of calling `write`. Call the returned function when the put has ended.
    */
   takeTurn(_row: Row): () => void {
     return () => {};
@@ -214,15 +242,18 @@ export class Keys {
   }
 
   /**
-   * Encodes a key synchronously. Use it only if the table identifies keys by their bytes (`areBytes`). Other tables have key formats, such as Avro, that may
-   * have to ask the schema registry.
+   * Encodes a key synchronously. Use it only if the table identifies keys by their bytes (`areBytes`). Other tables
+   * have key formats, such as Avro, that may have to ask the schema registry.
    */
   bytesOf(key: Key): Buffer {
     return Buffer.isBuffer(key) ? key : (this.options.format.key.bytesOf(key.text, 'text') as Buffer);
   }
 }
 
-/** The `Keys` of a table of records. The key of a row names the record's partition and offset, and clients always give it as text. */
+/**
+ * The `Keys` of a table of records. The key of a row names the record's partition and offset, and clients always give
+ * it as text.
+ */
 export class RecordKeys extends Keys {
   override partitionOf(key: Buffer): number {
     return partitionAt(key, 0);

@@ -24,13 +24,13 @@ export class NewKeys {
   }
 
   /**
-   * Returns a stored key that serves as the model for encoding new keys, normally the newest key. If the client may access only some rows, the model is one of
-   * its own keys, because other clients' keys must not affect the result.
+   * Returns a stored key that serves as the model for encoding new keys, normally the newest key. If the client may
+   * access only some rows, the model is one of its own keys, because other clients' keys must not affect the result.
    */
   example(view: View): Buffer | undefined {
     const { index, values, store, clock } = this.#options;
-    // New keys are encoded like an existing example key. For a client with access to all rows, any key can be that example. With SHARD, this node may store no
-    // keys, and then uses one that it has seen from another node.
+    // New keys are encoded like an existing example key. For a client with access to all rows, any key can be that
+    // example. With SHARD, this node may store no keys, and then uses one that it has seen from another node.
     if (!view.isPrivate) return index.example ?? (store.size.values === 0 ? values.example : undefined);
     for (const prefix of store.isOrdered ? (view.granted ?? []) : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
@@ -44,9 +44,11 @@ export class NewKeys {
    *
    * 1. Use the schema and layout of an example key, normally the newest stored key.
    * 2. Encode the text by the table's key format alone.
-   * 3. Use the schema and layout of any stored key. If the client is limited to key prefixes, take the schema and layout from one of those prefixes instead.
+   * 3. Use the schema and layout of any stored key. If the client is limited to key prefixes, take the schema and
+   *    layout from one of those prefixes instead.
    *
-   * Returns undefined if the client has no right to any result. Rejects with `parameter_invalid` or `schema_unavailable`.
+   * Returns undefined if the client has no right to any result. Rejects with `parameter_invalid` or
+   * `schema_unavailable`.
    */
   async spell(text: Buffer, view: View): Promise<Buffer | undefined> {
     const { values, format } = this.#options;
@@ -66,9 +68,10 @@ export class NewKeys {
       const key = values.spellWith(text, prefix);
       if (key !== undefined) return key;
     }
-    // No encoding gave a key that the client may use. If the text could not be encoded at all, not even like an existing key (`like`), throw that error.
-    // Otherwise return undefined, which makes the caller refuse access.
-    // Never throw with the format `connect`. Its errors depend on whether any stored key has a schema, and so could reveal something about other clients' keys.
+    // No encoding gave a key that the client may use. If the text could not be encoded at all, not even like an
+    // existing key (`like`), throw that error. Otherwise return undefined, which makes the caller refuse access. Never
+    // throw with the format `connect`. Its errors depend on whether any stored key has a schema, and so could reveal
+    // something about other clients' keys.
     if (like === undefined && encoded instanceof BitacoraError && format.names.key !== 'connect') throw encoded;
     return undefined;
   }
@@ -77,10 +80,11 @@ export class NewKeys {
   orThrow(key: Buffer | BitacoraError): Buffer {
     const { values, index } = this.#options;
     if (Buffer.isBuffer(key)) return key;
-    // The registry has no schema for new keys. But if the table has stored keys (`index.example`), their schema was tried first, and the client's key did not
-    // fit it. So report an invalid key, not a missing schema.
-    if (key.code === 'schema_unavailable' && index.example !== undefined)
+    // The registry has no schema for new keys. But if the table has stored keys (`index.example`), their schema was
+    // tried first, and the client's key did not fit it. So report an invalid key, not a missing schema.
+    if (key.code === 'schema_unavailable' && index.example !== undefined) {
       throw values.refusal("The key does not fit the schema of the table's keys.");
+    }
     throw key.code === 'parameter_invalid' ? values.refusal(key.detail) : key;
   }
 }

@@ -21,12 +21,15 @@ export interface RowParts extends Pick<ReplicaParts, 'replica' | 'writeTimeoutMs
   latest(key: Buffer): Promise<StoredValue | undefined>;
 }
 
-/** How long the tombstone of an expired row with several spellings is delayed, so that writes that other nodes began before the expiry can arrive. */
+/**
+ * How long the tombstone of an expired row with several spellings is delayed, so that writes that other nodes began
+ * before the expiry can arrive.
+ */
 const graceMs = 2_000;
 
 /**
- * Writes the tombstone of an expired value, unless another spelling has a later value, which the tombstone might hide. If it rejects or
- * writes nothing, the next sweep finds the value again.
+ * Writes the tombstone of an expired value, unless another spelling has a later value, which the tombstone might hide.
+ * If it rejects or writes nothing, the next sweep finds the value again.
  */
 export async function expireRow(parts: RowParts, turns: RowTurns, tombstone: OwnedWrite): Promise<void> {
   const { finder, rowHomes, writes, clock } = parts;
@@ -41,8 +44,9 @@ export async function expireRow(parts: RowParts, turns: RowTurns, tombstone: Own
     await rowHomes.prepare();
     const written: Written[] = [];
     try {
-      for (const each of planWrite(row!, { effect: 'expire' }).before)
+      for (const each of planWrite(row!, { effect: 'expire' }).before) {
         written.push(await writes.write(rowHomes.burial(tombstoneIfUnchanged(each, clock.nowMs())), 'applied'));
+      }
       written.push(await writes.write(rowHomes.burial(tombstone), 'applied'));
     } catch (error) {
       // The row has been written since the look-up, so there is nothing to end.
@@ -61,9 +65,10 @@ function hasValue({ spellings }: Row): boolean {
 }
 
 /**
- * Writes a value again if an expiry has hidden it by mistake. The expiry writes `tombstones` for one or more spellings of the row's key. A new value may arrive
- * under one spelling just before the tombstone for another. That tombstone is then the row's latest record, and hides the new value. `before` is the row before
- * the tombstones were written, and `now` is the row after them.
+ * Writes a value again if an expiry has hidden it by mistake. The expiry writes `tombstones` for one or more spellings
+ * of the row's key. A new value may arrive under one spelling just before the tombstone for another. That tombstone is
+ * then the row's latest record, and hides the new value. `before` is the row before the tombstones were written, and
+ * `now` is the row after them.
  */
 async function restore(parts: RowParts, before: Row, now: Row, tombstones: readonly Written[]): Promise<void> {
   const { writes, latest } = parts;

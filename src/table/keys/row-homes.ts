@@ -70,8 +70,9 @@ export class RowHomes {
     const agreed = this.#agreedFor(row.key);
     if (agreed === undefined) return this.#atOwnHome(row);
     const home = this.#homeOf(agreed);
-    if (current === undefined || current.copy.partition === home || this.#homeOf(current.key) === home)
+    if (current === undefined || current.copy.partition === home || this.#homeOf(current.key) === home) {
       return { ...row, anchor: agreed.equals(row.key) ? undefined : agreed, judgedIn: home, isAstray: false };
+    }
     // A plain write by bytes stays plain, so that it needs no reading and cannot end as `condition_unconfirmed`.
     return { ...this.#atOwnHome(row), isAstray: dependsOnValue(change) || !Buffer.isBuffer(change.key) };
   }
@@ -105,7 +106,9 @@ export class RowHomes {
     return { ...tombstone, rows: { isBurial: true, anchor } };
   }
 
-  /** Whether clients choose the partitions of their keys by tags. Their atomic batches rely on the homes of the bytes. */
+  /**
+   * Whether clients choose the partitions of their keys by tags. Their atomic batches rely on the homes of the bytes.
+   */
   get #hasTags(): boolean {
     const { homes, replica } = this.#options;
     return (homes.agreed ?? homes.proposal(replica.partitions ?? 1)).partitioner === 'murmur2-tag';

@@ -39,10 +39,11 @@ export class RowScan extends Scan {
   }
 
   /**
-   * Returns a page of rows in the order of their decoded keys. It skips rows that are deleted or expired, and keys whose bytes lack the range's prefix.
+   * Returns a page of rows in the order of their decoded keys. It skips rows that are deleted or expired, and keys
+   * whose bytes lack the range's prefix.
    *
-   * Without a prefix, the page ends early after many skipped rows. With a prefix, skipped rows never end the page, because its cursor or length would then
-   * reveal keys outside the prefix, which the client may have no right to see.
+   * Without a prefix, the page ends early after many skipped rows. With a prefix, skipped rows never end the page,
+   * because its cursor or length would then reveal keys outside the prefix, which the client may have no right to see.
    */
   async #pageByValue(range: KeyRange): Promise<ScanPage> {
     const { store, clock } = this.options;
@@ -50,14 +51,14 @@ export class RowScan extends Scan {
     const { after, limit } = range;
     const prefix = range.prefix?.length ? range.prefix : undefined;
     const { version } = values;
-    // Converts the bounds to the strings by which the index orders keys. The strings of undecodable keys begin with `bytesTag`, and sort last. If only `from`
-    // is given, the range ends at `bytesTag`, to leave those keys out.
+    // Converts the bounds to the strings by which the index orders keys. The strings of undecodable keys begin with
+    // `bytesTag`, and sort last. If only `from` is given, the range ends at `bytesTag`, to leave those keys out.
     const [from = '', to = range.from && bytesTag] = [range.from, range.to].map(
       (text) => text && (values.bound(text) ?? ''),
     );
     const last = after && index.placeOf(after);
-    // Returns a string that sorts just after all index entries of the decoded key `value`. Five characters are enough, because an entry is such a `value` plus
-    // four characters, and no `value` is a prefix of another.
+    // Returns a string that sorts just after all index entries of the decoded key `value`. Five characters are enough,
+    // because an entry is such a `value` plus four characters, and no `value` is a prefix of another.
     const behind = (value: string): string => `${value}\xff\xff\xff\xff\xff`;
     const entries: (readonly [Buffer, StoredValue])[] = [];
     let bytes = 0;
@@ -67,8 +68,9 @@ export class RowScan extends Scan {
       next !== undefined;
     ) {
       this.check();
-      if (!index.isBuilt || values.version !== version)
+      if (!index.isBuilt || values.version !== version) {
         throw new BitacoraError('scan_not_ready', 'The node is indexing its keys. Try again later.');
+      }
       const rows = index.from(next);
       let leftOfTurn = passedPerTurn;
       next = undefined;
@@ -93,8 +95,9 @@ export class RowScan extends Scan {
       if (next === undefined) break;
       await nextTurn();
       if (prefix === undefined) continue;
-      // There are two ways to find the next row whose key has the prefix, and either can be slow. The loop above goes through all rows, sorted by
-      // decoded key. `search` goes through all keys that have the prefix. Run them in turns, and use the result of the one that finishes first.
+      // There are two ways to find the next row whose key has the prefix, and either can be slow. The loop above goes
+      // through all rows, sorted by decoded key. `search` goes through all keys that have the prefix. Run them in
+      // turns, and use the result of the one that finishes first.
       search ??= this.#firstFrom(next, prefix);
       const { done, value: first } = await search.next();
       if (!done) continue;
@@ -105,8 +108,9 @@ export class RowScan extends Scan {
   }
 
   /**
-   * Finds the first key from `start` on, in the order of decoded keys, whose bytes begin with `prefix`. Returns undefined if there is none. `start` and the
-   * result are strings by which the key index sorts. The generator must examine all keys with the prefix, and yields after each page of them.
+   * Finds the first key from `start` on, in the order of decoded keys, whose bytes begin with `prefix`. Returns
+   * undefined if there is none. `start` and the result are strings by which the key index sorts. The generator must
+   * examine all keys with the prefix, and yields after each page of them.
    */
   async *#firstFrom(start: string, prefix: Buffer): AsyncGenerator<void, string | undefined> {
     let first: string | undefined;

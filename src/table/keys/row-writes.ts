@@ -39,16 +39,17 @@ const nothingBuried: ReadonlySet<string> = new Set();
 const attemptsMax = 8;
 
 /**
- * Writes to a table whose rows may have several spellings. For each write, it looks up the row, writes under the right spelling, and adds the tombstones that
- * the other spellings need.
+ * Writes to a table whose rows may have several spellings. For each write, it looks up the row, writes under the right
+ * spelling, and adds the tombstones that the other spellings need.
  */
 export abstract class RowWrites extends Keys {
   declare readonly finder: KeyFinder;
   readonly #options: RowParts;
   readonly #turns = new RowTurns();
   /**
-   * Resolves when all writes so far whose keys are given as bytes have looked up their rows. The next such write waits for this promise, so that it cannot
-   * overtake a write with a slower look-up. Avro and Redis clients give keys as bytes, and expect pipelined writes to keep their order.
+   * Resolves when all writes so far whose keys are given as bytes have looked up their rows. The next such write waits
+   * for this promise, so that it cannot overtake a write with a slower look-up. Avro and Redis clients give keys as
+   * bytes, and expect pipelined writes to keep their order.
    */
   #finding: Promise<unknown> | undefined;
   /** Resolves when all refused writes so far have looked up their rows again. They are sent again in this order. */
@@ -62,11 +63,13 @@ export abstract class RowWrites extends Keys {
   override write<T>(request: RowRequest<T>, found?: FoundRows): Promise<T> {
     const { changes, view } = request;
     if (found !== undefined) return this.#begin(request, found.rows, found.mayBeOld);
-    if (!changes.every(({ key }) => Buffer.isBuffer(key)))
+    if (!changes.every(({ key }) => Buffer.isBuffer(key))) {
       return this.#find(changes, view).then((rows) => this.#begin(request, rows));
+    }
     const known = changes.map((change) => this.#findAtOnce(change, view));
     if (this.#finding === undefined && !known.includes(undefined)) return this.#begin(request, known as Row[]);
-    const [earlier, finding] = [this.#finding, this.#find(changes, view)];
+    const earlier = this.#finding;
+    const finding = this.#find(changes, view);
     const begun = Promise.allSettled([earlier, finding])
       .then(() => finding)
       .then((rows) => ({ result: this.#begin(request, rows) }));
@@ -127,8 +130,9 @@ export abstract class RowWrites extends Keys {
     const { finder } = this;
     const keys = changes.map(({ key }) => key);
     const areBytes = keys.every((key) => Buffer.isBuffer(key));
-    // While the schema registry is down, a write whose keys are given as bytes uses the spellings that are known so far. Such writes start in their order of
-    // arrival, so one that waited for the registry would hold up all later ones.
+    // While the schema registry is down, a write whose keys are given as bytes uses the spellings that are known so
+    // far. Such writes start in their order of arrival, so one that waited for the registry would hold up all later
+    // ones.
     const soFar = (): Row[] => keys.map((key) => finder.rowSoFar(key as Buffer, view));
     if (areBytes && finder.gather === undefined && consistency === local) {
       const known = keys.map((key) => finder.rowAtOnce(key, view));
@@ -154,7 +158,10 @@ export abstract class RowWrites extends Keys {
       .then((rows) => this.write(request, { rows, mayBeOld: false }));
   }
 
-  /** Returns whether the rows of all these keys can be looked up in one turn of the event loop. More or longer keys take several turns. */
+  /**
+   * Returns whether the rows of all these keys can be looked up in one turn of the event loop. More or longer keys take
+   * several turns.
+   */
   override beginsAtOnce(changes: readonly { readonly key: Key }[]): boolean {
     return fitOneSlice(changes, keyLengthOf);
   }
@@ -180,8 +187,9 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Plans and writes the request's records. `isAlone` means that later writes to these rows wait until this request has ended. Only then does this method also
-   * write the tombstones for a deleted row's other spellings (`WritePlan.after`). Otherwise they could land after a later write to the row, and hide it.
+   * Plans and writes the request's records. `isAlone` means that later writes to these rows wait until this request has
+   * ended. Only then does this method also write the tombstones for a deleted row's other spellings
+   * (`WritePlan.after`). Otherwise they could land after a later write to the row, and hide it.
    */
   async #make<T>(request: RowRequest<T>, found: readonly Row[], isAlone: boolean): Promise<Made<T>> {
     const { changes, view } = request;
@@ -201,8 +209,9 @@ export abstract class RowWrites extends Keys {
       try {
         const isDirect = planned.every(({ before, refusal }) => before.length === 0 && refusal === undefined);
         const prepared = isDirect ? undefined : await this.#prepare(planned, request);
-        // Another node has written one of the row's spellings since the look-up. Between partitions, the spelling with the later timestamp wins. So look the
-        // row up and plan again, to give this write a later timestamp than that record.
+        // Another node has written one of the row's spellings since the look-up. Between partitions, the spelling with
+        // the later timestamp wins. So look the row up and plan again, to give this write a later timestamp than that
+        // record.
         if (prepared?.hasChanged && attempt === 1) {
           rows = await findAgain();
           continue;
@@ -214,8 +223,9 @@ export abstract class RowWrites extends Keys {
         if (!isDoubtful || !rows.some((row, i) => mayHaveMoved(row, changes[i]!, rowHomes))) throw error;
         const before = rows;
         rows = await findAgain();
-        // Try the failed write again if a row has changed (`hasMoved`). The owner may also have found no value because of a deletion that this node had not
-        // read when it planned the write. In that case (`isGone`), retry once even if the rows look unchanged.
+        // Try the failed write again if a row has changed (`hasMoved`). The owner may also have found no value because
+        // of a deletion that this node had not read when it planned the write. In that case (`isGone`), retry once even
+        // if the rows look unchanged.
         const isGone =
           (error as BitacoraError).current === undefined && before.some((row) => row.isAstray || row.isAbsent);
         // A request without conditions can have failed only because its row was astray, so it is always tried again.
@@ -240,8 +250,9 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Before deleted rows are written again, writes tombstones for their spellings that still hold an old value (`WritePlan.before`). Returns the plans, changed
-   * so that the new values are dated later than these tombstones. `hasChanged` is true if one of those spellings has had a new record since it was looked up.
+   * Before deleted rows are written again, writes tombstones for their spellings that still hold an old value
+   * (`WritePlan.before`). Returns the plans, changed so that the new values are dated later than these tombstones.
+   * `hasChanged` is true if one of those spellings has had a new record since it was looked up.
    */
   async #prepare(
     planned: readonly WritePlan[],
@@ -249,8 +260,8 @@ export abstract class RowWrites extends Keys {
   ): Promise<{ plans: readonly WritePlan[]; hasChanged: boolean }> {
     this.#options.writes.admission.begin();
     for (const { refusal } of planned) if (refusal !== undefined) throw refusal;
-    // `buriesOwn` says that a tombstone goes to the same spelling as the new value. The tombstones must then be conditional, because that spelling may have a
-    // newer value that this node has not read yet.
+    // `buriesOwn` says that a tombstone goes to the same spelling as the new value. The tombstones must then be
+    // conditional, because that spelling may have a newer value that this node has not read yet.
     const buriesOwn = planned.some(({ key, before }) => before.some((each) => each.key.equals(key)));
     const spellings = planned.flatMap(({ before }) => before);
     const tombstones = await this.#buryAll(spellings, manner, buriesOwn).catch((error: unknown) => {
@@ -266,35 +277,39 @@ export abstract class RowWrites extends Keys {
   }
 
   /**
-   * Looks up deleted rows again, and writes tombstones for any spellings that still hold a value. The deletion covered only the spellings that this node knew
-   * when it planned the write, and the node may have read further ones since.
+   * Looks up deleted rows again, and writes tombstones for any spellings that still hold a value. The deletion covered
+   * only the spellings that this node knew when it planned the write, and the node may have read further ones since.
    */
   async #sweep<T>({ result, deleted, buried }: Made<T>, manner: WriteSettings): Promise<T> {
     const changes = deleted.map(({ key }): RowChange => ({ key, effect: 'delete' }));
     const findHere = (): Promise<readonly Row[]> => this.#find(changes, View.all);
-    // This look-up runs just before the tombstones for a deleted row's remaining spellings are written. It is linearizable, so that it notices if the row has
-    // been written again since the deletion. The tombstones would hide that new value.
+    // This look-up runs just before the tombstones for a deleted row's remaining spellings are written. It is
+    // linearizable, so that it notices if the row has been written again since the deletion. The tombstones would hide
+    // that new value.
     const find = (): Promise<readonly Row[]> => this.#find(changes, View.all, linearizable);
     const leftIn = (rows: readonly Row[]): Spelled[] =>
       rows.flatMap(leftoversOf).filter(({ copy }) => !buried.has(versionOf(copy)));
     try {
-      // Look up which spellings the deleted rows still have. The node has read up to the deletion in its partition, so with one partition, memory is enough.
-      // With several, the node may be behind in the others, so it looks up linearizably, and falls back on memory if that fails.
+      // Look up which spellings the deleted rows still have. The node has read up to the deletion in its partition, so
+      // with one partition, memory is enough. With several, the node may be behind in the others, so it looks up
+      // linearizably, and falls back on memory if that fails.
       const rows = await (this.#options.replica.partitions === 1 ? findHere() : find().catch(findHere));
       const run = (found: readonly Row[]) => this.#buryAll(leftIn(found), manner);
-      if (leftIn(rows).length > 0)
+      if (leftIn(rows).length > 0) {
         await this.#turns.take({ rows, needsRowsAlone: () => true, mayBeOld: true, find, run });
+      }
     } catch (error) {
-      // The row is deleted, but its other spellings may not all have got tombstones. Report that to the client, unless the only problem is that this node has
-      // not caught up, and so cannot know all spellings yet.
+      // The row is deleted, but its other spellings may not all have got tombstones. Report that to the client, unless
+      // the only problem is that this node has not caught up, and so cannot know all spellings yet.
       if (!hasCode(error, 'not_caught_up')) notAllDeleted(error);
     }
     return result;
   }
 
   /**
-   * Writes a tombstone for each distinct spelling, and returns the result of each write. If `ifUnchanged` is set, or if the table already uses conditional
-   * writes, a tombstone is written only if its spelling has had no new record since it was looked up. The result for a skipped spelling is undefined.
+   * Writes a tombstone for each distinct spelling, and returns the result of each write. If `ifUnchanged` is set, or if
+   * the table already uses conditional writes, a tombstone is written only if its spelling has had no new record since
+   * it was looked up. The result for a skipped spelling is undefined.
    */
   #buryAll(
     spellings: readonly Spelled[],
@@ -305,8 +320,9 @@ export abstract class RowWrites extends Keys {
     const { finder, rowHomes, writes, clock } = this.#options;
     const isConditional = ifUnchanged || finder.isAgreed || writes.hasConditions;
     const bury = async (spelled: Spelled): Promise<Written> => {
-      if (isConditional)
+      if (isConditional) {
         return writes.write(rowHomes.burial(tombstoneIfUnchanged(spelled, clock.nowMs(), author)), wait);
+      }
       return writes.write({ key: spelled.key, value: null, author }, wait);
     };
     const unlessChanged = (error: unknown): undefined => {
@@ -317,10 +333,14 @@ export abstract class RowWrites extends Keys {
   }
 }
 
-/** Returns whether the plan differs from the single record that the client asked for: it has further tombstones, another condition, or a refusal. */
+/**
+ * Returns whether the plan differs from the single record that the client asked for: it has further tombstones, another
+ * condition, or a refusal.
+ */
 function needsMore({ before, after, onlyIf, refusal }: WritePlan, intent: Intent): boolean {
-  // `planWrite` may refuse the write, or replace the client's condition (`onlyIf`), depending on which of the row's spellings have a value now. Earlier writes
-  // may still change that. So such a write must wait for them, and be planned again.
+  // `planWrite` may refuse the write, or replace the client's condition (`onlyIf`), depending on which of the row's
+  // spellings have a value now. Earlier writes may still change that. So such a write must wait for them, and be
+  // planned again.
   const dependsOnRow = refusal !== undefined || onlyIf !== intent.onlyIf;
   return dependsOnRow || before.length > 0 || (after.length > 0 && intent.effect === 'delete');
 }
@@ -347,8 +367,8 @@ function purposeOf(changes: readonly RowChange[], view: View, { hasChoice }: Row
 }
 
 /**
- * Picks one spelling for each row that a request names several times, and uses it for all of the row's keys that were given as text. The row's records then go
- * to the same partition, and so keep their order.
+ * Picks one spelling for each row that a request names several times, and uses it for all of the row's keys that were
+ * given as text. The row's records then go to the same partition, and so keep their order.
  */
 function withOneSpellingEach(rows: readonly Row[], changes: readonly RowChange[]): readonly Row[] {
   if (rows.length === 1) return rows;
@@ -365,8 +385,8 @@ function placeOf({ key, anchor }: Row): Pick<Row, 'key' | 'anchor'> {
 }
 
 /**
- * Finds the rows that a request has left deleted, because the last record that it wrote for them is a tombstone. Returns their indexes in `rows`. A row that
- * occurs several times in `rows` is returned only once.
+ * Finds the rows that a request has left deleted, because the last record that it wrote for them is a tombstone.
+ * Returns their indexes in `rows`. A row that occurs several times in `rows` is returned only once.
  */
 function lastDeletions(
   records: ReturnType<RowRequest<unknown>['recordsOf']>,

@@ -8,15 +8,21 @@ export type Key = Buffer | { readonly text: Buffer };
 export interface Row {
   /** The bytes to read or write. */
   readonly key: Buffer;
-  /** The decoded key, as an order-preserving string that is the same for all spellings. It is undefined if the key is treated as plain bytes. */
+  /**
+   * The decoded key, as an order-preserving string that is the same for all spellings. It is undefined if the key is
+   * treated as plain bytes.
+   */
   readonly value: string | undefined;
   /** The stored spellings of the row's key. The one with the latest record comes first, and decides the row's value. */
   readonly spellings: readonly Spelled[];
-  /** Set if the key was given as text, and the row does not exist for this client. The store may still have a record under `key`, which must be ignored. */
+  /**
+   * Set if the key was given as text, and the row does not exist for this client. The store may still have a record
+   * under `key`, which must be ignored.
+   */
   readonly isAbsent?: boolean;
   /**
-   * Set if the row's value is not where all nodes have agreed to create the row. A write must then be conditional on the
-   * row still existing. Otherwise, after a deletion, two owners could both create it.
+   * Set if the row's value is not where all nodes have agreed to create the row. A write must then be conditional on
+   * the row still existing. Otherwise, after a deletion, two owners could both create it.
    */
   readonly isAstray?: boolean;
   /** The agreed spelling, if the row is written to its home, and `key` has other bytes. */
@@ -26,15 +32,18 @@ export interface Row {
   /** Set for a write if the row's value is stored under a spelling that the client may not write. */
   readonly isForeign?: boolean;
   /**
-   * Set if the client's rights are limited to key prefixes, it gave the key as text, and no spelling of that key begins with one of the prefixes. `key` then
-   * holds the text itself.
+   * Set if the client's rights are limited to key prefixes, it gave the key as text, and no spelling of that key begins
+   * with one of the prefixes. `key` then holds the text itself.
    */
   readonly isRefused?: boolean;
-  /** Set if the key was given as bytes, but the row's current value is stored under another spelling that the client may see. */
+  /**
+   * Set if the key was given as bytes, but the row's current value is stored under another spelling that the client may
+   * see.
+   */
   readonly isElsewhere?: boolean;
   /**
-   * Set if storing a value under these key bytes would make another row unreachable by the same text. For example, the text `42` finds the row `{"id":42}` only
-   * while no key `42` is stored, because an exact match takes precedence.
+   * Set if storing a value under these key bytes would make another row unreachable by the same text. For example, the
+   * text `42` finds the row `{"id":42}` only while no key `42` is stored, because an exact match takes precedence.
    */
   readonly wouldHide?: boolean;
 }
@@ -43,8 +52,9 @@ export interface Row {
 export interface Lookup {
   spellings(value: string): readonly Spelled[];
   /**
-   * Looks up a key by its exact bytes, ignoring other spellings. Returns undefined if it is not stored. The result has the key's winning copy, and its
-   * `hidesValue` says whether that copy is a tombstone that hides a value in another partition.
+   * Looks up a key by its exact bytes, ignoring other spellings. Returns undefined if it is not stored. The result has
+   * the key's winning copy, and its `hidesValue` says whether that copy is a tombstone that hides a value in another
+   * partition.
    */
   exactly(key: Buffer): Spelled | undefined;
 }
@@ -61,7 +71,10 @@ export function isWithin(view: View, { key, isRefused }: Row): boolean {
   return !isRefused && view.has(key);
 }
 
-/** Returns the key bytes of the row's current spelling. Returns undefined if that spelling is outside the view, so the row has no value for this client. */
+/**
+ * Returns the key bytes of the row's current spelling. Returns undefined if that spelling is outside the view, so the
+ * row has no value for this client.
+ */
 export function countingKey(view: View, { key, spellings: [first] }: Row): Buffer | undefined {
   if (first === undefined) return key;
   return view.has(first.key) ? first.key : undefined;

@@ -27,8 +27,9 @@ export function isOperation({ effect }: Intent): boolean {
 /** The records of one write to a row, in their order. */
 export interface WritePlan {
   /**
-   * The spellings that get a tombstone before the write. The list is empty unless the row is deleted or expired. Such a row may still have old values under
-   * other spellings, which must not come back. Their tombstones go first, because a tombstone that came after a new value would hide it.
+   * The spellings that get a tombstone before the write. The list is empty unless the row is deleted or expired. Such a
+   * row may still have old values under other spellings, which must not come back. Their tombstones go first, because a
+   * tombstone that came after a new value would hide it.
    */
   readonly before: readonly Spelled[];
   /** The spelling under which the client's value or deletion is written. */
@@ -36,12 +37,14 @@ export interface WritePlan {
   /** The condition under which the client's value or deletion is written. */
   readonly onlyIf: Condition | undefined;
   /**
-   * The new record must get a later timestamp than this. If a key's spellings lie in different partitions, the one with the latest timestamp gives the row its
-   * value. The field is undefined if the key has no other spellings, and its latest record is not known to lie in another partition.
+   * The new record must get a later timestamp than this. If a key's spellings lie in different partitions, the one with
+   * the latest timestamp gives the row its value. The field is undefined if the key has no other spellings, and its
+   * latest record is not known to lie in another partition.
    */
   readonly beatsMs: number | undefined;
   /**
-   * The row's other spellings that still hold a value. If the write turns out to delete the row, they get tombstones afterwards. Otherwise they are left alone.
+   * The row's other spellings that still hold a value. If the write turns out to delete the row, they get tombstones
+   * afterwards. Otherwise they are left alone.
    */
   readonly after: readonly Spelled[];
   /** The error to throw if the write cannot be made on the row as it was found. */
@@ -49,18 +52,19 @@ export interface WritePlan {
 }
 
 /**
- * A condition that always fails, because no key has this version. It is used for a write that must be refused, so that the owner refuses it with an error that
- * names the key's present version.
+ * A condition that always fails, because no key has this version. It is used for a write that must be refused, so that
+ * the owner refuses it with an error that names the key's present version.
  */
 const impossible: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 const none: readonly Spelled[] = [];
 
 /**
- * Plans the records for one write to a row. Once the write is acknowledged, a read by any spelling of the key returns this write or a later one, even after
- * compaction.
+ * Plans the records for one write to a row. Once the write is acknowledged, a read by any spelling of the key returns
+ * this write or a later one, even after compaction.
  *
- * Kafka compacts each spelling as a separate key, and eventually removes tombstones. An old value under another spelling would then come back. So a deletion
- * must leave no value under any spelling. See docs/adr/0029-one-layer-under-every-door.md.
+ * Kafka compacts each spelling as a separate key, and eventually removes tombstones. An old value under another
+ * spelling would then come back. So a deletion must leave no value under any spelling. See
+ * docs/adr/0029-one-layer-under-every-door.md.
  */
 export function planWrite(row: Row, intent: Intent): WritePlan {
   const { key, spellings, isAstray, isElsewhere, wouldHide } = row;
@@ -72,8 +76,8 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   let { onlyIf } = intent;
   if (isAstray && !isOperation(intent)) onlyIf = onlyIf === 'absent' ? impossible : (onlyIf ?? 'present');
   // The write is refused in two cases:
-  // - The new key would make another row unreachable (`wouldHide`). For example, the text `42` finds the row `{"id":42}`
-  //   only while no key `42` is stored.
+  // - The new key would make another row unreachable (`wouldHide`). For example, the text `42` finds the row
+  //   `{"id":42}` only while no key `42` is stored.
   // - An operation needs the row's value, which is under another spelling, where its owner does not look.
   const missesValue = isElsewhere && isOperation(intent) && row.judgedIn !== first!.copy.partition;
   const isRefused = (wouldHide && effect !== 'read') || missesValue;
@@ -109,22 +113,25 @@ export function ambiguous(): BitacoraError {
 }
 
 /**
- * Returns the spellings of a deleted row that still hold a value, or none if the row is not deleted. Kafka compacts each spelling separately, so these values
- * would come back once it removes the tombstone that hides them.
+ * Returns the spellings of a deleted row that still hold a value, or none if the row is not deleted. Kafka compacts
+ * each spelling separately, so these values would come back once it removes the tombstone that hides them.
  */
 export function leftoversOf({ spellings }: Row): readonly Spelled[] {
   return spellings[0]?.copy.isLive ? none : latestFirst(spellings.filter(holdsValue));
 }
 
 /**
- * Returns a tombstone for an outdated spelling, on the condition that `copy` is still that spelling's last record. Two nodes may both try to delete the
- * spelling. Without the condition, the slower node's tombstone could arrive after the row's next value, and hide it.
+ * Returns a tombstone for an outdated spelling, on the condition that `copy` is still that spelling's last record. Two
+ * nodes may both try to delete the spelling. Without the condition, the slower node's tombstone could arrive after the
+ * row's next value, and hide it.
  */
 export function tombstoneIfUnchanged({ key, copy }: Spelled, nowMs: number, author?: string): OwnedWrite {
-  // The owner normally rejects a condition that names the version of a deleted or expired record. It accepts one only on the tombstone of an expiry, which it
-  // recognizes by `expiresAtMs`. So if `copy` is deleted or expired, set `expiresAtMs`.
+  // The owner normally rejects a condition that names the version of a deleted or expired record. It accepts one only
+  // on the tombstone of an expiry, which it recognizes by `expiresAtMs`. So if `copy` is deleted or expired, set
+  // `expiresAtMs`.
   const expiresAtMs = copy.isLive ? undefined : nowMs;
-  // The owner normally backdates the tombstone of an expiry to just after the record that it replaces. A backdated tombstone could lose to an old value under
-  // another spelling, which would then come back. Setting `beatsMs` to the present time prevents the backdating.
+  // The owner normally backdates the tombstone of an expiry to just after the record that it replaces. A backdated
+  // tombstone could lose to an old value under another spelling, which would then come back. Setting `beatsMs` to the
+  // present time prevents the backdating.
   return { key, value: null, author, onlyIf: copy, expiresAtMs, beatsMs: expiresAtMs };
 }

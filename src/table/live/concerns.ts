@@ -14,17 +14,18 @@ import { IncludedReads } from './included-reads.ts';
 import type { Scheduler } from './scheduler.ts';
 
 /**
- * Limits the work of testing one changed value against the filters of all live queries, in bytes searched. Once the limit is reached, the remaining queries
- * are assumed to be affected, and run again.
+ * Limits the work of testing one changed value against the filters of all live queries, in bytes searched. Once the
+ * limit is reached, the remaining queries are assumed to be affected, and run again.
  */
 const searchedBytesMax = 256 * 1024;
 /**
- * Testing a changed value against live queries has a work budget, in bytes searched. Each filter condition costs the size of the value, but at least this many
- * bytes.
+ * Testing a changed value against live queries has a work budget, in bytes searched. Each filter condition costs the
+ * size of the value, but at least this many bytes.
  */
 const passBytesMin = 256;
 /**
- * Testing a changed value against live queries has a work budget, `searchedBytesMax`. Each sort field of a query costs as much as this many filter conditions.
+ * Testing a changed value against live queries has a work budget, `searchedBytesMax`. Each sort field of a query costs
+ * as much as this many filter conditions.
  */
 const sortPasses = 2;
 
@@ -32,21 +33,26 @@ const sortPasses = 2;
 export interface Kept {
   readonly query: ViewedQuery;
   /**
-   * The place in the sort order of a matching row that did not fit within the query's limit. A change to a row that sorts after this place cannot affect the
-   * cached result. The field is undefined if there is no such row, and while the query runs.
+   * The place in the sort order of a matching row that did not fit within the query's limit. A change to a row that
+   * sorts after this place cannot affect the cached result. The field is undefined if there is no such row, and while
+   * the query runs.
    */
   readonly horizon: Place | undefined;
-  /** Whether the live query's cached result already has the hint that some records cannot be decoded. If so, a further undecodable record needs no new run. */
+  /**
+   * Whether the live query's cached result already has the hint that some records cannot be decoded. If so, a further
+   * undecodable record needs no new run.
+   */
   readonly tellsOfUndecoded: boolean;
   /**
-   * Marks the live query for a new run, because its result may have changed. This is called while the store applies a record, so it must not read the store.
+   * Marks the live query for a new run, because its result may have changed. This is called while the store applies a
+   * record, so it must not read the store.
    */
   outdate(): void;
 }
 
 /**
- * Listens for changes to one table, and marks the live queries that they may affect as outdated. It exists only while a live query reads or includes
- * the table.
+ * Listens for changes to one table, and marks the live queries that they may affect as outdated. It exists only while a
+ * live query reads or includes the table.
  */
 export class Concerns {
   /** This counter grows with each change to the table, whether or not the change concerns a query. */
@@ -56,7 +62,10 @@ export class Concerns {
   readonly #scheduler: Scheduler;
   readonly #reader: DocumentReader;
   readonly #entered = new Map<Kept, Entered<Set<Kept>> | undefined>();
-  /** The queries that are not outdated. Writes check only these queries, so writes have no extra cost while all queries wait to run. */
+  /**
+   * The queries that are not outdated. Writes check only these queries, so writes have no extra cost while all queries
+   * wait to run.
+   */
   readonly #armed = new Set<Kept>();
   readonly #withoutConstants = new Set<Kept>();
   readonly #found = new Set<Set<Kept>>();
@@ -65,12 +74,15 @@ export class Concerns {
     (queries) => this.#found.add(queries),
   );
   /**
-   * The changed keys that still have to be checked. A live query must run again if its `include` has looked up one of them in this table. This is a set,
-   * because the store reports most rows twice: before and after the change.
+   * The changed keys that still have to be checked. A live query must run again if its `include` has looked up one of
+   * them in this table. This is a set, because the store reports most rows twice: before and after the change.
    */
   readonly #changedKeys = new Set<string>();
   #bytesLeft = 0;
-  /** Caches the row that is being checked, in the form in which responses show it. It is set when the first query needs that form. */
+  /**
+   * Caches the row that is being checked, in the form in which responses show it. It is set when the first query needs
+   * that form.
+   */
   #row: ShownRow | undefined;
   readonly stop: () => void;
 
@@ -86,8 +98,8 @@ export class Concerns {
     };
     const hear = (id: number): void => this.#onRowChange(id);
     const invalidated = (): void => this.#outdateAll();
-    // Listen for changes of rows only if this node keeps the whole table (`isWhole`). With SHARD, most changes happen at other nodes, so live queries run at an
-    // interval instead.
+    // Listen for changes of rows only if this node keeps the whole table (`isWhole`). With SHARD, most changes happen
+    // at other nodes, so live queries run at an interval instead.
     const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
     this.stop = table.store.listeners.add({ expired, ...onEnd, ...ofRows });
   }
@@ -102,7 +114,10 @@ export class Concerns {
     this.#entered.delete(kept);
   }
 
-  /** Starts to test the table's changes against the live query `kept`. The first change that may affect the query's result marks the query for a new run. */
+  /**
+   * Starts to test the table's changes against the live query `kept`. The first change that may affect the query's
+   * result marks the query for a new run.
+   */
   arm(kept: Kept): void {
     this.#armed.add(kept);
     for (const queries of this.#setsOf(kept)) queries.add(kept);
@@ -130,8 +145,9 @@ export class Concerns {
   }
 
   /**
-   * Calls `look`, which finds the live queries that a change affects. The scheduler allows such checks only a share of the thread's time. While they are over
-   * that share, all live queries of the table are marked for a new run without a check.
+   * Calls `look`, which finds the live queries that a change affects. The scheduler allows such checks only a share of
+   * the thread's time. While they are over that share, all live queries of the table are marked for a new run without a
+   * check.
    */
   #sift(look: () => void): void {
     if (!this.#scheduler.maySift) this.#outdateAll();
@@ -150,8 +166,8 @@ export class Concerns {
   }
 
   /**
-   * Marks for a new run each live query whose result this row may affect. The row's value is tested even if it has expired, because a cached result may still
-   * contain it.
+   * Marks for a new run each live query whose result this row may affect. The row's value is tested even if it has
+   * expired, because a cached result may still contain it.
    */
   #siftRow(id: number): void {
     const entry = this.#table.store.rows!.currentOf(id);
@@ -165,14 +181,18 @@ export class Concerns {
       if (this.#found.size > 0) this.#found.clear();
       this.#outdateMatching(this.#withoutConstants, entry, document);
       this.included.siftChild(document);
-      if (this.#armed.size > 0 && isUndecoded(this.#table.format.value, document, entry))
+      if (this.#armed.size > 0 && isUndecoded(this.#table.format.value, document, entry)) {
         this.#outdateForUndecoded(entry, document);
+      }
     }
     this.#row = undefined;
     this.#reader.release();
   }
 
-  /** Marks for a new run each live query that an undecodable record might match. Their results must get a hint that such a record may be missing. */
+  /**
+   * Marks for a new run each live query that an undecodable record might match. Their results must get a hint that such
+   * a record may be missing.
+   */
   #outdateForUndecoded(entry: EntryCursor, document: Document): void {
     for (const kept of this.#armed) {
       const { filter, view } = kept.query;
@@ -181,8 +201,9 @@ export class Concerns {
         view.named !== undefined ||
         !view.sees(entry) ||
         !(filter.hasSearch || filter.fields.some(({ path }) => isValueField(path)))
-      )
+      ) {
         continue;
+      }
       this.#bytesLeft -= filter.passes * Math.max(passBytesMin, document.end - document.start);
       if (this.#bytesLeft < 0 || mayBe(true, filter.expr, document, this.#rowFor(kept, entry))) kept.outdate();
     }
@@ -210,11 +231,13 @@ export class Concerns {
 }
 
 /**
- * Returns a broader filter to test changed rows with, in place of the query's own. Returns undefined if the query's own filter will do.
+ * Returns a broader filter to test changed rows with, in place of the query's own. Returns undefined if the query's own
+ * filter will do.
  *
- * Changed rows are tested as they are stored, with the fields that a named view hides. That can give a wrong outcome for `$search`, which would search hidden
- * fields. It can also do so for a path such as `a.b` (`inner`), which would match a hidden field named "a.b". For such a query, the view's filter is returned,
- * so the query runs again whenever any row of the view changes.
+ * Changed rows are tested as they are stored, with the fields that a named view hides. That can give a wrong outcome
+ * for `$search`, which would search hidden fields. It can also do so for a path such as `a.b` (`inner`), which would
+ * match a hidden field named "a.b". For such a query, the view's filter is returned, so the query runs again whenever
+ * any row of the view changes.
  */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
   return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;

@@ -6,24 +6,31 @@ import { cut, FieldIndex, sections } from '../index/field-index.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 
-/** Remembering a key or a join value that a live query has looked up takes about this many bytes, in addition to the length of its string. */
+/**
+ * Remembering a key or a join value that a live query has looked up takes about this many bytes, in addition to the
+ * length of its string.
+ */
 const nameBytes = 120;
 /**
- * Limits how many combinations of join values are remembered for one look-up of a live query's one-to-many join (`include`). Each join value may have several
- * encodings, and a join on several fields multiplies their numbers. Above the limit, the query remembers `anyChild` instead, and runs again after a change to
- * any row of the joined table.
+ * Limits how many combinations of join values are remembered for one look-up of a live query's one-to-many join
+ * (`include`). Each join value may have several encodings, and a join on several fields multiplies their numbers. Above
+ * the limit, the query remembers `anyChild` instead, and runs again after a change to any row of the joined table.
  */
 const meaningsMax = 64;
 const anyChild = '';
 
 /**
- * Remembers what one run of a live query has looked up in one table that it joins with `include`. Each look-up is stored as a string, its *name*. The name is
- * the key of a row or, for a one-to-many join, the encoded values of the join fields.
+ * Remembers what one run of a live query has looked up in one table that it joins with `include`. Each look-up is
+ * stored as a string, its *name*. The name is the key of a row or, for a one-to-many join, the encoded values of the
+ * join fields.
  */
 export class Reader {
   /** Estimates the memory that it takes to remember the live query's look-ups. */
   bytes = 0;
-  /** Marks the live query for a new run. This function is called while the store applies a record, so it must not read the store. */
+  /**
+   * Marks the live query for a new run. This function is called while the store applies a record, so it must not read
+   * the store.
+   */
   readonly outdate: () => void;
   readonly #names = new Map<Readers, string[]>();
 
@@ -45,8 +52,8 @@ export class Reader {
 }
 
 /**
- * Maps each key or join value to the live queries that have looked it up, each represented by a `Reader`. A single reader is stored without a set, because most
- * keys have only one, and a set would triple their memory.
+ * Maps each key or join value to the live queries that have looked it up, each represented by a `Reader`. A single
+ * reader is stored without a set, because most keys have only one, and a set would triple their memory.
  */
 class Readers {
   readonly #byName = new Map<string, Reader | Set<Reader>>();
@@ -55,7 +62,10 @@ class Readers {
     return this.#byName.size === 0;
   }
 
-  /** Records that a live query (`reader`) has looked up the key or join value `name`. Returns false if that was recorded already. */
+  /**
+   * Records that a live query (`reader`) has looked up the key or join value `name`. Returns false if that was recorded
+   * already.
+   */
   add(name: string, reader: Reader): boolean {
     const known = this.#byName.get(name);
     if (known === reader || (known instanceof Set && known.has(reader))) return false;
@@ -66,13 +76,14 @@ class Readers {
 
   delete(name: string, reader: Reader): void {
     const known = this.#byName.get(name);
-    if (known === reader || (known instanceof Set && known.delete(reader) && known.size === 0))
+    if (known === reader || (known instanceof Set && known.delete(reader) && known.size === 0)) {
       this.#byName.delete(name);
+    }
   }
 
   /**
-   * Marks the live queries that have looked up the key or join value `name` as outdated, so that they run again. It also removes them from the map, so further
-   * changes to a much-read row cost nothing until they have run.
+   * Marks the live queries that have looked up the key or join value `name` as outdated, so that they run again. It
+   * also removes them from the map, so further changes to a much-read row cost nothing until they have run.
    */
   outdate(name: string): void {
     const known = this.#byName.get(name);
@@ -85,26 +96,29 @@ class Readers {
 /** Tracks the live queries that join this table one-to-many (with `include`) on the same fields. */
 interface Children {
   /**
-   * An index on the join fields that always stays empty. It serves only to encode the join values of a changed row, so that they can be compared with the
-   * values that live queries have looked up.
+   * An index on the join fields that always stays empty. It serves only to encode the join values of a changed row, so
+   * that they can be compared with the values that live queries have looked up.
    */
   readonly index: FieldIndex;
   readonly readers: Readers;
 }
 
 /**
- * Finds the live queries that must run again after a change in a table that they join with `include`. These are the queries that have looked up the changed
- * row, whether or not they found it.
+ * Finds the live queries that must run again after a change in a table that they join with `include`. These are the
+ * queries that have looked up the changed row, whether or not they found it.
  */
 export class IncludedReads {
   /**
-   * The live queries that join this table with `include` and are listening for its changes, each represented by a `Reader`. A query leaves the set when it is
-   * marked for a new run, and returns when that run begins.
+   * The live queries that join this table with `include` and are listening for its changes, each represented by a
+   * `Reader`. A query leaves the set when it is marked for a new run, and returns when that run begins.
    */
   readonly armed = new Set<Reader>();
   readonly #table: Table;
   readonly #byBytes = new Readers();
-  /** The live queries that have looked up a row, by the canonical encoding of the row's key. That encoding is the same for all spellings of a key. */
+  /**
+   * The live queries that have looked up a row, by the canonical encoding of the row's key. That encoding is the same
+   * for all spellings of a key.
+   */
   readonly #byValue = new Readers();
   readonly #children = new Map<string, Children>();
   readonly #changes: () => number;
@@ -124,9 +138,9 @@ export class IncludedReads {
   }
 
   /**
-   * Records that a live query (`reader`) has looked up an included row by a key in text form, so that the query runs again when that row is written. This
-   * covers every key that the text may refer to, even one that does not exist yet. A new key schema can make the text refer to further keys, but all live
-   * queries on the table run again in that case.
+   * Records that a live query (`reader`) has looked up an included row by a key in text form, so that the query runs
+   * again when that row is written. This covers every key that the text may refer to, even one that does not exist yet.
+   * A new key schema can make the text refer to further keys, but all live queries on the table run again in that case.
    */
   noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.armed.has(reader)) return;
@@ -138,22 +152,24 @@ export class IncludedReads {
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
       if (keys.recall(text, view) !== undefined) return;
     }
-    // The live query is already registered under the key's text, as it was looked up. A change may arrive under the bytes to which the table's format encodes
-    // that text, so register the query for that key too. If the text cannot be encoded, there is no such key.
+    // The live query is already registered under the key's text, as it was looked up. A change may arrive under the
+    // bytes to which the table's format encodes that text, so register the query for that key too. If the text cannot
+    // be encoded, there is no such key.
     const key = attempt(() => format.key.bytesOf(text, 'text'));
     if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
     else if (key !== undefined) this.#noteEncoded(reader, key).catch(() => {});
   }
 
   /**
-   * Makes a live query (`reader`) run again when the row with the key `encoded` changes. This key can differ from the one that the query looked up, because the
-   * schema may have filled in default fields.
+   * Makes a live query (`reader`) run again when the row with the key `encoded` changes. This key can differ from the
+   * one that the query looked up, because the schema may have filled in default fields.
    *
-   * `encoded` is a promise if the key's schema had to be fetched. A change during that wait would be missed, so the query runs again if the table has changed
-   * at all meanwhile.
+   * `encoded` is a promise if the key's schema had to be fetched. A change during that wait would be missed, so the
+   * query runs again if the table has changed at all meanwhile.
    */
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
-    const [changes, key] = [this.#changes(), await encoded];
+    const changes = this.#changes();
+    const key = await encoded;
     const value = await this.#table.keys.finder?.valueOf(key);
     if (!this.armed.has(reader)) return;
     const { bytes } = reader;
@@ -163,8 +179,8 @@ export class IncludedReads {
   }
 
   /**
-   * Records that a live query (`reader`) has looked up rows for a one-to-many join (`include`), so that the query runs again when a row that meets `conditions`
-   * changes. Each condition must come from an `$eq`.
+   * Records that a live query (`reader`) has looked up rows for a one-to-many join (`include`), so that the query runs
+   * again when a row that meets `conditions` changes. Each condition must come from an `$eq`.
    */
   noteChildren(reader: Reader, conditions: readonly Condition[]): void {
     if (!this.armed.has(reader)) return;
@@ -178,9 +194,9 @@ export class IncludedReads {
   }
 
   /**
-   * Finds the live queries that have looked up this key for a join (`include`), and marks them for a new run. Call it after the key's row has changed or
-   * expired, but not while the store is still applying the record. This method decodes the key, and the table may learn how to decode a new key only
-   * afterwards.
+   * Finds the live queries that have looked up this key for a join (`include`), and marks them for a new run. Call it
+   * after the key's row has changed or expired, but not while the store is still applying the record. This method
+   * decodes the key, and the table may learn how to decode a new key only afterwards.
    */
   siftKey(latin1: string): void {
     this.#byBytes.outdate(latin1);
@@ -191,8 +207,8 @@ export class IncludedReads {
   }
 
   /**
-   * Finds the live queries whose one-to-many joins (`include`) match a changed row, and marks them for a new run. `document` is the row's value before or after
-   * the change.
+   * Finds the live queries whose one-to-many joins (`include`) match a changed row, and marks them for a new run.
+   * `document` is the row's value before or after the change.
    */
   siftChild(document: Document): void {
     for (const [name, { index, readers }] of this.#children) {
@@ -214,9 +230,10 @@ export class IncludedReads {
 }
 
 /**
- * Encodes the field values that a one-to-many join (`include`) has looked up, so that changed rows can be compared with them. `conditions` has one equality for
- * each join field. Each returned string is an entry that a `FieldIndex` on these fields would have for a matching row, without the entry's first character.
- * Returns `[anyChild]`, which matches every row, if the values cannot be listed or are too many.
+ * Encodes the field values that a one-to-many join (`include`) has looked up, so that changed rows can be compared with
+ * them. `conditions` has one equality for each join field. Each returned string is an entry that a `FieldIndex` on
+ * these fields would have for a matching row, without the entry's first character. Returns `[anyChild]`, which matches
+ * every row, if the values cannot be listed or are too many.
  */
 function entriesOf(conditions: readonly Condition[]): string[] {
   let entries = [''];

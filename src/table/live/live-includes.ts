@@ -5,8 +5,8 @@ import type { Table } from '../table.ts';
 import { type IncludedReads, Reader } from './included-reads.ts';
 
 /**
- * Fetches the related rows that one live query adds to its result with `include`. It remembers which rows the query's last run has looked up, so that a change
- * to one of them makes the query run again.
+ * Fetches the related rows that one live query adds to its result with `include`. It remembers which rows the query's
+ * last run has looked up, so that a change to one of them makes the query run again.
  */
 export class LiveIncludes {
   readonly #includes: Includes;
@@ -23,8 +23,8 @@ export class LiveIncludes {
   }
 
   /**
-   * Prepares for a new run of the live query, and forgets which included rows the previous run has looked up. `outdate` will be called when a row that the new
-   * run looks up changes.
+   * Prepares for a new run of the live query, and forgets which included rows the previous run has looked up. `outdate`
+   * will be called when a row that the new run looks up changes.
    */
   arm(outdate: () => void): void {
     this.forget();
@@ -36,8 +36,8 @@ export class LiveIncludes {
   }
 
   /**
-   * Stops listening for changes to the joined tables. It leaves freeing the remembered look-ups to the method `forget`, and so is quick enough to be called
-   * while the store applies a record.
+   * Stops listening for changes to the joined tables. It leaves freeing the remembered look-ups to the method `forget`,
+   * and so is quick enough to be called while the store applies a record.
    */
   disarm(): void {
     for (const [table, reader] of this.#readers) this.#readsOf(table).armed.delete(reader);
@@ -49,8 +49,9 @@ export class LiveIncludes {
   }
 
   /**
-   * Returns the object that fetches the joined rows (`include`) for one execution of the live query. That object records each look-up, so that a later change
-   * to a joined row makes the query run again. Rejects with `not_caught_up` or `schema_unavailable`.
+   * Returns the object that fetches the joined rows (`include`) for one execution of the live query. That object
+   * records each look-up, so that a later change to a joined row makes the query run again. Rejects with
+   * `not_caught_up` or `schema_unavailable`.
    */
   async begin(deadline: Deadline): Promise<Inclusion> {
     for (const source of this.#includes.sources) {

@@ -28,8 +28,8 @@ export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<
 /** A table that live queries read, either directly or through includes. */
 interface LiveTable {
   /**
-   * Identifies the table in the cache keys of live queries. If the node stops serving a table and later serves it again, the table gets a new id, so that new
-   * clients do not join the queries that have ended.
+   * Identifies the table in the cache keys of live queries. If the node stops serving a table and later serves it
+   * again, the table gets a new id, so that new clients do not join the queries that have ended.
    */
   readonly id: number;
   readonly table: Table;
@@ -38,7 +38,10 @@ interface LiveTable {
   isWithdrawn: boolean;
 }
 
-/** The live queries of one main thread. A query runs again after a change that may concern it. See docs/adr/0032-live-results.md. */
+/**
+ * The live queries of one main thread. A query runs again after a change that may concern it. See
+ * docs/adr/0032-live-results.md.
+ */
 export class LiveResults {
   readonly #logger: LiveResultsOptions['logger'];
   readonly #limits: typeof defaultLimits;
@@ -66,11 +69,13 @@ export class LiveResults {
   }
 
   /**
-   * Subscribes a client to a live query. The caller must close the subscription. Rejects with `too_many_live_queries`, `too_many_requests` or
-   * `scan_disabled`, or with a scan's error if the consistency cannot be reached. The subscription delivers all other errors as outcomes.
+   * Subscribes a client to a live query. The caller must close the subscription. Rejects with `too_many_live_queries`,
+   * `too_many_requests` or `scan_disabled`, or with a scan's error if the consistency cannot be reached. The
+   * subscription delivers all other errors as outcomes.
    */
   async subscribe(rights: Rights, request: LiveRequest, includes?: Includes): Promise<Subscription> {
-    const [{ table }, haveRightsChanged] = [rights, rights.watch()];
+    const { table } = rights;
+    const haveRightsChanged = rights.watch();
     const { query, options } = request;
     const needsRun = request.consistency.level !== 'local';
     const isWhole = table.shard === undefined;
@@ -78,8 +83,9 @@ export class LiveResults {
     if (isWhole && (needsRun || table.indexes === undefined)) await table.scanHere(first);
     for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanHere(local);
     if (includes !== undefined) await includes.reach(first);
-    // Choose the consistency for the query's runs. If this node has the whole table, it has reached the requested consistency above, so local reads are enough.
-    // With SHARD, every run needs the requested consistency, because it may ask other nodes that are behind.
+    // Choose the consistency for the query's runs. If this node has the whole table, it has reached the requested
+    // consistency above, so local reads are enough. With SHARD, every run needs the requested consistency, because it
+    // may ask other nodes that are behind.
     const consistency = isWhole ? local : request.consistency;
     const lives = [...new Set([table, ...(includes?.tables ?? [])])].map((each) => this.#liveTable(each));
     const name = nameOf(lives, { ...request, consistency }, includes);
@@ -89,7 +95,12 @@ export class LiveResults {
       this.#admit(lives, name, user);
       const charge: Charge = { textBytes: name.length, resultBytes: 0, subscriptions: new Map() };
       const added = new SharedQuery({
-        ...{ table, query, consistency, options, scheduler: this.#scheduler, logger: this.#logger },
+        table,
+        query,
+        consistency,
+        options,
+        scheduler: this.#scheduler,
+        logger: this.#logger,
         concerns: lives[0]!.concerns,
         includes:
           includes && new LiveIncludes(includes, (of) => lives.find((each) => each.table === of)!.concerns.included),
@@ -107,11 +118,13 @@ export class LiveResults {
   }
 
   #admit(lives: readonly LiveTable[], name: string, user: User): void {
-    const [used, limits] = [this.#used, this.#limits];
+    const used = this.#used;
+    const limits = this.#limits;
     let refusal = this.#shares.refusalOfText(user, name.length);
     if (used.queries >= limits.queries) refusal ??= tooMany(`It has ${limits.queries} different ones`);
-    if (used.textBytes + name.length > limits.textBytes)
+    if (used.textBytes + name.length > limits.textBytes) {
       refusal ??= tooMany(`Their texts would take more than ${limits.textBytes} bytes`);
+    }
     if (refusal !== undefined) {
       for (const live of lives) this.#closeIfIdle(live);
       throw refusal;
@@ -122,33 +135,36 @@ export class LiveResults {
 
   #resize(charge: Charge, moreBytes: number): void {
     const { resultBytes } = this.#limits;
-    if (moreBytes > 0 && this.#used.resultBytes + moreBytes > resultBytes)
+    if (moreBytes > 0 && this.#used.resultBytes + moreBytes > resultBytes) {
       throw tooMany(`Their results would take more than ${resultBytes} bytes`);
+    }
     this.#shares.resize(charge, moreBytes);
     this.#used.resultBytes += moreBytes;
   }
 
   #liveTable(table: Table): LiveTable {
     const known = this.#tables.get(table);
-    // Do not reuse the `LiveTable` of a table that was taken out of service, because its `isWithdrawn` stays true and would end new subscriptions at once. This
-    // case arises if a swap is undone while slow clients are still subscribed from before the swap.
+    // Do not reuse the `LiveTable` of a table that was taken out of service, because its `isWithdrawn` stays true and
+    // would end new subscriptions at once. This case arises if a swap is undone while slow clients are still subscribed
+    // from before the swap.
     if (known !== undefined && !known.isWithdrawn) return known;
     const queries = new Set<SharedQuery>();
     // Wakes all clients, so that each checks whether its subscription is over.
     const wakeClients = async (): Promise<void> => {
       const pace = paced();
-      for (const { listeners } of queries)
+      for (const { listeners } of queries) {
         for (const listener of listeners) {
           listener();
           await pace();
         }
+      }
     };
     const withdrawn = (): void => {
       opened.isWithdrawn = true;
       void wakeClients();
     };
-    // When the named views change, wake the clients in a microtask. The node updates all of its tables in one synchronous step, and a client must not check its
-    // rights before that step has ended.
+    // When the named views change, wake the clients in a microtask. The node updates all of its tables in one
+    // synchronous step, and a client must not check its rights before that step has ended.
     const viewsChanged = (): void => queueMicrotask(() => void wakeClients());
     const concerns = new Concerns(table, this.#scheduler, { withdrawn, viewsChanged });
     const isWithdrawn = table.replica.changes.positions.withdrawal !== undefined;
@@ -179,16 +195,17 @@ export class LiveResults {
 }
 
 /**
- * Returns the cache key under which clients share a live query. The client's rights are not part of the key. Rights affect a result only through the query's
- * view and through `includes`, and the key identifies both.
+ * Returns the cache key under which clients share a live query. The client's rights are not part of the key. Rights
+ * affect a result only through the query's view and through `includes`, and the key identifies both.
  */
 function nameOf(lives: readonly LiveTable[], request: LiveRequest, includes: Includes | undefined): string {
   const { query, consistency, options } = request;
   const positions = consistency.level === 'session' ? [...consistency.positions] : [];
   const keys = [query.texts.prefix?.toString('latin1'), query.view.name];
   const facts = [consistency.level, positions, Object.values(options)];
-  // `includes.name` describes the query's joins, and also lists all relations that are configured for the joined tables, so it can be long. Put only its hash
-  // into the cache key, because the key's length counts against the node's memory limit for live queries.
+  // `includes.name` describes the query's joins, and also lists all relations that are configured for the joined
+  // tables, so it can be long. Put only its hash into the cache key, because the key's length counts against the node's
+  // memory limit for live queries.
   const included = includes && createHash('sha256').update(includes.name).digest('base64');
   return JSON.stringify([lives.map(({ id }) => id), { ...query.texts, prefix: undefined }, keys, facts, included]);
 }

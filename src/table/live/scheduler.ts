@@ -2,36 +2,47 @@ import { type Clock, DeadlineTimer, workMs } from '../../runtime/clock.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 
 /**
- * The fraction of the main thread's time that live queries may use on average. They get this much even on a busy thread. Quick queries may use idle time in
- * addition.
+ * The fraction of the main thread's time that live queries may use on average. They get this much even on a busy
+ * thread. Quick queries may use idle time in addition.
  */
 const share = 0.25;
 /**
- * Runs of live queries wait in separate queues, by their expected duration. Once a run has waited this long in the queue for the quickest queries, that queue
- * may exceed its time budget by using the thread's idle time.
+ * Runs of live queries wait in separate queues, by their expected duration. Once a run has waited this long in the
+ * queue for the quickest queries, that queue may exceed its time budget by using the thread's idle time.
  */
 const lateMs = 25;
 /**
- * Live queries may use the thread's idle time only as far as the thread is idle for more than this fraction of the time. Even a fully loaded node is idle for
- * about this fraction, in the gaps between sending a response and getting the client's next request.
+ * Live queries may use the thread's idle time only as far as the thread is idle for more than this fraction of the
+ * time. Even a fully loaded node is idle for about this fraction, in the gaps between sending a response and getting
+ * the client's next request.
  */
 const idleReserve = 0.2;
 /**
- * When the quickest live queries are overdue (see `lateMs`), each millisecond of idle time beyond `idleReserve` earns their queue this many milliseconds of
- * extra run time.
+ * When the quickest live queries are overdue (see `lateMs`), each millisecond of idle time beyond `idleReserve` earns
+ * their queue this many milliseconds of extra run time.
  */
 const idleWorth = 3;
-/** A queue of live queries may exceed its time budget by this much before it must pause. A burst of changes or a garbage collection then causes no delay. */
+/**
+ * A queue of live queries may exceed its time budget by this much before it must pause. A burst of changes or a garbage
+ * collection then causes no delay.
+ */
 const debtMsMax = 25;
 /** The scheduler starts one run of a live query after another for this long, and then yields to the event loop. */
 const turnMs = 2;
-/** The scheduler has several queues, called *lanes*, for jobs that take about equally long. Each number is the longest expected run time in one lane. */
+/**
+ * The scheduler has several queues, called *lanes*, for jobs that take about equally long. Each number is the longest
+ * expected run time in one lane.
+ */
 const laneBoundsMs = [5, 50, 500, 5_000];
-/** New live queries get their first run one after another. If such a run takes longer than this, the next new query starts without waiting for it to end. */
+/**
+ * New live queries get their first run one after another. If such a run takes longer than this, the next new query
+ * starts without waiting for it to end.
+ */
 const firstBoundMs = 20;
 /**
- * Caps the time that one run is charged against the live queries' time budget if the run waits for other nodes. Without the cap, one slow node could use up the
- * budget for minutes. For a query that usually takes long, the cap is twice its expected duration, if that is more.
+ * Caps the time that one run is charged against the live queries' time budget if the run waits for other nodes. Without
+ * the cap, one slow node could use up the budget for minutes. For a query that usually takes long, the cap is twice its
+ * expected duration, if that is more.
  */
 const usualWaitMsMax = 100;
 /** The weight of the latest run in the moving average that gives a job's expected time. */
@@ -40,8 +51,8 @@ const weightOfLastRun = 0.25;
 /** A task that the scheduler runs repeatedly, such as a live query. Only the scheduler changes its fields. */
 export class Job {
   /**
-   * Runs the job once, and must not reject. It resolves with true if other nodes did the work. The time spent waiting for those nodes then counts against the
-   * live queries' time budget, in addition to this thread's own work.
+   * Runs the job once, and must not reject. It resolves with true if other nodes did the work. The time spent waiting
+   * for those nodes then counts against the live queries' time budget, in addition to this thread's own work.
    */
   readonly work: () => Promise<boolean>;
   runs = 0;
@@ -59,9 +70,9 @@ export class Job {
 
 interface Account {
   /**
-   * The run time that this account has used and that the time budget has not covered yet. The account's work pauses while this exceeds `debtMsMax`. All
-   * accounts together earn `share` ms for each ms that passes. Each queue of live queries has an account, and so has the work of finding the queries that a
-   * change affects.
+   * The run time that this account has used and that the time budget has not covered yet. The account's work pauses
+   * while this exceeds `debtMsMax`. All accounts together earn `share` ms for each ms that passes. Each queue of live
+   * queries has an account, and so has the work of finding the queries that a change affects.
    */
   debtMs: number;
 }
@@ -76,25 +87,32 @@ interface Lane extends Account {
 }
 
 /**
- * Limits live queries to a quarter of a busy main thread. Jobs wait in lanes by their expected duration. The time of each run is added to its
- * lane's debt, and a lane pauses while its debt is too high. The lanes in debt share the quarter equally, so slow queries cannot starve quick
- * ones. Quick queries that are overdue also use idle time. See docs/adr/0032-live-results.md.
+ * Limits live queries to a quarter of a busy main thread. Jobs wait in lanes by their expected duration. The time of
+ * each run is added to its lane's debt, and a lane pauses while its debt is too high. The lanes in debt share the
+ * quarter equally, so slow queries cannot starve quick ones. Quick queries that are overdue also use idle time. See
+ * docs/adr/0032-live-results.md.
  */
 export class Scheduler {
   /**
-   * The total time that has counted against the live queries' time budget. It covers each query's runs from the second on, and the time spent on finding the
-   * queries that a change affects.
+   * The total time that has counted against the live queries' time budget. It covers each query's runs from the second
+   * on, and the time spent on finding the queries that a change affects.
    */
   usedMs = 0;
   runs = 0;
   readonly #clock: Clock;
   readonly #busyMs: () => number;
-  /** The queue for the first run of each job. First runs do not count against the time budget, because the client could as well send an ordinary query. */
+  /**
+   * The queue for the first run of each job. First runs do not count against the time budget, because the client could
+   * as well send an ordinary query.
+   */
   readonly #firstRuns = newLane(firstBoundMs);
   readonly #paying = laneBoundsMs.map(newLane);
   readonly #quickest = this.#paying[0]!;
   readonly #lanes = [this.#firstRuns, ...this.#paying];
-  /** Tracks the time spent on *sifting*, which is finding out which live queries a change affects. Sifting shares the time budget with the queries' runs. */
+  /**
+   * Tracks the time spent on *sifting*, which is finding out which live queries a change affects. Sifting shares the
+   * time budget with the queries' runs.
+   */
   readonly #sifting: Account = { debtMs: 0 };
   readonly #accounts = [this.#sifting, ...this.#paying];
   readonly #timer: DeadlineTimer;
@@ -102,14 +120,18 @@ export class Scheduler {
   /** How long the event loop had been busy in total when `#repay` last ran. */
   #repaidBusyMs: number;
   /**
-   * Whether the queue for the quickest live queries may exceed its time budget when this thread is idle. It is false if the latest query in that queue was
-   * answered by other nodes, as with SHARD. Extra runs would then load those nodes, which may be busy although this one is idle.
+   * Whether the queue for the quickest live queries may exceed its time budget when this thread is idle. It is false if
+   * the latest query in that queue was answered by other nodes, as with SHARD. Extra runs would then load those nodes,
+   * which may be busy although this one is idle.
    */
   #usesIdleTime = true;
   #turn!: WorkBudget;
   #waitsForTurn = false;
   #lastLane = 0;
-  /** A clock that measures one job's part of the event loop's busy time. While n jobs are running, it advances by 1/n of the busy time. */
+  /**
+   * A clock that measures one job's part of the event loop's busy time. While n jobs are running, it advances by 1/n of
+   * the busy time.
+   */
   #sharedMs = 0;
   #sharedUntilMs = 0;
 
@@ -138,14 +160,14 @@ export class Scheduler {
   }
 
   /**
-   * Pauses the calling job, so that other jobs that are due can run first. The caller resumes when those jobs have ended or are waiting for I/O, or when the
-   * scheduler's time in this turn of the event loop is used up.
+   * Pauses the calling job, so that other jobs that are due can run first. The caller resumes when those jobs have
+   * ended or are waiting for I/O, or when the scheduler's time in this turn of the event loop is used up.
    */
   async letOthersRun(job: Job): Promise<void> {
     if (!this.#turn.spend(stepUnits)) return;
     const lane = this.#laneOf(job);
-    // Let the other due jobs run until the next tick, which comes once no microtask is left. By then, each job that has started has ended, has paused in this
-    // method too, or is waiting for something else.
+    // Let the other due jobs run until the next tick, which comes once no microtask is left. By then, each job that has
+    // started has ended, has paused in this method too, or is waiting for something else.
     const tick = new Promise((resolve) => process.nextTick(resolve));
     lane.yielding += 1;
     this.#startNext();
@@ -159,7 +181,10 @@ export class Scheduler {
     return this.#sifting.debtMs <= debtMsMax;
   }
 
-  /** Runs `look`, which finds the queries that a change affects, and counts its time against the live queries' share of the thread. */
+  /**
+   * Runs `look`, which finds the queries that a change affects, and counts its time against the live queries' share of
+   * the thread.
+   */
   sift(look: () => void): void {
     const startMs = workMs(this.#clock);
     look();
@@ -197,8 +222,9 @@ export class Scheduler {
       const at = (this.#lastLane + i) % this.#lanes.length;
       const lane = this.#lanes[at]!;
       if (lane.queue.size === 0) continue;
-      // A queue (`lane`) normally starts its next job when its running jobs have ended. But it waits at most `boundMs` for each of them, so that a job that is
-      // slow or waits for the schema registry cannot block the queue. Jobs that have paused in `letOthersRun` (`yielding`) are not waited for.
+      // A queue (`lane`) normally starts its next job when its running jobs have ended. But it waits at most `boundMs`
+      // for each of them, so that a job that is slow or waits for the schema registry cannot block the queue. Jobs that
+      // have paused in `letOthersRun` (`yielding`) are not waited for.
       const blocking = lane.running - lane.yielding;
       const blockedMs = blocking === 0 ? 0 : lane.lastStartMs + blocking * lane.boundMs - nowMs;
       const restMs = Math.max(blockedMs, (lane.debtMs - debtMsMax) / share);
@@ -224,20 +250,22 @@ export class Scheduler {
     const beforeMs = workMs(this.#clock);
     const countsWaits = await job.work();
     const goesOn = this.#turn.spend(stepUnits);
-    // Measure the run's cost as the time for which the event loop was busy, divided among the jobs that ran at once. Other requests that were served during the
-    // run count against the job too. A higher cost makes the job's queue pause for longer, so slow live queries run less often on a busy node.
+    // Measure the run's cost as the time for which the event loop was busy, divided among the jobs that ran at once.
+    // Other requests that were served during the run count against the job too. A higher cost makes the job's queue
+    // pause for longer, so slow live queries run less often on a busy node.
     const busyMs = this.#shareBusyTime() - sharedBeforeMs;
     const costMs = countsWaits ? workMs(this.#clock) - beforeMs : busyMs;
-    // If this run of a live query waited for other nodes, cap the time that is charged for it. The query's queue pauses in proportion to `chargedMs`. When a
-    // node restarts, all live queries wait for it together, and charging each wait in full would stop live results for minutes.
+    // If this run of a live query waited for other nodes, cap the time that is charged for it. The query's queue pauses
+    // in proportion to `chargedMs`. When a node restarts, all live queries wait for it together, and charging each wait
+    // in full would stop live results for minutes.
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     if (lane === this.#quickest) this.#usesIdleTime = !countsWaits;
     lane.running -= 1;
     job.isRunning = false;
     job.runs += 1;
     this.runs += 1;
-    // Update the moving average of the job's run time. The second run replaces the average altogether, because the first run may have built columns, and so
-    // says little about later ones.
+    // Update the moving average of the job's run time. The second run replaces the average altogether, because the
+    // first run may have built columns, and so says little about later ones.
     job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
     if (job.runs > 1) {
       this.#laneOf(job).debtMs += chargedMs;
@@ -249,8 +277,9 @@ export class Scheduler {
   }
 
   /**
-   * Divides the event loop's busy time since the last call equally among the running jobs. Adds one job's share to a running total, and returns the total.
-   * Call this just before a job begins and just before it ends. The difference between the two totals is that job's busy time.
+   * Divides the event loop's busy time since the last call equally among the running jobs. Adds one job's share to a
+   * running total, and returns the total. Call this just before a job begins and just before it ends. The difference
+   * between the two totals is that job's busy time.
    */
   #shareBusyTime(): number {
     const busyMs = this.#busyMs();
@@ -261,18 +290,20 @@ export class Scheduler {
   }
 
   /**
-   * Credits the time budget that live queries have earned since the last call, and returns the current time. They earn `share` ms for each ms that passes. The
-   * credit is divided equally among the accounts that have used more time than they have earned (`debtMs`). If an account needs less than its part, the others
-   * get the remainder.
+   * Credits the time budget that live queries have earned since the last call, and returns the current time. They earn
+   * `share` ms for each ms that passes. The credit is divided equally among the accounts that have used more time than
+   * they have earned (`debtMs`). If an account needs less than its part, the others get the remainder.
    */
   #repay(): number {
-    const [nowMs, busyMs] = [this.#clock.monotonicMs(), this.#busyMs()];
+    const nowMs = this.#clock.monotonicMs();
+    const busyMs = this.#busyMs();
     const passedMs = nowMs - this.#repaidMs;
     let earnedMs = passedMs * share;
     const spareMs = passedMs * (1 - idleReserve) - (busyMs - this.#repaidBusyMs);
     const [oldest] = this.#quickest.queue;
-    if (this.#usesIdleTime && spareMs > 0 && oldest !== undefined && nowMs - oldest.queuedMs > lateMs)
+    if (this.#usesIdleTime && spareMs > 0 && oldest !== undefined && nowMs - oldest.queuedMs > lateMs) {
       this.#quickest.debtMs = Math.max(0, this.#quickest.debtMs - idleWorth * spareMs);
+    }
     this.#repaidMs = nowMs;
     this.#repaidBusyMs = busyMs;
     const owing = this.#accounts.filter(({ debtMs }) => debtMs > 0).sort((a, b) => a.debtMs - b.debtMs);

@@ -25,11 +25,13 @@ export type LiveOutcome = { readonly digest: string } & (
 /** One client of a live query. It has no queue: a client that is slow takes only the latest outcome. */
 export interface Subscription {
   /**
-   * Returns the latest outcome if it differs from the one taken before. Returns `over` if the table was closed or swapped, or the client's rights have
-   * changed, so the client has to ask again.
+   * Returns the latest outcome if it differs from the one taken before. Returns `over` if the table was closed or
+   * swapped, or the client's rights have changed, so the client has to ask again.
    */
   take(): LiveOutcome | 'over' | undefined;
-  /** Returns whether there is an outcome to take. It costs much less than `take`, because it does not check the rights. */
+  /**
+   * Returns whether there is an outcome to take. It costs much less than `take`, because it does not check the rights.
+   */
   hasNews(): boolean;
   close(): void;
 }
@@ -40,13 +42,13 @@ export interface LiveRequest {
   readonly consistency: Consistency;
   readonly options: PageOptions;
   /**
-   * A callback that is called when the subscription may have a new result or error for the client to `take`. It must not throw. A result may be ready before
-   * the first call, so the client must also try `take` right after subscribing.
+   * A callback that is called when the subscription may have a new result or error for the client to `take`. It must
+   * not throw. A result may be ready before the first call, so the client must also try `take` right after subscribing.
    */
   readonly onNews: () => void;
   /**
-   * Whether the client has several live queries, and collects all their results whenever one has changed. If so, other queries that are due get a chance to
-   * run before the client is notified.
+   * Whether the client has several live queries, and collects all their results whenever one has changed. If so, other
+   * queries that are due get a chance to run before the client is notified.
    */
   readonly gathers?: boolean;
 }
@@ -57,11 +59,17 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews' | 'gathers'
   readonly includes: LiveIncludes | undefined;
   readonly scheduler: Scheduler;
   readonly logger: Pick<Logger, 'error'>;
-  /** Notes that the kept result takes this many bytes more, or fewer. Throws `too_many_live_queries` or `too_many_requests` if there is no room. */
+  /**
+   * Notes that the kept result takes this many bytes more, or fewer. Throws `too_many_live_queries` or
+   * `too_many_requests` if there is no room.
+   */
   resize(moreBytes: number): void;
 }
 
-/** A query runs again at this interval if its result can change without a write at this node: with SHARD, or if it uses `$now`. */
+/**
+ * A query runs again at this interval if its result can change without a write at this node: with SHARD, or if it uses
+ * `$now`.
+ */
 const intervalMs = 1_000;
 const retryMsMin = 100;
 const retryMsMax = 5_000;
@@ -82,8 +90,8 @@ export class SharedQuery implements Kept {
   #outcome: LiveOutcome | undefined;
   #outcomeBytes = 0;
   /**
-   * How many changes the table had seen (`Concerns.changes`) when the current result was stored. If the table has changed since then, the result's hints may be
-   * stale.
+   * How many changes the table had seen (`Concerns.changes`) when the current result was stored. If the table has
+   * changed since then, the result's hints may be stale.
    */
   #outcomeChanges = 0;
   #isOutdated = false;
@@ -109,13 +117,14 @@ export class SharedQuery implements Kept {
   }
 
   /**
-   * Subscribes a client. Its results include all writes that this node applied before the call. `needsRun` forces a new run, so that the first result
-   * also reports the current positions. Closing the subscription calls `left`.
+   * Subscribes a client. Its results include all writes that this node applied before the call. `needsRun` forces a new
+   * run, so that the first result also reports the current positions. Closing the subscription calls `left`.
    */
   join({ onNews, gathers }: LiveRequest, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
     const { table, concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
-    // Hints can go stale while the result stays the same, because they also depend on rows that are not in the result, even rows of included tables.
+    // Hints can go stale while the result stays the same, because they also depend on rows that are not in the result,
+    // even rows of included tables.
     const hasOldHints = !!page?.hints.length && (includes !== undefined || concerns.changes !== this.#outcomeChanges);
     const isAging = table.shard !== undefined || this.query.filter.isRelative;
     if (needsRun || isAging || error !== undefined || hasOldHints) this.outdate();
@@ -165,12 +174,15 @@ export class SharedQuery implements Kept {
 
   async #run(): Promise<boolean> {
     const { table, concerns, includes } = this.#parts;
-    const [version, hasNewcomers, before] = [this.#version, this.#hasNewcomers, this.#outcome];
+    const version = this.#version;
+    const hasNewcomers = this.#hasNewcomers;
+    const before = this.#outcome;
     this.#isOutdated = false;
     this.#hasNewcomers = false;
     this.query = queryAt(this.query, table.clock.nowMs());
-    // `horizon` is the place in the sort order beyond which changes to rows are ignored. Clear it, because the new page may end elsewhere. Then start to listen
-    // for changes before the query runs, so that a change during the run causes another run.
+    // `horizon` is the place in the sort order beyond which changes to rows are ignored. Clear it, because the new page
+    // may end elsewhere. Then start to listen for changes before the query runs, so that a change during the run causes
+    // another run.
     this.horizon = undefined;
     concerns.arm(this);
     includes?.arm(() => this.outdate());
@@ -207,19 +219,22 @@ export class SharedQuery implements Kept {
   }
 
   /**
-   * Runs the query. If the result equals the cached one, it returns the cached object, unless `renews` is set to get fresh hints and positions for a new
-   * client. Returns undefined if rows changed during the run and left the page short; the query then runs again.
+   * Runs the query. If the result equals the cached one, it returns the cached object, unless `renews` is set to get
+   * fresh hints and positions for a new client. Returns undefined if rows changed during the run and left the page
+   * short; the query then runs again.
    */
   async #compute(renews: boolean, pinned: PinnedRows | undefined): Promise<LiveOutcome | undefined> {
-    const [{ table, options, includes }, { query }] = [this.#parts, this];
+    const { table, options, includes } = this.#parts;
+    const { query } = this;
     const consistency = timed(this.#parts.consistency, table);
     const { deadline } = consistency;
     const result = await table.queryLog.measure(query, true, () =>
       table.query(pinned ? { ...query, pinned } : query, consistency),
     );
     this.horizon = result.horizon;
-    // A row can stop matching after the running query has put it on the page. The page then has fewer entries than the limit, although more matches exist.
-    // Withhold such a page once and run the query again, so that a top-20 list does not flicker.
+    // A row can stop matching after the running query has put it on the page. The page then has fewer entries than the
+    // limit, although more matches exist. Withhold such a page once and run the query again, so that a top-20 list does
+    // not flicker.
     const matches = result.entries.length + (pinned?.size ?? 0);
     const isShort = result.after !== undefined && result.groups === undefined && matches < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
@@ -232,8 +247,9 @@ export class SharedQuery implements Kept {
     );
     const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
-    // The result will be sent, so add the hints that need a sample of the table's rows, if the client wants them (`explains`). This comes after the check for
-    // an unchanged result, because sampling takes longer than many queries.
+    // The result will be sent, so add the hints that need a sample of the table's rows, if the client wants them
+    // (`explains`). This comes after the check for an unchanged result, because sampling takes longer than many
+    // queries.
     if (!options.explains) return { digest, page };
     if (page.entries.length > 0) {
       const unmatched = inclusion && query.after === undefined ? await inSteps(inclusion.hints()) : [];
@@ -250,8 +266,8 @@ export class SharedQuery implements Kept {
   #keep(outcome: LiveOutcome): void {
     const { includes, resize } = this.#parts;
     const isSame = outcome === this.#outcome;
-    // A query with joins (`includes`) also takes memory to remember the rows that it has looked up in other tables. That amount can change while the result
-    // stays the same, so always compute the size again for such a query.
+    // A query with joins (`includes`) also takes memory to remember the rows that it has looked up in other tables.
+    // That amount can change while the result stays the same, so always compute the size again for such a query.
     if (isSame && includes === undefined) return;
     const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page) + (includes?.bytes ?? 0);
     resize(bytes - this.#outcomeBytes);
@@ -265,12 +281,14 @@ export class SharedQuery implements Kept {
     const isKnown = cause instanceof BitacoraError;
     if (!isKnown) this.#parts.logger.error({ err: cause }, 'a live query failed');
     const error = isKnown ? cause : new BitacoraError('internal', 'See the log of the node.', { cause });
-    // Clients get an update whenever the digest changes. Use only the error's code as the digest, because the error's text may differ with each attempt, and
-    // clients should get the same error only once.
+    // Clients get an update whenever the digest changes. Use only the error's code as the digest, because the error's
+    // text may differ with each attempt, and clients should get the same error only once.
     return { digest: error.code, error };
   }
 
-  /** Sets a timer for the next run if the result can change unnoticed: by the clock, at other nodes, or after a failure. */
+  /**
+   * Sets a timer for the next run if the result can change unnoticed: by the clock, at other nodes, or after a failure.
+   */
   #planNextRun({ page }: LiveOutcome): void {
     const { table, concerns } = this.#parts;
     const { clock, shard } = table;
@@ -278,7 +296,8 @@ export class SharedQuery implements Kept {
     if (this.#isOutdated) return;
     let waitMs = intervalMs;
     if (page === undefined) {
-      // Ignore changes until the timer starts the next attempt. Otherwise, while a table is being loaded, each record would start an attempt.
+      // Ignore changes until the timer starts the next attempt. Otherwise, while a table is being loaded, each record
+      // would start an attempt.
       concerns.disarm(this);
       waitMs = this.#backoff.nextMs();
     } else if (shard === undefined && !this.query.filter.isRelative) return;
@@ -287,8 +306,9 @@ export class SharedQuery implements Kept {
 }
 
 /**
- * Hashes a page. Clients get a new result whenever this hash changes. It therefore omits positions and the number of examined rows: they change with writes to
- * rows that the client may not see, and a new result would reveal those writes.
+ * Hashes a page. Clients get a new result whenever this hash changes. It therefore omits positions and the number of
+ * examined rows: they change with writes to rows that the client may not see, and a new result would reveal those
+ * writes.
  */
 function digestOf(
   { keys, format }: Table,
@@ -301,10 +321,11 @@ function digestOf(
   const hinted = explains ? JSON.stringify(hints.map(({ code, field }) => [code, field])) : '';
   let text = `${count} ${after} ${groups?.join()} ${hinted}`;
   for (const { key, stored, json, included } of entries) {
-    // Hash the key as the response shows it, not its stored bytes, because a schema may change how the same bytes are shown.
+    // Hash the key as the response shows it, not its stored bytes, because a schema may change how the same bytes are
+    // shown.
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
-    // For a named view, hash the row's expiry time instead of its version. The version also changes with a write to a hidden field, which must not send clients
-    // a new result.
+    // For a named view, hash the row's expiry time instead of its version. The version also changes with a write to a
+    // hidden field, which must not send clients a new result.
     const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
     text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;
@@ -315,8 +336,9 @@ function digestOf(
 /** Estimates the memory of a page. Its JSON counts twice, because a door keeps an encoded copy. */
 function bytesOf({ entries, groups = [] }: QueryPage): number {
   let bytes = itemBytes * (entries.length + groups.length);
-  for (const { key, stored, json, included } of entries)
+  for (const { key, stored, json, included } of entries) {
     bytes += 2 * (key.length + json.length + (included?.json.length ?? 0)) + stored.latin1.length;
+  }
   for (const json of groups) bytes += 2 * json.length;
   return bytes;
 }

@@ -2,8 +2,8 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 
 /**
- * One user may take at most this share of the node's memory for live queries. The cap applies only to users who have a `limit:live`, as users with a JWT have
- * by default. docs/contributors/LOGINS.md states the share.
+ * One user may take at most this share of the node's memory for live queries. The cap applies only to users who have a
+ * `limit:live`, as users with a JWT have by default. docs/contributors/LOGINS.md states the share.
  */
 const share = 1 / 8;
 
@@ -15,7 +15,10 @@ interface Bytes {
   readonly resultBytes: number;
 }
 
-/** The memory that one live query uses. Each of its users is charged the full amount once, however many subscriptions that user has. */
+/**
+ * The memory that one live query uses. Each of its users is charged the full amount once, however many subscriptions
+ * that user has.
+ */
 export interface Charge {
   readonly textBytes: number;
   resultBytes: number;
@@ -48,16 +51,17 @@ export class UserShares {
   }
 
   /**
-   * Charges a change in a result's size to all of the query's users. Throws `too_many_requests` only if none of them has room, so that one user at the
-   * limit cannot make a shared query fail for the others.
+   * Charges a change in a result's size to all of the query's users. Throws `too_many_requests` only if none of them
+   * has room, so that one user at the limit cannot make a shared query fail for the others.
    */
   resize(charge: Charge, moreBytes: number): void {
     if (moreBytes === 0) return;
     const users = [...charge.subscriptions.keys()];
     const hasRoom = (user: User): boolean =>
       user === undefined || (this.#resultBytes.get(user) ?? 0) + moreBytes <= this.#max.resultBytes;
-    if (moreBytes > 0 && !users.some(hasRoom))
+    if (moreBytes > 0 && !users.some(hasRoom)) {
       throw refusal('results', this.#max.resultBytes, 'ask for fewer rows or fields');
+    }
     charge.resultBytes += moreBytes;
     for (const user of users) addToCount(this.#resultBytes, user, moreBytes);
   }

@@ -11,8 +11,9 @@ const lightBytesMax = 64 * 1024;
 export type Fits = (bytes: number) => boolean;
 
 /**
- * Limits the memory of concurrent queries, which share a fixed pool. In addition, one query at a time holds the *turn*, a lock that exempts it from the
- * pool's limit. If a query does not fit into the pool and the turn is taken, it discards its work, waits for the turn, and restarts.
+ * Limits the memory of concurrent queries, which share a fixed pool. In addition, one query at a time holds the *turn*,
+ * a lock that exempts it from the pool's limit. If a query does not fit into the pool and the turn is taken, it
+ * discards its work, waits for the turn, and restarts.
  */
 export class Allowance {
   #freeBytes: number;
@@ -25,8 +26,9 @@ export class Allowance {
   }
 
   /**
-   * Runs a query within the memory limit, by calling `attempt` until it returns a result. `attempt` must report its memory use to `fits` as it goes, and return
-   * undefined as soon as `fits` returns false. It is called again when it may use more memory.
+   * Runs a query within the memory limit, by calling `attempt` until it returns a result. `attempt` must report its
+   * memory use to `fits` as it goes, and return undefined as soon as `fits` returns false. It is called again when it
+   * may use more memory.
    */
   async run<Result>(deadline: Deadline, attempt: (fits: Fits) => Promise<Result | undefined>): Promise<Result> {
     const own = { bytes: 0, hasTurn: false, needsTurn: false };
@@ -39,7 +41,8 @@ export class Allowance {
       else if (bytes - own.bytes <= this.#freeBytes) hold(bytes);
       else {
         hold(0);
-        [own.hasTurn, own.needsTurn] = [!this.#isTurnTaken, this.#isTurnTaken];
+        own.hasTurn = !this.#isTurnTaken;
+        own.needsTurn = this.#isTurnTaken;
         this.#isTurnTaken = true;
       }
       return !own.needsTurn;
@@ -50,7 +53,8 @@ export class Allowance {
         if (result !== undefined) return result;
         hold(0);
         if (own.needsTurn) await this.#takeTurn(deadline);
-        [own.hasTurn, own.needsTurn] = [own.hasTurn || own.needsTurn, false];
+        own.hasTurn = own.hasTurn || own.needsTurn;
+        own.needsTurn = false;
       }
     } finally {
       hold(0);

@@ -6,21 +6,26 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import type { Store } from '../../store/store.ts';
 import { Allowance } from './allowance.ts';
 
-/** The default budget is this share of the memory. The rest is for requests, snapshots, and overwritten values that are not cleared yet. */
+/**
+ * The default budget is this share of the memory. The rest is for requests, snapshots, and overwritten values that are
+ * not cleared yet.
+ */
 const defaultShare = 0.75;
 /** Writes are refused when rows alone take this share of the budget. Caches and index builds have the same limit. */
 const writableShare = 0.9;
 /** The node warns when rows take this share of the budget. */
 const lowShare = 0.8;
 /**
- * By default, tables of records may together take `recordsShare` of the budget. They also drop their oldest rows if all tables together exceed
- * `withRecordsShare`.
+ * By default, tables of records may together take `recordsShare` of the budget. They also drop their oldest rows if all
+ * tables together exceed `withRecordsShare`.
  */
-const [recordsShare, withRecordsShare] = [0.5, 0.8];
+const recordsShare = 0.5;
+const withRecordsShare = 0.8;
 
 /**
  * Tombstones give way while the ordinary tables take more than `usedShare` of the budget, down to `keptShare` of it.
- * Watchers resume by tombstones, so each table keeps its part of that. The first step keeps the tables below `lowShare`.
+ * Watchers resume by tombstones, so each table keeps its part of that. The first step keeps the tables below
+ * `lowShare`.
  */
 const tombstoneSteps = [
   { usedShare: 0.75, keptShare: 0.05 },
@@ -28,7 +33,9 @@ const tombstoneSteps = [
 ] as const;
 /** Messages name tombstones if they take this share of the budget. */
 const namedShare = 0.02;
-/** One search for tombstones examines this many entries, and `entriesPerRecord` more for each record that has led to it. */
+/**
+ * One search for tombstones examines this many entries, and `entriesPerRecord` more for each record that has led to it.
+ */
 const entriesPerSearch = 500;
 const entriesPerRecord = 20;
 
@@ -49,7 +56,10 @@ export interface Cache {
   readonly bytes: number;
   /** When the part that `dropOldest` would drop was last used. */
   readonly oldestUseMs: number;
-  /** Drops the least recently used part. After dropping its last part, the cache removes itself from `MemoryBudget.caches`. */
+  /**
+   * Drops the least recently used part. After dropping its last part, the cache removes itself from
+   * `MemoryBudget.caches`.
+   */
   dropOldest(): void;
 }
 
@@ -65,7 +75,10 @@ export interface Forgettable {
   readonly bytes: number;
   /** Tells users why tombstones cannot be dropped before their time. It is undefined if no reason is known. */
   readonly whyKept: string | undefined;
-  /** Drops tombstones of about `bytes`, as far as it finds them among `entriesMax` entries. Returns false if none can go. */
+  /**
+   * Drops tombstones of about `bytes`, as far as it finds them among `entriesMax` entries. Returns false if none can
+   * go.
+   */
   forget(bytes: number, entriesMax: number): boolean;
 }
 
@@ -75,35 +88,49 @@ export interface Forgettable {
  * 2. It drops the oldest rows of tables of records.
  * 3. It drops the tombstones that nothing needs.
  * 4. It drops indexes.
- * Nothing is freed for the sake of something earlier in this list. For example, a cache is evicted to make room for an index, but not the reverse. The rows of
- * ordinary tables are never dropped to make room. See docs/adr/0041-one-memory-budget.md.
+ * Nothing is freed for the sake of something earlier in this list. For example, a cache is evicted to make room for an
+ * index, but not the reverse. The rows of ordinary tables are never dropped to make room. See
+ * docs/adr/0041-one-memory-budget.md.
  */
 export class MemoryBudget {
   readonly bytesMax: number;
   /**
-   * Limits the memory of running queries, which is not part of `bytesMax`. `local` is for queries on this node's rows, and `merging` for queries that merge the
-   * results of several nodes. A merging query waits for local queries. With one shared limit, those could in turn wait for its memory, and deadlock.
+   * Limits the memory of running queries, which is not part of `bytesMax`. `local` is for queries on this node's rows,
+   * and `merging` for queries that merge the results of several nodes. A merging query waits for local queries. With
+   * one shared limit, those could in turn wait for its memory, and deadlock.
    */
   readonly queries: { readonly local: Allowance; readonly merging: Allowance };
-  /** The registered caches. They use only memory that keys and values leave free, and are evicted when keys and values need it. */
+  /**
+   * The registered caches. They use only memory that keys and values leave free, and are evicted when keys and values
+   * need it.
+   */
   readonly caches = new Set<Cache>();
-  /** The running index builds. Their sorted runs use only free memory, so they never cause a write to be refused or a record to be dropped. */
+  /**
+   * The running index builds. Their sorted runs use only free memory, so they never cause a write to be refused or a
+   * record to be dropped.
+   */
   readonly builds = new Set<{ readonly runBytes: number }>();
   /** Maps the `rows` object of each store to the store's indexes. */
   readonly indexes = new WeakMap<object, Indexes>();
   readonly tombstones = new WeakMap<Counted, Forgettable>();
   /**
-   * The fraction of the memory that was free at the last check. It is relative to the limit at which writes are refused, 90% of the budget. The smaller the
-   * fraction, the sooner stores compact.
+   * The fraction of the memory that was free at the last check. It is relative to the limit at which writes are
+   * refused, 90% of the budget. The smaller the fraction, the sooner stores compact.
    */
   freeShare = 1;
-  /** Called when a store has grown. It may `remove` other stores to make room. It returns false if the node has to stop serving the table that has grown. */
+  /**
+   * Called when a store has grown. It may `remove` other stores to make room. It returns false if the node has to stop
+   * serving the table that has grown.
+   */
   makeRoom: ((store: Counted) => boolean) | undefined;
   /** The size of the latest value that `requireRoom` has refused. */
   #refusedBytes = 0;
   readonly #stores = new Set<Counted>();
   readonly #guests = new Set<Counted>();
-  /** Maps the store of each table of records to a callback that starts to drop its oldest records if it exceeds its share. */
+  /**
+   * Maps the store of each table of records to a callback that starts to drop its oldest records if it exceeds its
+   * share.
+   */
   readonly #recordStores = new Map<Counted, () => void>();
 
   constructor(bytesMax: number) {
@@ -123,7 +150,10 @@ export class MemoryBudget {
     this.#recordStores.delete(store);
   }
 
-  /** Returns the bytes that a table of records may take now. If memory is short, each such table gives up the same fraction of what it has. */
+  /**
+   * Returns the bytes that a table of records may take now. If memory is short, each such table gives up the same
+   * fraction of what it has.
+   */
   shareOf(store: Counted, wantedBytes = (this.bytesMax * recordsShare) / this.#recordStores.size): number {
     const yieldingBytes = bytesOf(this.#recordStores.keys());
     const roomBytes = Math.max(0, this.bytesMax * withRecordsShare - (this.usedBytes - yieldingBytes));
@@ -131,8 +161,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Marks a store as a guest: one that is in memory beside the tables that the node serves. A guest must fit into 90% of
-   * the budget together with their rows and indexes. It never costs a served table an index or a write.
+   * Marks a store as a guest: one that is in memory beside the tables that the node serves. A guest must fit into 90%
+   * of the budget together with their rows and indexes. It never costs a served table an index or a write.
    */
   setGuest(store: Counted, isGuest: boolean): void {
     if (isGuest && !this.#recordStores.has(store)) this.#guests.add(store);
@@ -176,12 +206,17 @@ export class MemoryBudget {
     return rows && this.indexes.get(rows);
   }
 
-  /** Returns the bytes that the rows of these stores take. Field indexes are not counted, because they can be dropped to make room. */
+  /**
+   * Returns the bytes that the rows of these stores take. Field indexes are not counted, because they can be dropped to
+   * make room.
+   */
   #rowBytes(stores = this.#servedStores): number {
     return stores.reduce((bytes, store) => bytes - (this.#indexesOf(store)?.bytes ?? 0), bytesOf(stores));
   }
 
-  /** Returns the bytes that count against the limit of a store. For a guest, they include the served tables' indexes. */
+  /**
+   * Returns the bytes that count against the limit of a store. For a guest, they include the served tables' indexes.
+   */
   #firmBytes(store: Counted): number {
     if (!this.#guests.has(store)) return this.#rowBytes();
     return bytesOf(this.#servedStores) + this.#rowBytes([...this.#guests]);
@@ -206,13 +241,14 @@ export class MemoryBudget {
 
   /** Drops what was used least recently from the caches, until they fit. */
   shed(): void {
-    while (this.caches.size > 0 && !this.hasRoom(this.#cachedBytes + this.runBytes))
+    while (this.caches.size > 0 && !this.hasRoom(this.#cachedBytes + this.runBytes)) {
       [...this.caches].reduce((a, b) => (b.oldestUseMs < a.oldestUseMs ? b : a)).dropOldest();
+    }
   }
 
   /**
-   * Frees memory until the budget is met. It evicts caches, then drops the oldest rows of tables of records, and as a last resort drops indexes. Call it
-   * whenever a table or an index has grown.
+   * Frees memory until the budget is met. It evicts caches, then drops the oldest rows of tables of records, and as a
+   * last resort drops indexes. Call it whenever a table or an index has grown.
    */
   takeBack(): void {
     this.shed();
@@ -286,8 +322,8 @@ export class MemoryBudget {
   }
 
   /**
-   * Returns whether an index of this size on these rows fits. Tables of records are not counted, because they drop their
-   * oldest rows to make room for an index.
+   * Returns whether an index of this size on these rows fits. Tables of records are not counted, because they drop
+   * their oldest rows to make room for an index.
    */
   hasRoomForIndex(rows: object, bytes = 0): boolean {
     return bytesOf(this.#countedFor(this.#storeOf(rows))) + bytes <= this.bytesMax * writableShare;
@@ -316,7 +352,10 @@ export class MemoryBudget {
     throw new BitacoraError('memory_full', detail);
   }
 
-  /** Memory counts as full before the last byte is taken: as soon as it is low and a value has been refused that still does not fit. */
+  /**
+   * Memory counts as full before the last byte is taken: as soon as it is low and a value has been refused that still
+   * does not fit.
+   */
   get troubles(): Trouble[] {
     const { bytesMax } = this;
     const usedBytes = this.#rowBytes();
@@ -330,22 +369,25 @@ export class MemoryBudget {
   }
 
   /**
-   * Call this when the store has grown. Returns true if the store does not fit into the budget, so that the node has to stop serving its table. Otherwise it
-   * frees memory as needed.
+   * Call this when the store has grown. Returns true if the store does not fit into the budget, so that the node has to
+   * stop serving its table. Otherwise it frees memory as needed.
    */
   isExceededBy(store: Counted): boolean {
     if (this.makeRoom?.(store) === false) return true;
-    // Check this before freeing any memory: the caller will drop the store's content, so other tables can keep their indexes.
+    // Check this before freeing any memory: the caller will drop the store's content, so other tables can keep their
+    // indexes.
     if (!this.#recordStores.has(store) && this.#firmBytes(store) > this.bytesMax * this.#limitShare(store)) return true;
     this.takeBack();
     return false;
   }
 
   /**
-   * Returns a message that says how much memory the node needs. It extrapolates from `readPart`, the fraction of the store's topic that has been read.
+   * Returns a message that says how much memory the node needs. It extrapolates from `readPart`, the fraction of the
+   * store's topic that has been read.
    */
   excess(store: Counted, readPart: number): string {
-    const [usedBytes, bytesMax] = [this.#firmBytes(store), this.bytesMax];
+    const usedBytes = this.#firmBytes(store);
+    const bytesMax = this.bytesMax;
     const wholeBytes = (usedBytes + this.#rowBytes([store]) * (1 / readPart - 1)) / this.#limitShare(store);
     const needs = readPart > 0 ? `about ${mebibytes(wholeBytes)}` : `more than ${mebibytes(usedBytes)}`;
     const beside = this.#guests.has(store) ? ' beside those that the node serves' : '';

@@ -2,8 +2,8 @@ import type { Appended } from '../../kafka/log.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { hasPrefixAt } from '../view.ts';
 
-// Nodes of release 0.1.0 keep their agreement in the table's own topic, as "old records". Later releases read these records too. They write them only while a
-// node of 0.1.0 is in the cluster, or the side topic cannot be used.
+// Nodes of release 0.1.0 keep their agreement in the table's own topic, as "old records". Later releases read these
+// records too. They write them only while a node of 0.1.0 is in the cluster, or the side topic cannot be used.
 
 /** The keys of old records begin with this prefix. Such keys are not part of the table. */
 const prefix = Buffer.from('\0bitacora/');
@@ -20,8 +20,8 @@ export interface Fence {
   readonly producerId: number;
   readonly producerEpoch: number;
   /**
-   * The owner's `host:port`. It is undefined if the record names no new owner, and was written only to stop the former owner's producer id from writing. This
-   * release writes no such records.
+   * The owner's `host:port`. It is undefined if the record names no new owner, and was written only to stop the former
+   * owner's producer id from writing. This release writes no such records.
    */
   readonly node: string | undefined;
   /** The offset of the record that announced this owner. */
@@ -30,8 +30,8 @@ export interface Fence {
 }
 
 /**
- * Says how all nodes choose the partition of a key. If two nodes chose different partitions for a new key, two different owners could each accept a conditional
- * write that creates it.
+ * Says how all nodes choose the partition of a key. If two nodes chose different partitions for a new key, two
+ * different owners could each accept a conditional write that creates it.
  */
 export interface AgreedHomes {
   readonly partitioner: PartitionerName;
@@ -47,7 +47,10 @@ type Saved = { fences: [number, Fence][]; homes?: AgreedHomes; homesOffset?: num
 export class OldRecords {
   #fences = new Map<number, Fence>();
   homes: AgreedHomes | undefined;
-  /** The offset of the record from which the agreement in `homes` was read. It is undefined after resuming from an older snapshot that lacks it. */
+  /**
+   * The offset of the record from which the agreement in `homes` was read. It is undefined after resuming from an older
+   * snapshot that lacks it.
+   */
   #homesOffset: number | undefined;
 
   fence(partition: number): Fence | undefined {
@@ -61,7 +64,8 @@ export class OldRecords {
   }
 
   /**
-   * Applies a record. `partitions` is the topic's partition count. It ignores records that no node would write, because any producer may write to the topic.
+   * Applies a record. `partitions` is the topic's partition count. It ignores records that no node would write, because
+   * any producer may write to the topic.
    */
   applied(record: ReservedRecord, partitions: number): void {
     const { partition, offset, key, value } = record;
@@ -77,7 +81,10 @@ export class OldRecords {
     }
   }
 
-  /** Forgets the records before these offsets. Kafka has deleted them, so a node that starts now does not know them either. */
+  /**
+   * Forgets the records before these offsets. Kafka has deleted them, so a node that starts now does not know them
+   * either.
+   */
   dropBefore(starts: readonly number[]): void {
     for (const [partition, { offset }] of this.#fences) if (offset < starts[partition]!) this.#fences.delete(partition);
     if ((this.#homesOffset ?? 0) < starts[0]!) this.homes = undefined;
@@ -99,7 +106,9 @@ export class OldRecords {
     this.#homesOffset = homesOffset;
   }
 
-  /** Forgets the owners and the agreement that were read from old records. Call it when the table's store is cleared. */
+  /**
+   * Forgets the owners and the agreement that were read from old records. Call it when the table's store is cleared.
+   */
   clear(): void {
     this.#fences.clear();
     this.homes = undefined;

@@ -2,17 +2,18 @@ import type { Appended, HeaderList } from '../../kafka/log.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 
 /**
- * A change that runs at the owner of its keys' partition, where no other write can come between its reads and its writes. Every node knows the operation by its
- * name. Arguments and results are plain data, because they may travel between nodes.
+ * A change that runs at the owner of its keys' partition, where no other write can come between its reads and its
+ * writes. Every node knows the operation by its name. Arguments and results are plain data, because they may travel
+ * between nodes.
  *
- * The arguments may have a timestamp `beatsMs`. Every record that the operation writes is then dated later than that, so that it wins over other spellings of
- * its key.
+ * The arguments may have a timestamp `beatsMs`. Every record that the operation writes is then dated later than that,
+ * so that it wins over other spellings of its key.
  */
 export interface Operation<Args = never, Result = unknown> {
   readonly name: string;
   /**
-   * Returns the operation's keys, which decide its partition and the rights that it needs. `reads` lists the keys whose values the result may reveal. `run`
-   * may read the keys in `writes` too.
+   * Returns the operation's keys, which decide its partition and the rights that it needs. `reads` lists the keys whose
+   * values the result may reveal. `run` may read the keys in `writes` too.
    */
   keys(args: Args): OperationKeys;
   /** Estimates the size of the arguments, faster than a walk through all their members would. */
@@ -20,25 +21,28 @@ export interface Operation<Args = never, Result = unknown> {
   /** Returns true if `run` reads no key. The operation then need not wait until the owner has read the partition. */
   isBlind?(args: Args): boolean;
   /**
-   * Returns whether `run` may write a record that keeps the Kafka headers of the key's current value. If so, the owner fetches those headers before it calls
-   * `run`.
+   * Returns whether `run` may write a record that keeps the Kafka headers of the key's current value. If so, the owner
+   * fetches those headers before it calls `run`.
    */
   keepsHeaders?(args: Args): boolean;
   /**
-   * Prefetches what `run` needs to decode a key's value, such as its schema, without blocking other writes. Never rejects. The value may
-   * change before `run` reads it.
+   * Prefetches what `run` needs to decode a key's value, such as its schema, without blocking other writes. Never
+   * rejects. The value may change before `run` reads it.
    */
   prepare?(found: StoredValue): Promise<unknown> | undefined;
   /** Returns whether arguments that came from another node are valid for this operation. */
   accepts(args: unknown): boolean;
   /**
-   * Performs the operation. It may be called several times, and only one call takes effect, so it must change nothing but the transaction. If
-   * it throws a `BitacoraError`, nothing is written, and the caller gets that error.
+   * Performs the operation. It may be called several times, and only one call takes effect, so it must change nothing
+   * but the transaction. If it throws a `BitacoraError`, nothing is written, and the caller gets that error.
    */
   run(transaction: Transaction, args: Args): Result;
 }
 
-/** Limits the size of an operation's result. A result may exceed this limit by the size of one stored value, so that even the largest value can be returned. */
+/**
+ * Limits the size of an operation's result. A result may exceed this limit by the size of one stored value, so that
+ * even the largest value can be returned.
+ */
 export const resultBytesMax = 16 * 1024 * 1024;
 
 export interface OperationKeys {
@@ -47,14 +51,17 @@ export interface OperationKeys {
 }
 
 /**
- * An operation's access to the table. Reads see the store, and also earlier writes that Kafka has yet to acknowledge. Writes are made together or not at all.
+ * An operation's access to the table. Reads see the store, and also earlier writes that Kafka has yet to acknowledge.
+ * Writes are made together or not at all.
  */
 export interface Transaction {
   /** The present time by the owner's clock. */
   readonly nowMs: number;
   /** For each partition, the offset below which `last` may miss a tombstone. */
   readonly droppedTo: readonly number[];
-  /** Returns the key's value. If `withValue` is false, the bytes of the value may be missing, which saves copying them. */
+  /**
+   * Returns the key's value. If `withValue` is false, the bytes of the value may be missing, which saves copying them.
+   */
   get(key: Buffer, withValue?: boolean): StoredValue | undefined;
   /** Returns the key's current record, even if it is a tombstone or has expired. */
   last(key: Buffer): KeyCopy | undefined;
@@ -69,33 +76,38 @@ export interface KeyWrite {
   readonly contentType?: string | undefined;
   readonly headers?: HeaderList | undefined;
   /**
-   * Whether the new record keeps the Kafka headers of the key's current value. Headers that hold a message id are not kept, and those in `headers` replace old
-   * ones of the same name.
+   * Whether the new record keeps the Kafka headers of the key's current value. Headers that hold a message id are not
+   * kept, and those in `headers` replace old ones of the same name.
    */
   readonly keepsHeaders?: boolean | undefined;
   /**
-   * The new record must get a later timestamp than this, so that it wins over the key's other spellings. Normally this is the latest timestamp among the
-   * records of those spellings.
+   * The new record must get a later timestamp than this, so that it wins over the key's other spellings. Normally this
+   * is the latest timestamp among the records of those spellings.
    */
   readonly beatsMs?: number | undefined;
   /**
-   * The name of the client that makes this write, for the record's author header. `Transaction.write` ignores this field, and uses the name that was given for
-   * the whole operation.
+   * The name of the client that makes this write, for the record's author header. `Transaction.write` ignores this
+   * field, and uses the name that was given for the whole operation.
    */
   readonly author?: string | undefined;
   /**
-   * The record that this tombstone is meant to replace. Its version goes into a header, so that nodes can detect an overrun. Only an operation at the owner
-   * sets this field: on the tombstone of an expiry, and on the one that precedes a restored overrun.
+   * The record that this tombstone is meant to replace. Its version goes into a header, so that nodes can detect an
+   * overrun. Only an operation at the owner sets this field: on the tombstone of an expiry, and on the one that
+   * precedes a restored overrun.
    */
   readonly ends?: KeyCopy | undefined;
   /**
-   * Set on the records that restore an overrun: a tombstone, followed by the restored value. This time replaces their timestamp when nodes decide which copy of
-   * a split key counts. Only an operation that runs at the owner sets this field.
+   * Set on the records that restore an overrun: a tombstone, followed by the restored value. This time replaces their
+   * timestamp when nodes decide which copy of a split key counts. Only an operation that runs at the owner sets this
+   * field.
    */
   readonly restoredAsOfMs?: number | undefined;
 }
 
-/** The condition of a write. With `absent`, the key must have no value. With `present`, it must have one. With a version, it must still have that version. */
+/**
+ * The condition of a write. With `absent`, the key must have no value. With `present`, it must have one. With a
+ * version, it must still have that version.
+ */
 export type Condition = 'absent' | 'present' | Version;
 
 export type Version = Pick<KeyCopy, 'partition' | 'offset'>;

@@ -27,13 +27,16 @@ const ownHeaders: ReadonlySet<string> = new Set([
 ]);
 
 export interface Authorship {
-  /** Whether nodes put the client's name into the header `bitacora-author` of each record. If false, nodes treat that header like any user header. */
+  /**
+   * Whether nodes put the client's name into the header `bitacora-author` of each record. If false, nodes treat that
+   * header like any user header.
+   */
   readonly recordsAuthors?: boolean | undefined;
 }
 
 /**
- * Whether this record header is reserved for nodes. Clients can neither set nor read such a header, and a write that keeps the previous value's headers does
- * not carry it over.
+ * Whether this record header is reserved for nodes. Clients can neither set nor read such a header, and a write that
+ * keeps the previous value's headers does not carry it over.
  */
 export function isOwnHeader(name: string, { recordsAuthors = false }: Authorship): boolean {
   return ownHeaders.has(name) || (recordsAuthors && name === authorHeader);
@@ -44,11 +47,17 @@ export function hasForeignHeaders(headers: RecordHeaders, authorship: Authorship
   return headers.list?.some(([name]) => !isOwnHeader(name, authorship)) ?? false;
 }
 
-/** Matches headers that hold a message id. Consumers drop a record whose id they have seen, so a changed value must not keep such a header. */
+/**
+ * Matches headers that hold a message id. Consumers drop a record whose id they have seen, so a changed value must not
+ * keep such a header.
+ */
 const idHeader = /^(id|ce[-_]id|(x[-_])?(message|event|idempotency)[-_.]?(id|key))$/i;
 
 export interface HomeRecord extends AppendRecord {
-  /** The time that nodes compare to decide which copy of a split key counts. If it is undefined, they use the record's timestamp in Kafka. */
+  /**
+   * The time that nodes compare to decide which copy of a split key counts. If it is undefined, they use the record's
+   * timestamp in Kafka.
+   */
   readonly asOfMs: number | undefined;
 }
 
@@ -57,7 +66,10 @@ export const noCopies: readonly KeyCopy[] = [];
 /** The clocks of nodes and brokers may differ by this much. */
 const clocksDifferMsMax = 60_000;
 
-/** This margin is taken off the retention of tombstones, to allow for clocks that differ and for the time that reading takes. */
+/**
+ * This margin is taken off the retention of tombstones, to allow for clocks that differ and for the time that reading
+ * takes.
+ */
 const marginPart = 0.1;
 const marginMsMin = 60_000;
 
@@ -70,8 +82,8 @@ export function tombstonesLast(ageMs: number, deleteRetentionMs: number): boolea
 }
 
 /**
- * Builds the record that sets or deletes a key. If the key has `copies` in other partitions, the latest timestamp wins among them, so the record gets a later
- * time than theirs. `copies[0]` must be the copy that currently wins.
+ * Builds the record that sets or deletes a key. If the key has `copies` in other partitions, the latest timestamp wins
+ * among them, so the record gets a later time than theirs. `copies[0]` must be the copy that currently wins.
  */
 export function homeRecord(write: KeyWrite, partition: number, copies: readonly KeyCopy[], nowMs: number): HomeRecord {
   const asOfMs = write.restoredAsOfMs ?? winningTime(write, partition, copies, nowMs);
@@ -81,9 +93,10 @@ export function homeRecord(write: KeyWrite, partition: number, copies: readonly 
 
 /** Adds a header to the tombstone of an expired value. The header names the expired record. */
 export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending, partitions: number): HomeRecord {
-  // Backdate the tombstone to just after the expired record. Among a key's copies in several partitions, the latest timestamp wins. A tombstone with the
-  // current time could therefore hide a value that was written to another partition after the expired one. The time must also exceed `beatsMs`, the latest
-  // timestamp of the key's spellings, if that is set.
+  // Backdate the tombstone to just after the expired record. Among a key's copies in several partitions, the latest
+  // timestamp wins. A tombstone with the current time could therefore hide a value that was written to another
+  // partition after the expired one. The time must also exceed `beatsMs`, the latest timestamp of the key's spellings,
+  // if that is set.
   const justAfterMs = Math.max(rankMs(write.ends!.timestampMs), write.beatsMs ?? 0) + 1;
   const isDatedBack = partitions > 1 && !ending.isFollowed && justAfterMs < (record.asOfMs ?? record.timestampMs);
   const asOfMs = isDatedBack ? justAfterMs : record.asOfMs;
@@ -92,8 +105,9 @@ export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending
 }
 
 /**
- * Returns the time that a record must carry to win over other copies and spellings, or undefined if its own timestamp is enough. The time goes into a
- * header, because Kafka may replace a record's timestamp, and rejects one that is far in the future.
+ * Returns the time that a record must carry to win over other copies and spellings, or undefined if its own timestamp
+ * is enough. The time goes into a header, because Kafka may replace a record's timestamp, and rejects one that is far
+ * in the future.
  */
 function winningTime(write: KeyWrite, home: number, copies: readonly KeyCopy[], nowMs: number): number | undefined {
   const { beatsMs = 0 } = write;
@@ -105,17 +119,19 @@ function winningTime(write: KeyWrite, home: number, copies: readonly KeyCopy[], 
 }
 
 /**
- * Returns the Kafka headers for a write. If `asOfMs` is given, it goes into a header, and replaces the record's timestamp when nodes decide which copy of a
- * split key counts.
+ * Returns the Kafka headers for a write. If `asOfMs` is given, it goes into a header, and replaces the record's
+ * timestamp when nodes decide which copy of a split key counts.
  */
 export function headersOf(
   { expiresAtMs, contentType, headers, author }: Pick<KeyWrite, 'expiresAtMs' | 'contentType' | 'headers' | 'author'>,
   asOfMs: number | undefined,
 ): HeaderList | undefined {
-  if (asOfMs === undefined && expiresAtMs === undefined && contentType === undefined && author === undefined)
+  if (asOfMs === undefined && expiresAtMs === undefined && contentType === undefined && author === undefined) {
     return headers;
-  // If this write has an author, drop any author header in `headers`, so that the record does not get two. Such a header can come from the key's previous
-  // record, because a node that does not record authors keeps it like any user header.
+  }
+  // If this write has an author, drop any author header in `headers`, so that the record does not get two. Such a
+  // header can come from the key's previous record, because a node that does not record authors keeps it like any user
+  // header.
   const all = headers?.filter(([name]) => author === undefined || name !== authorHeader) ?? [];
   const add = (name: string, text: string | number): number => all.push([name, Buffer.from(String(text), 'latin1')]);
   if (asOfMs !== undefined) add(timeHeaders.asOf, asOfMs);
@@ -127,8 +143,8 @@ export function headersOf(
 }
 
 /**
- * Returns the headers for a changed value: those of its old record, followed by `added`. Old headers are left out if nodes set them, if they hold a message
- * id, or if `added` has the same name.
+ * Returns the headers for a changed value: those of its old record, followed by `added`. Old headers are left out if
+ * nodes set them, if they hold a message id, or if `added` has the same name.
  */
 export function keptHeaders(before: HeaderList, rules: Authorship, added: HeaderList = []): HeaderList | undefined {
   const isKept = (name: string): boolean =>
@@ -139,8 +155,8 @@ export function keptHeaders(before: HeaderList, rules: Authorship, added: Header
 
 export function contentTypeOf(headers: RecordHeaders): string | undefined {
   const given = headers.get(contentTypeHeader)?.toString('latin1');
-  // With `keep: rows`, a node stores its own metadata in place of a row's content type, and marks it with a leading zero byte. Replace that byte in a
-  // producer's content type, so that it cannot pass for such metadata.
+  // With `keep: rows`, a node stores its own metadata in place of a row's content type, and marks it with a leading
+  // zero byte. Replace that byte in a producer's content type, so that it cannot pass for such metadata.
   return withSchemaId(isNote(given) ? `?${given.slice(1)}` : given, headers);
 }
 
@@ -148,7 +164,10 @@ export function contentTypeOf(headers: RecordHeaders): string | undefined {
 export interface KeyRecord {
   readonly partition: number;
   readonly offset: number;
-  /** The time that nodes compare to decide which copy of a split key counts: the record's `bitacora-as-of` header, or else its timestamp. */
+  /**
+   * The time that nodes compare to decide which copy of a split key counts: the record's `bitacora-as-of` header, or
+   * else its timestamp.
+   */
   readonly timestampMs: number;
   readonly key: Buffer;
   readonly value: Buffer | null;
@@ -181,7 +200,8 @@ export function withBytes({ count, buffer, keyStarts, keyLengths }: RecordSlices
   const found: number[] = [];
   for (let i = 0; i < count; i += 1) {
     if (keyLengths[i] !== key.length) continue;
-    // Compares from the last byte backwards, because keys mostly differ at their ends. This loop is faster than a call of `compare`.
+    // Compares from the last byte backwards, because keys mostly differ at their ends. This loop is faster than a call
+    // of `compare`.
     let at = key.length - 1;
     while (at >= 0 && buffer[keyStarts[i]! + at] === key[at]) at -= 1;
     if (at < 0) found.push(i);

@@ -15,7 +15,10 @@ import {
 // The records of a table's side topic. docs/UPGRADING.md has their format.
 
 const formatVersion = 1;
-/** Limits the topic ids that are remembered, because a topic that is recreated again and again leaves records under each of its ids. */
+/**
+ * Limits the topic ids that are remembered, because a topic that is recreated again and again leaves records under each
+ * of its ids.
+ */
 const topicIdsMax = 100;
 const entriesMax = 10_000;
 /** A record of the register lists at most this many nodes, which is as many as a cluster can have. */
@@ -27,7 +30,8 @@ const idPrefix = `${sideKeyPrefix}id/`;
 export interface Generation extends AgreedHomes {
   readonly generation: number;
   /**
-   * For each partition, the offset after the fence that stopped the owners of the previous version of the agreement. It is undefined for the first version.
+   * For each partition, the offset after the fence that stopped the owners of the previous version of the agreement. It
+   * is undefined for the first version.
    */
   readonly markers?: readonly number[] | undefined;
 }
@@ -39,13 +43,16 @@ export interface SideRecord {
 
 /** The state that the side topic holds for one topic id. */
 export class TableSide {
-  /** The newest version of the agreement that is in force. If several records activate the same version, the first one counts. */
+  /**
+   * The newest version of the agreement that is in force. If several records activate the same version, the first one
+   * counts.
+   */
   active: Generation | undefined;
   /** A newer version of the agreement that `bitacora rehome` has proposed, and that is not in force yet. */
   pending: Generation | undefined;
   /**
-   * An example key that shows how all nodes are to encode new keys, for example with which schema. If several records in the side topic propose an example, the
-   * first one counts.
+   * An example key that shows how all nodes are to encode new keys, for example with which schema. If several records
+   * in the side topic propose an example, the first one counts.
    */
   spelling: Buffer | undefined;
   readonly owners = new Map<number, Fence>();
@@ -60,11 +67,17 @@ export interface LoadMark {
 /** A record of the register, which names the topic of one table of a cluster. */
 export interface TopicChoice {
   readonly topic: string;
-  /** During a swap, the topic that the nodes are leaving: the last one that all of them served. No node takes writes while this is set. */
+  /**
+   * During a swap, the topic that the nodes are leaving: the last one that all of them served. No node takes writes
+   * while this is set.
+   */
   readonly from: string | undefined;
   /** The node that wrote the record. */
   readonly node: string;
-  /** The nodes in the cluster of the node that wrote the record, including that node. A record written by release 0.2.0 yields only the writer. */
+  /**
+   * The nodes in the cluster of the node that wrote the record, including that node. A record written by release 0.2.0
+   * yields only the writer.
+   */
   readonly nodes: readonly string[];
   /**
    * The number of the register entry that this record belongs to. Clusters that share the register's topic each use
@@ -73,7 +86,10 @@ export interface TopicChoice {
   readonly entry: number;
 }
 
-/** A record for detecting duplicate node ids. One process asks whether its id is in use, and a process with the same id answers with `isTaken`. */
+/**
+ * A record for detecting duplicate node ids. One process asks whether its id is in use, and a process with the same id
+ * answers with `isTaken`.
+ */
 export interface IdCheck {
   /** Identifies the process that asked whether its node id is in use. */
   readonly instance: string;
@@ -83,28 +99,28 @@ export interface IdCheck {
 /** The state of a side topic. It ignores records that no node would write. */
 export class SideRecords {
   /**
-   * Whether the topic has records that no node or command of bitacora has written. If so, it may be another program's topic that happens to have the side
-   * topic's name.
+   * Whether the topic has records that no node or command of bitacora has written. If so, it may be another program's
+   * topic that happens to have the side topic's name.
    */
   hasForeign = false;
   /** Whether a later release has written records that this one cannot read. */
   hasNewer = false;
   load: LoadMark | undefined;
   /**
-   * The register. For each table name, it has the latest record of each cluster that shares the register's topic, in the order in which they were written. Only
-   * the cluster's topic has these records.
+   * The register. For each table name, it has the latest record of each cluster that shares the register's topic, in
+   * the order in which they were written. Only the cluster's topic has these records.
    */
   readonly tables = new Map<string, readonly TopicChoice[]>();
   /**
-   * Nodes write records to detect that two running processes use the same node id. This maps each node id to its latest such record. Only the cluster's topic
-   * has these records.
+   * Nodes write records to detect that two running processes use the same node id. This maps each node id to its latest
+   * such record. Only the cluster's topic has these records.
    */
   readonly idChecks = new Map<string, IdCheck>();
   #entryCount = 0;
   readonly #byTopicId = new Map<string, TableSide>();
   /**
-   * Caches the result of the last look-up in `#byTopicId`. Every write needs that result several times, and each look-up in the map would compare the topic id
-   * character by character.
+   * Caches the result of the last look-up in `#byTopicId`. Every write needs that result several times, and each
+   * look-up in the map would compare the topic id character by character.
    */
   #last: TableSide | undefined;
   #lastTopicId: string | undefined;
@@ -152,9 +168,9 @@ export class SideRecords {
     if (version !== formatVersion || !isName(topic) || !isName(node) || !(from === undefined || isName(from))) return;
     if (before === undefined && this.#entryCount >= entriesMax) return;
     if (before === undefined) this.#entryCount += 1;
-    // Work out which topic the nodes are leaving, in case this record changes the table's topic but has no `from`. That happens if its writer had not read the
-    // previous record (`before`). If `before` belongs to an unfinished swap, the nodes are still leaving `before.from`. Otherwise they are leaving
-    // `before.topic`.
+    // Work out which topic the nodes are leaving, in case this record changes the table's topic but has no `from`. That
+    // happens if its writer had not read the previous record (`before`). If `before` belongs to an unfinished swap, the
+    // nodes are still leaving `before.from`. Otherwise they are leaving `before.topic`.
     const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
     const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
     const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };
@@ -193,8 +209,8 @@ function agreed(side: TableSide, generation: number, fields: Fields): void {
 }
 
 /**
- * Returns the more recent of two records that announce a partition's owner. If both have the same producer id, the higher epoch wins, because competing nodes
- * may write their records out of order. Otherwise the later timestamp wins.
+ * Returns the more recent of two records that announce a partition's owner. If both have the same producer id, the
+ * higher epoch wins, because competing nodes may write their records out of order. Otherwise the later timestamp wins.
  */
 export function laterOwner(a: Fence | undefined, b: Fence): Fence {
   if (a?.producerId === b.producerId) return a.producerEpoch > b.producerEpoch ? a : b;
@@ -202,8 +218,9 @@ export function laterOwner(a: Fence | undefined, b: Fence): Fence {
 }
 
 /**
- * Builds the side topic's record for one version of the agreement. If several nodes write a record for the same version, the earliest counts. Each record
- * therefore gets a unique key, because compaction would keep only the latest record of a shared key.
+ * Builds the side topic's record for one version of the agreement. If several nodes write a record for the same
+ * version, the earliest counts. Each record therefore gets a unique key, because compaction would keep only the latest
+ * record of a shared key.
  */
 export function agreementRecord(
   topicId: string | undefined,

@@ -1,7 +1,8 @@
 import type { Epoch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 
-// Tickets keep a forwarded write from taking effect after a later one. See docs/adr/0039-tickets-for-forwarded-writes.md.
+// Tickets keep a forwarded write from taking effect after a later one. See
+// docs/adr/0039-tickets-for-forwarded-writes.md.
 
 type EpochId = Pick<Epoch, 'producerId' | 'producerEpoch'>;
 
@@ -11,15 +12,18 @@ export interface Ticket extends EpochId {
 }
 
 /**
- * A ticket as a node sends it with forwarded writes. The owner may put those writes into a batch for Kafka only in the ticket's epoch, and only before
- * `deadlineMs`.
+ * A ticket as a node sends it with forwarded writes. The owner may put those writes into a batch for Kafka only in the
+ * ticket's epoch, and only before `deadlineMs`.
  */
 export interface ShownTicket extends Ticket {
   /** The deadline of the forwarded writes, by the owner's monotonic clock. */
   readonly deadlineMs: number;
 }
 
-/** The error by which an owner refuses a call and issues a new ticket. Nothing was written. The sender may repeat the call with this ticket. */
+/**
+ * The error by which an owner refuses a call and issues a new ticket. Nothing was written. The sender may repeat the
+ * call with this ticket.
+ */
 export class NewTicket extends BitacoraError {
   readonly ticket: Ticket;
 
@@ -38,7 +42,10 @@ export class NoOutcome extends BitacoraError {
   }
 }
 
-/** A ticket is renewed at this age. The margin for clock drift grows with a ticket's age, so an old ticket would shorten the deadlines of calls. */
+/**
+ * A ticket is renewed at this age. The margin for clock drift grows with a ticket's age, so an old ticket would shorten
+ * the deadlines of calls.
+ */
 const ticketAgeMsMax = 60_000;
 
 export function isSameEpoch(a: EpochId, b: EpochId): boolean {
@@ -50,8 +57,9 @@ export function isLaterEpoch(a: EpochId | undefined, b: EpochId): boolean {
 }
 
 /**
- * Whether the owner should refuse a forwarded write and issue a new ticket. It should if the ticket is too old, or if the ticket's deadline leaves the write
- * less than half of its time. `fullDeadlineMs` is the deadline that the write would have without a ticket.
+ * Whether the owner should refuse a forwarded write and issue a new ticket. It should if the ticket is too old, or if
+ * the ticket's deadline leaves the write less than half of its time. `fullDeadlineMs` is the deadline that the write
+ * would have without a ticket.
  */
 export function isStale({ issuedAtMs, deadlineMs }: ShownTicket, fullDeadlineMs: number, nowMs: number): boolean {
   return nowMs - issuedAtMs > ticketAgeMsMax || deadlineMs - nowMs < fullDeadlineMs - deadlineMs;

@@ -33,8 +33,8 @@ export class ConsistentReads {
   }
 
   /**
-   * Waits until memory meets the consistency level. Rejects with `position_not_reached`, `log_unavailable` or `quota_exceeded` if
-   * that takes too long. If `only` is set, a linearizable read waits for that partition alone.
+   * Waits until memory meets the consistency level. Rejects with `position_not_reached`, `log_unavailable` or
+   * `quota_exceeded` if that takes too long. If `only` is set, a linearizable read waits for that partition alone.
    */
   async reach(consistency: Consistency, only?: number): Promise<void> {
     if (consistency.level === 'local') return;
@@ -50,8 +50,9 @@ export class ConsistentReads {
       if (missing.length === 0) return;
       const startedMs = clock.monotonicMs();
       const isAhead = missing.some(([partition]) => partition >= replica.positions.length);
-      // If the read names a partition that this node does not know, check Kafka for new partitions. For session reads, do so only at intervals: a client can
-      // name any partition, and could otherwise cause a request to Kafka with every read.
+      // If the read names a partition that this node does not know, check Kafka for new partitions. For session reads,
+      // do so only at intervals: a client can name any partition, and could otherwise cause a request to Kafka with
+      // every read.
       if (isAhead && (!isSession || startedMs - this.#lookedAtMs >= patienceMs)) {
         this.#lookedAtMs = startedMs;
         replica.look();
@@ -77,8 +78,8 @@ export class ConsistentReads {
   }
 
   /**
-   * Rejects with `position_unknown` if a partition ends before the session's position, because the topic was recreated or truncated. Concurrent reads share one
-   * request to Kafka.
+   * Rejects with `position_unknown` if a partition ends before the session's position, because the topic was recreated
+   * or truncated. Concurrent reads share one request to Kafka.
    */
   async #checkPositions(
     positions: ReadonlyMap<number, number>,
@@ -88,14 +89,16 @@ export class ConsistentReads {
   ): Promise<void> {
     const { log, replica, clock } = this.#options;
     if (this.#ends === undefined || this.#ends.askedAtMs <= sinceMs) {
-      // Ignore a failure. The partitions' ends serve only to refuse an impossible session position early. Without them, the read just goes on waiting.
+      // Ignore a failure. The partitions' ends serve only to refuse an impossible session position early. Without them,
+      // the read just goes on waiting.
       this.#ends = { askedAtMs: clock.monotonicMs(), answer: log.highWatermarks().catch(() => undefined) };
     }
     const ends = await withDeadline(this.#ends.answer, timeoutMs, clock);
     if (ends === undefined) return;
     const lost = [...positions].filter(([partition, seen]) => seen > (ends[partition] ?? 0));
-    // `lost` has the partitions that end before the client's position. Report such a partition only if this node's own position is not beyond the end too. If
-    // it is, the node has yet to notice that the topic was recreated or truncated, and its memory is outdated.
+    // `lost` has the partitions that end before the client's position. Report such a partition only if this node's own
+    // position is not beyond the end too. If it is, the node has yet to notice that the topic was recreated or
+    // truncated, and its memory is outdated.
     const isLost = ([partition]: Target): boolean => (ends[partition] ?? 0) >= replica.position(partition);
     const latePartitions = new Set(late.map(([partition]) => partition));
     const first = lost.find((each) => isLost(each) && latePartitions.has(each[0]));
@@ -109,9 +112,10 @@ export class ConsistentReads {
   }
 
   /**
-   * Returns the positions that this node must reach before it serves a session's read. There is one for each partition of the session, because the key may have
-   * a record in any of them. In a partition in which the node has not caught up, the target is at least that partition's last known end. The reason is that
-   * compaction may have replaced a record that the client has seen by a later one.
+   * Returns the positions that this node must reach before it serves a session's read. There is one for each partition
+   * of the session, because the key may have a record in any of them. In a partition in which the node has not caught
+   * up, the target is at least that partition's last known end. The reason is that compaction may have replaced a
+   * record that the client has seen by a later one.
    */
   #targetsOf({ positions }: { readonly positions: ReadonlyMap<number, number> }): readonly Target[] {
     const { replica } = this.#options;
@@ -147,8 +151,8 @@ export class ConsistentReads {
 }
 
 /**
- * Throws `log_unavailable` if the node has not opened the topic in Kafka yet. That includes the time in which it serves only its snapshot, because Kafka has
- * not answered.
+ * Throws `log_unavailable` if the node has not opened the topic in Kafka yet. That includes the time in which it serves
+ * only its snapshot, because Kafka has not answered.
  */
 export function checkTopic(replica: Replica): void {
   if (replica.partitions === undefined || replica.staleMs !== undefined) throw notYet(replica, 'log_unavailable');

@@ -26,8 +26,8 @@ interface Share<T> {
 }
 
 /**
- * Sends a request to one holder. `what` has the members that are specific to the request, such as keys or a range. The function adds the topic, the partitions
- * and the consistency.
+ * Sends a request to one holder. `what` has the members that are specific to the request, such as keys or a range. The
+ * function adds the topic, the partitions and the consistency.
  */
 export type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
@@ -35,7 +35,10 @@ type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>
 /** A request that was sent to a holder and has not been answered yet. */
 interface Asking<T> {
   readonly answer: Promise<T | BitacoraError | undefined>;
-  /** Resolves to true if the holder is alive and still working on this request, so that no other holder needs to be asked. */
+  /**
+   * Resolves to true if the holder is alive and still working on this request, so that no other holder needs to be
+   * asked.
+   */
   isAtWork(): Promise<boolean>;
 }
 
@@ -43,30 +46,42 @@ interface Asking<T> {
 interface HeldCopies {
   /** For each requested key, in order: its copies, or the error that kept them from being read. */
   readonly copies: readonly (KeyCopy[] | BitacoraError)[];
-  /** Maps each partition to the applied position of the node that answered for it, and to whether that node is this one. */
+  /**
+   * Maps each partition to the applied position of the node that answered for it, and to whether that node is this one.
+   */
   readonly places: ReadonlyMap<number, { readonly position: number; readonly isOwn: boolean }>;
   /** The highest number of partitions that an answering node has reported. */
   readonly partitions: number;
 }
 
 /** The limits on the number and total size of the keys in one request to another node. Most requests have one key. */
-const [questionKeysMax, questionBytesMax] = [1_000, 512 * 1024];
+const questionKeysMax = 1_000;
+const questionBytesMax = 512 * 1024;
 const retryEveryMs = 50;
-/** While another node is slow to answer a query, this node sends it an empty request to see whether it is alive. That request gets at least this long. */
+/**
+ * While another node is slow to answer a query, this node sends it an empty request to see whether it is alive. That
+ * request gets at least this long.
+ */
 const probeTimeoutMsMin = 1_000;
 
 /**
- * Reads from a table that SHARD spreads over several nodes. It chooses a holder for each partition that a read needs, sends the holders the request, and
- * collects their answers.
+ * Reads from a table that SHARD spreads over several nodes. It chooses a holder for each partition that a read needs,
+ * sends the holders the request, and collects their answers.
  */
 export class Holders {
   /** The holder that stands for this node itself. */
   self: Holder | undefined;
   readonly #options: HoldersOptions;
-  /** Maps each partition to the offset after the last write that was made through this node. Later reads at this node must include that write. */
+  /**
+   * Maps each partition to the offset after the last write that was made through this node. Later reads at this node
+   * must include that write.
+   */
   #written = new Map<number, number>();
   #writtenTo: object | undefined;
-  /** The owner of each partition, as other nodes last reported it. This node does not read the owner records of partitions that it does not keep. */
+  /**
+   * The owner of each partition, as other nodes last reported it. This node does not read the owner records of
+   * partitions that it does not keep.
+   */
   readonly #owners = new Map<number, string | undefined>();
 
   constructor(options: HoldersOptions) {
@@ -83,8 +98,8 @@ export class Holders {
   }
 
   /**
-   * Whether each key can only be in its home: the user has named the partitioner, and no node has found a record that contradicts it (see
-   * `Homes.areKept`).
+   * Whether each key can only be in its home: the user has named the partitioner, and no node has found a record that
+   * contradicts it (see `Homes.areKept`).
    */
   areHomesKept(partitions: number): boolean {
     return this.#options.homes.areKept(partitions) && this.#others.every(({ areHomesKept }) => areHomesKept);
@@ -112,7 +127,10 @@ export class Holders {
     return copies.map(orThrow);
   }
 
-  /** Returns the `host:port` of the owner of a partition that this node does not keep, or undefined if the owner is unknown. */
+  /**
+   * Returns the `host:port` of the owner of a partition that this node does not keep, or undefined if the owner is
+   * unknown.
+   */
   ownerOf(partition: number): string | undefined {
     return this.#owners.get(partition);
   }
@@ -122,11 +140,15 @@ export class Holders {
     await this.ask([partition], { consistency: { level: 'linearizable' }, timeoutMs }, (send) => send({}));
   }
 
-  /** Waits until a holder of the partition has reached `position`. Returns true if one did in time. Later reads at this node then include that position. */
+  /**
+   * Waits until a holder of the partition has reached `position`. Returns true if one did in time. Later reads at this
+   * node then include that position.
+   */
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
     const consistency = { level: 'session', positions: new Map([[partition, position]]) } as const;
     const { topic } = this.#options.replica;
-    // The empty request only waits until a holder has applied a write that Kafka has already acknowledged. An error must not fail that write, so it is ignored.
+    // The empty request only waits until a holder has applied a write that Kafka has already acknowledged. An error
+    // must not fail that write, so it is ignored.
     const shares = await this.ask([partition], { consistency, timeoutMs }, (send) => send({})).catch(() => []);
     if (shares.length === 0 || shares[0]!.answer instanceof BitacoraError) return false;
     if (this.#writtenTo !== topic) this.#written = new Map();
@@ -135,14 +157,19 @@ export class Holders {
     return true;
   }
 
-  /** Returns the copies of the keys in `how.partitions`. If `how.homes` is set, each key is looked for in its home only. */
+  /**
+   * Returns the copies of the keys in `how.partitions`. If `how.homes` is set, each key is looked for in its home only.
+   */
   async copies(
     keys: readonly Buffer[],
     how: {
       readonly partitions: readonly number[];
       readonly homes?: readonly number[] | undefined;
       readonly consistency: Consistency;
-      /** Once one node has sent this many bytes of values, further keys get `answer_too_large`. If the limit is absent or 0, no values are requested. */
+      /**
+       * Once one node has sent this many bytes of values, further keys get `answer_too_large`. If the limit is absent
+       * or 0, no values are requested.
+       */
       readonly valueBytesMax?: number;
     },
   ): Promise<HeldCopies> {
@@ -190,7 +217,10 @@ export class Holders {
     return { copies, places, partitions: count };
   }
 
-  /** Calls `ask` for a few nodes that together keep the partitions. If a node does not answer, it tries other holders of that node's partitions. */
+  /**
+   * Calls `ask` for a few nodes that together keep the partitions. If a node does not answer, it tries other holders of
+   * that node's partitions.
+   */
   async ask<T>(
     partitions: readonly number[],
     how: { readonly consistency: Consistency; readonly timeoutMs?: number },
@@ -199,8 +229,9 @@ export class Holders {
     const { replica, peers, clock } = this.#options;
     const { consistency, timeoutMs = this.#timeoutMsFor(consistency) } = how;
     const topic = replica.memoryName;
-    if (topic === undefined)
+    if (topic === undefined) {
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
+    }
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + timeoutMs;
     // A local read retries only briefly, instead of waiting until its deadline.
@@ -213,12 +244,13 @@ export class Holders {
       const send: Send = async (what) => {
         isQuery ||= what.query !== undefined;
         const answer = await holder.hold({ ...question, keys: [], withValues: false, timeoutMs: leftMs(), ...what });
-        if (answer !== undefined && !(answer instanceof BitacoraError))
+        if (answer !== undefined && !(answer instanceof BitacoraError)) {
           for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
+        }
         return answer;
       };
-      // Do not repeat a slow query at another node, where it would be just as slow. Instead, send this holder an empty request, which shows whether it is
-      // alive and has reached the required positions.
+      // Do not repeat a slow query at another node, where it would be just as slow. Instead, send this holder an empty
+      // request, which shows whether it is alive and has reached the required positions.
       const isAtWork = async (): Promise<boolean> =>
         isQuery && isAnswer(await withDeadline(send({ timeoutMs: probeMs }), probeMs, clock));
       return { answer: ask(send, part), isAtWork };
@@ -239,8 +271,9 @@ export class Holders {
   }
 
   /**
-   * Returns how long to wait for a holder's answer: the time left until the request's deadline, but at least twice the peer timeout. Without that
-   * minimum, a late request would report a healthy holder as down. The result never exceeds `readTimeoutMs`.
+   * Returns how long to wait for a holder's answer: the time left until the request's deadline, but at least twice the
+   * peer timeout. Without that minimum, a late request would report a healthy holder as down. The result never exceeds
+   * `readTimeoutMs`.
    */
   #timeoutMsFor({ deadline }: Consistency): number {
     const { readTimeoutMs, peers } = this.#options;
@@ -253,8 +286,9 @@ export class Holders {
   }
 
   /**
-   * Returns the consistency to request from a holder of these partitions. It drops the positions of other partitions. It adds the positions of the writes
-   * made through this node, so that even a `local` read shows them, whichever holder answers.
+   * Returns the consistency to request from a holder of these partitions. It drops the positions of other partitions.
+   * It adds the positions of the writes made through this node, so that even a `local` read shows them, whichever
+   * holder answers.
    */
   #narrowed(consistency: Consistency, partitions: readonly number[]): Consistency {
     if (consistency.level === 'linearizable') return consistency;
@@ -269,8 +303,9 @@ export class Holders {
   }
 
   /**
-   * Divides the partitions among their holders and asks each holder. If a holder fails or is late, other holders of its partitions are asked. The first success
-   * counts, or the first error that another node would not avoid (see `isFinal`).
+   * Divides the partitions among their holders and asks each holder. If a holder fails or is late, other holders of its
+   * partitions are asked. The first success counts, or the first error that another node would not avoid (see
+   * `isFinal`).
    */
   async #spread<T>(
     partitions: readonly number[],
@@ -297,7 +332,10 @@ export class Holders {
     return [...found, { partitions: lacking, answer: failure ?? this.unavailable(lacking[0]!) }];
   }
 
-  /** Waits for a node's answer. Resolves with undefined if the peer timeout passes first and the node is not known to be still working on the request. */
+  /**
+   * Waits for a node's answer. Resolves with undefined if the peer timeout passes first and the node is not known to be
+   * still working on the request.
+   */
   async #inTime<T>({ answer, isAtWork }: Asking<T>): Promise<Pick<Share<T | undefined>, 'answer'> | undefined> {
     const { peers, clock } = this.#options;
     const arrived = answer.then((each) => ({ answer: each }));
@@ -307,7 +345,10 @@ export class Holders {
     }
   }
 
-  /** Assigns each partition to a node that keeps it, choosing greedily to use few nodes. `lacking` lists the partitions that are left over. */
+  /**
+   * Assigns each partition to a node that keeps it, choosing greedily to use few nodes. `lacking` lists the partitions
+   * that are left over.
+   */
   #divide(partitions: readonly number[], tried: readonly Holder[]) {
     const own = this.self !== undefined && this.#options.replica.hasCaughtUp ? [this.self] : [];
     const holders = [...own, ...this.#others].filter((holder) => !holder.isLeftAlone && !tried.includes(holder));

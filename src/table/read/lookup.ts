@@ -24,11 +24,15 @@ export type LookupOutcome =
   | { readonly kind: 'log' }
   /** A peer reported that the key had this value at `position` of the value's partition. */
   | { readonly kind: 'found'; readonly position: number; readonly value: StoredValue }
-  /** The key has no value, according to a peer or to this node itself, which had read the key's home partition up to `position`. */
+  /**
+   * The key has no value, according to a peer or to this node itself, which had read the key's home partition up to
+   * `position`.
+   */
   | { readonly kind: 'absent'; readonly position: number; readonly source: 'peer' | 'log' }
   /**
-   * No peer gave a usable answer in time, so this node cannot tell whether the key exists. `shown` is true if a peer did report a value, but from beyond the
-   * partition's last known end, and Kafka did not confirm that the partition is that long.
+   * No peer gave a usable answer in time, so this node cannot tell whether the key exists. `shown` is true if a peer
+   * did report a value, but from beyond the partition's last known end, and Kafka did not confirm that the partition is
+   * that long.
    */
   | { readonly kind: 'unknown'; readonly shown: boolean };
 
@@ -36,23 +40,29 @@ export type LookupOutcome =
 class DroppedAnswers {
   /** The number of answers that were dropped because the peer had read less of the topic than this node. */
   stale = 0;
-  /** The number of peers' answers that were dropped because they named a position beyond the end of the partition, as Kafka reported it. */
+  /**
+   * The number of peers' answers that were dropped because they named a position beyond the end of the partition, as
+   * Kafka reported it.
+   */
   forged = 0;
   /**
-   * The number of peers' answers that were dropped because they named a position beyond the partition's last known end, and Kafka did not confirm in time that
-   * the partition is that long.
+   * The number of peers' answers that were dropped because they named a position beyond the partition's last known end,
+   * and Kafka did not confirm in time that the partition is that long.
    */
   unverified = 0;
   /**
-   * The number of peers' values that were dropped as outdated. This node had read past the value's offset without seeing it, so compaction had replaced it by a
-   * later record.
+   * The number of peers' values that were dropped as outdated. This node had read past the value's offset without
+   * seeing it, so compaction had replaced it by a later record.
    */
   contradicted = 0;
   /** The number of "not found" answers that were dropped because the peer had not caught up yet. */
   unread = 0;
 }
 
-/** A peer's answer that is not accepted yet, because the peer claims to have read beyond the last end of the partition that this node knows. */
+/**
+ * A peer's answer that is not accepted yet, because the peer claims to have read beyond the last end of the partition
+ * that this node knows.
+ */
 interface Ahead {
   readonly answer: PeerAnswer;
   /** The state of the request to Kafka for the partition's end: not sent yet, under way, or failed. */
@@ -60,29 +70,33 @@ interface Ahead {
 }
 
 /**
- * A peer's answer that this node has accepted as plausible, because the peer's position is not beyond the known end of the partition. It gives the key's value,
- * or its absence, as of `positions`.
+ * A peer's answer that this node has accepted as plausible, because the peer's position is not beyond the known end of
+ * the partition. It gives the key's value, or its absence, as of `positions`.
  */
 type State = Omit<PeerAnswer, 'caughtUp'>;
 
 /**
- * Decides the outcome of asking peers for one key that is not in this node's memory. Peers' answers, records from Kafka and the deadline may come in any order.
- * This is a pure state machine: the caller reports each event, with what this node knows at that moment, and then checks `outcome`, which never changes once it
- * is set.
+ * Decides the outcome of asking peers for one key that is not in this node's memory. Peers' answers, records from Kafka
+ * and the deadline may come in any order. This is a pure state machine: the caller reports each event, with what this
+ * node knows at that moment, and then checks `outcome`, which never changes once it is set.
  *
- * Each answer is a value or "not found", and says how far the peer had read each partition. An answer's partition is that of the value or, for "not found", the
- * key's home. The rules are those of ADR 5:
+ * Each answer is a value or "not found", and says how far the peer had read each partition. An answer's partition is
+ * that of the value or, for "not found", the key's home. The rules are those of ADR 5:
  *
  * - If this node reads a record of the key from Kafka, that record wins over all answers.
- * - Of two answers, the one whose peer had read further in the answer's partition wins. Between values in different partitions, the later timestamp wins.
+ * - Of two answers, the one whose peer had read further in the answer's partition wins. Between values in different
+ *   partitions, the later timestamp wins.
  * - An answer is dropped if this node has read further than the peer in the answer's partition.
- * - "Not found" is also dropped if the peer is behind this node in any partition in which this node is still catching up.
- * - A value is also dropped if this node has passed the value's offset and found no record there. Compaction must then have replaced that record.
- * - A peer that has not caught up may have missed a record that compaction replaced by a later one. So its "not found" is ignored, and its value counts as if
- * the peer had stopped reading just after the value's record.
- * - If a peer's position is beyond the partition's known end, its answer counts only once Kafka confirms that the partition is that long. The peer may still
- * hold a deleted topic of the same name.
- * - While a value waits for that confirmation, the outcome can be "not found" only on the word of a node that has read past the value's offset.
+ * - "Not found" is also dropped if the peer is behind this node in any partition in which this node is still catching
+ *   up.
+ * - A value is also dropped if this node has passed the value's offset and found no record there. Compaction must then
+ *   have replaced that record.
+ * - A peer that has not caught up may have missed a record that compaction replaced by a later one. So its "not found"
+ *   is ignored, and its value counts as if the peer had stopped reading just after the value's record.
+ * - If a peer's position is beyond the partition's known end, its answer counts only once Kafka confirms that the
+ *   partition is that long. The peer may still hold a deleted topic of the same name.
+ * - While a value waits for that confirmation, the outcome can be "not found" only on the word of a node that has read
+ *   past the value's offset.
  * - The wait ends early if the best answer covers all partitions up to their known ends.
  */
 export class LookupRace {
@@ -97,7 +111,10 @@ export class LookupRace {
   #states: State[] = [];
   #ahead: Ahead[] = [];
 
-  /** `home` is the key's home partition. If several peers answer "not found", the one that has read furthest in that partition counts. */
+  /**
+   * `home` is the key's home partition. If several peers answer "not found", the one that has read furthest in that
+   * partition counts.
+   */
   constructor(peers: Iterable<string>, home: number, here: LocalView) {
     this.#pending = new Set(peers);
     this.#home = home;
@@ -105,8 +122,9 @@ export class LookupRace {
   }
 
   /**
-   * The partition whose end the caller should now request from Kafka. A peer claims to have read this partition beyond the end that this node knows, and
-   * Kafka's reply shows whether that can be true. It is undefined if no such claim is waiting, or if a request is under way.
+   * The partition whose end the caller should now request from Kafka. A peer claims to have read this partition beyond
+   * the end that this node knows, and Kafka's reply shows whether that can be true. It is undefined if no such claim is
+   * waiting, or if a request is under way.
    *
    * The caller calls `endAsked` when it sends the request, and later `endIs` or `endUnknown`.
    */
@@ -131,9 +149,9 @@ export class LookupRace {
   }
 
   /**
-   * Call this when asking Kafka where a partition ends, to check peers that claim to have read beyond its known end. The partition is the one in `wantedEnd`.
-   * Kafka's reply can refute only the answers that have arrived so far, so this method marks them. Later answers need a new request, because the partition may
-   * grow meanwhile.
+   * Call this when asking Kafka where a partition ends, to check peers that claim to have read beyond its known end.
+   * The partition is the one in `wantedEnd`. Kafka's reply can refute only the answers that have arrived so far, so
+   * this method marks them. Later answers need a new request, because the partition may grow meanwhile.
    */
   endAsked(): void {
     this.#asked = this.wantedEnd;
@@ -141,8 +159,9 @@ export class LookupRace {
   }
 
   /**
-   * Call this with Kafka's reply to the request for a partition's end. Peers' answers with a position up to `end` are then accepted. An answer with a higher
-   * position is dropped if it arrived before the request was sent, because no peer can have read beyond an end that Kafka reported later.
+   * Call this with Kafka's reply to the request for a partition's end. Peers' answers with a position up to `end` are
+   * then accepted. An answer with a higher position is dropped if it arrived before the request was sent, because no
+   * peer can have read beyond an end that Kafka reported later.
    */
   endIs(end: number, here: LocalView): void {
     const partition = this.#asked!;
@@ -175,7 +194,10 @@ export class LookupRace {
     if (this.outcome === undefined) this.#decide(here, true);
   }
 
-  /** Ends the look-up without a result, because this node is clearing its memory and positions can no longer be compared. */
+  /**
+   * Ends the look-up without a result, because this node is clearing its memory and positions can no longer be
+   * compared.
+   */
   abandon(): void {
     this.outcome ??= { kind: 'unknown', shown: false };
   }
@@ -189,8 +211,9 @@ export class LookupRace {
   }
 
   /**
-   * Accepts or drops the peers' answers. An answer waits in `#ahead` while the peer's position is beyond the partition's known end, and moves to `#states` once
-   * that end has reached it. An answer is dropped from either list if it is outdated, because this node has meanwhile read further than the peer.
+   * Accepts or drops the peers' answers. An answer waits in `#ahead` while the peer's position is beyond the
+   * partition's known end, and moves to `#states` once that end has reached it. An answer is dropped from either list
+   * if it is outdated, because this node has meanwhile read further than the peer.
    */
   #admit(here: LocalView): void {
     this.#ahead = this.#ahead.filter(({ answer }) => {
@@ -203,7 +226,10 @@ export class LookupRace {
     this.#states = this.#states.filter((state) => !this.#isPassed(state, here));
   }
 
-  /** Whether a peer's answer is outdated, because this node has already read further. If so, it also counts the answer in `dropped`. */
+  /**
+   * Whether a peer's answer is outdated, because this node has already read further. If so, it also counts the answer
+   * in `dropped`.
+   */
   #isPassed(state: State, here: LocalView): boolean {
     const { value } = state;
     const isBehind = (partition: number): boolean => positionIn(state, partition) < here.position(partition);
@@ -252,13 +278,15 @@ export class LookupRace {
   }
 
   #outweighs(a: State, b: State): boolean {
-    if (a.value !== undefined && b.value !== undefined && a.value.partition !== b.value.partition)
+    if (a.value !== undefined && b.value !== undefined && a.value.partition !== b.value.partition) {
       return beats(a.value, b.value);
+    }
     const partition = this.#partitionOf(a.value === undefined ? b : a);
-    const [inA, inB] = [positionIn(a, partition), positionIn(b, partition)];
+    const inA = positionIn(a, partition);
+    const inB = positionIn(b, partition);
     if (inA !== inB) return inA > inB;
-    // Both peers have read equally far. A value then beats "not found", because a peer can miss a record but cannot invent one. Of two values, the later record
-    // wins.
+    // Both peers have read equally far. A value then beats "not found", because a peer can miss a record but cannot
+    // invent one. Of two values, the later record wins.
     return (a.value?.offset ?? -1) > (b.value?.offset ?? -1);
   }
 }
@@ -324,8 +352,8 @@ export class Lookups {
   }
 
   /**
-   * Asks the peers for the key. Returns undefined if no peer is to be asked; this node's memory then decides. Rejects with
-   * `not_caught_up` if no usable answer came in time.
+   * Asks the peers for the key. Returns undefined if no peer is to be asked; this node's memory then decides. Rejects
+   * with `not_caught_up` if no usable answer came in time.
    */
   find(key: Buffer, home: number): Promise<Reading> | undefined {
     const { policy, peers, replica } = this.#options;

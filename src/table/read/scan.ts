@@ -8,11 +8,13 @@ import { notCaughtUp } from './lookup.ts';
 
 /** The most entries in one response. */
 export const scanLimitMax = 10_000;
-/** The most entries in one page. Such a page takes a millisecond or two, including the time to encode it for the client. */
+/**
+ * The most entries in one page. Such a page takes a millisecond or two, including the time to encode it for the client.
+ */
 export const pageEntriesMax = 500;
 /**
- * A response ends after the page with which its keys and values reach this many bytes. The limit is needed because a response stays in memory until a
- * slow client has read it.
+ * A response ends after the page with which its keys and values reach this many bytes. The limit is needed because a
+ * response stays in memory until a slow client has read it.
  */
 const responseBytesMax = 1024 * 1024;
 /** A response ends after this many pages, even if most entries were expired or deleted. */
@@ -42,8 +44,8 @@ export class Scan {
   }
 
   /**
-   * Waits up to the read timeout for the keys to be sorted; `check` then tells whether they are. Returns undefined if there is nothing to
-   * wait for. Throws `scan_disabled` and `not_caught_up` at once.
+   * Waits up to the read timeout for the keys to be sorted; `check` then tells whether they are. Returns undefined if
+   * there is nothing to wait for. Throws `scan_disabled` and `not_caught_up` at once.
    */
   sorted(signal?: AbortSignal, deadline?: Deadline): Promise<unknown> | undefined {
     if (this.#completeStore().isOrdered) return undefined;
@@ -57,12 +59,18 @@ export class Scan {
     return [...this.options.replica.positions];
   }
 
-  /** Lets a subclass fetch the next page from other nodes before `page` is called. This class reads from memory, so it does nothing. */
+  /**
+   * Lets a subclass fetch the next page from other nodes before `page` is called. This class reads from memory, so it
+   * does nothing.
+   */
   fetch(_range: KeyRange, _deadline?: Deadline): Promise<void> | undefined {
     return undefined;
   }
 
-  /** Returns the next page, as `Store.scan` does, with at most `pageEntriesMax` entries. A page with fewer than `limit` entries need not be the last. */
+  /**
+   * Returns the next page, as `Store.scan` does, with at most `pageEntriesMax` entries. A page with fewer than `limit`
+   * entries need not be the last.
+   */
   page(range: KeyRange): ScanPage {
     const limit = Math.min(range.limit, pageEntriesMax);
     this.check();
@@ -70,8 +78,9 @@ export class Scan {
   }
 
   /**
-   * Yields the pages of one response, one per turn of the event loop, until there are `limit` entries or the response is large enough. The last page
-   * says where to continue. The deadline applies only to the first page, because a slow client delays the later ones.
+   * Yields the pages of one response, one per turn of the event loop, until there are `limit` entries or the response
+   * is large enough. The last page says where to continue. The deadline applies only to the first page, because a slow
+   * client delays the later ones.
    */
   async *pages(range: KeyRange, deadline?: Deadline): AsyncGenerator<ScanPage, void, undefined> {
     let { after, limit } = range;

@@ -6,7 +6,10 @@ import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { ReadParts } from './consistent-reads.ts';
 import { Scan, type ScanOptions } from './scan.ts';
 
-/** Limits how many partitions a watch waits for at once. Each wait takes a timer, and a client's position may name any number of partitions. */
+/**
+ * Limits how many partitions a watch waits for at once. Each wait takes a timer, and a client's position may name any
+ * number of partitions.
+ */
 const waitsAtOnceMax = 1_000;
 
 type WatchedTable = ScanOptions & Pick<ReadParts, 'reads' | 'format'>;

@@ -2,8 +2,8 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Reading } from '../peers.ts';
 
 /**
- * Limits the bytes of values in one response. The first value always fits. Once a value is refused, all later ones are too, and
- * the client requests them again.
+ * Limits the bytes of values in one response. The first value always fits. Once a value is refused, all later ones are
+ * too, and the client requests them again.
  */
 export class ValueRoom {
   readonly #bytesMax: number;

@@ -21,29 +21,31 @@ export interface RecordWindowOptions extends WindowLimits {
 }
 
 /**
- * Old records are dropped in large steps, because each step iterates over all records. A step frees this fraction of their memory, or waits until this
- * fraction of the table's time window has passed.
+ * Old records are dropped in large steps, because each step iterates over all records. A step frees this fraction of
+ * their memory, or waits until this fraction of the table's time window has passed.
  */
-const [droppedMemory, droppedTime] = [0.1, 0.01];
+const droppedMemory = 0.1;
+const droppedTime = 0.01;
 const stretchesPerWindow = 2_048;
 const stretchesPerPartition = 16;
 const stretchBytesMin = 1_024;
 /**
- * While it catches up, the node jumps over old records only if the unread records are more than this many times what fits into memory. With fewer, reading
- * them all is cheaper than searching for the offset to jump to.
+ * While it catches up, the node jumps over old records only if the unread records are more than this many times what
+ * fits into memory. With fewer, reading them all is cheaper than searching for the offset to jump to.
  */
 const skipFactor = 2;
 const searchStepsMax = 24;
 
 /**
- * Decides the first offset that a table of records keeps in each partition, and tracks the time since which the table is complete. To the node's reader of the
- * topic, the records before that offset look as if Kafka's retention had deleted them. See docs/adr/0033-tables-of-records.md.
+ * Decides the first offset that a table of records keeps in each partition, and tracks the time since which the table
+ * is complete. To the node's reader of the topic, the records before that offset look as if Kafka's retention had
+ * deleted them. See docs/adr/0033-tables-of-records.md.
  */
 export class RecordWindow {
   readonly #options: RecordWindowOptions;
   /**
-   * The sizes and ages of the records in memory. `clear` replaces this object, so `#raiseFloors` can detect that memory was cleared while it waited for
-   * Kafka.
+   * The sizes and ages of the records in memory. `clear` replaces this object, so `#raiseFloors` can detect that memory
+   * was cleared while it waited for Kafka.
    */
   #stretches = new Stretches();
   /** The first offset of each partition that the table keeps. */
@@ -52,10 +54,14 @@ export class RecordWindow {
   #earliest: readonly number[] = [];
   /** The table has all records since this time: every record before the offsets in `#floors` is older. */
   #completeMs = Number.NEGATIVE_INFINITY;
-  /** When `#floors` was last raised to drop records that are older than the setting `since`, and how many partitions the topic had then. */
+  /**
+   * When `#floors` was last raised to drop records that are older than the setting `since`, and how many partitions the
+   * topic had then.
+   */
   #aged: { readonly atMs: number; readonly partitions: number } | undefined;
   /**
-   * How many offsets fit into memory, by estimate. It is set only while the node is catching up and is about to jump over older records that would not fit.
+   * How many offsets fit into memory, by estimate. It is set only while the node is catching up and is about to jump
+   * over older records that would not fit.
    */
   #fitting: number | undefined;
   #hasSkipped = false;
@@ -70,15 +76,18 @@ export class RecordWindow {
     return isCut ? new Date(Math.min(Math.max(0, this.#completeMs), 8.64e15)).toISOString() : 'beginning';
   }
 
-  /** Whether the table begins at `completeSince` because of the age limit (the setting `since`), rather than because of the memory limit. */
+  /**
+   * Whether the table begins at `completeSince` because of the age limit (the setting `since`), rather than because of
+   * the memory limit.
+   */
   get isCutByAge(): boolean {
     return this.#aged !== undefined && this.#completeMs <= Math.max(0, this.#aged.atMs - this.#options.sinceMs!);
   }
 
   /**
-   * Whether the node should jump over old records that would not fit into memory anyway. If so, the caller should make the node ask Kafka for the partitions'
-   * offsets now. The jump happens when Kafka's reply arrives: this class raises the first offsets in that reply (see `narrow`), and the node reads on from
-   * there.
+   * Whether the node should jump over old records that would not fit into memory anyway. If so, the caller should make
+   * the node ask Kafka for the partitions' offsets now. The jump happens when Kafka's reply arrives: this class raises
+   * the first offsets in that reply (see `narrow`), and the node reads on from there.
    */
   get wantsToSkip(): boolean {
     return this.#fitting !== undefined;
@@ -93,10 +102,13 @@ export class RecordWindow {
     return memory?.shareOf(store, bytesMax) ?? bytesMax ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the ends of the partitions, with `earliest` raised to where the table begins. Rejects as `Log.ends` does. */
+  /**
+   * Returns the ends of the partitions, with `earliest` raised to where the table begins. Rejects as `Log.ends` does.
+   */
   async narrow(ends: readonly PartitionEnds[]): Promise<readonly PartitionEnds[]> {
     const { sinceMs, clock } = this.#options;
-    const [nowMs, aged] = [clock.nowMs(), this.#aged];
+    const nowMs = clock.nowMs();
+    const aged = this.#aged;
     if (
       sinceMs !== undefined &&
       (aged?.partitions !== ends.length || Math.abs(nowMs - aged.atMs) >= sinceMs * droppedTime)
@@ -121,12 +133,14 @@ export class RecordWindow {
   }
 
   /**
-   * Returns the offsets at which the partitions must begin for the table to fit, or undefined if it fits already. The caller must
-   * drop the records before them.
+   * Returns the offsets at which the partitions must begin for the table to fit, or undefined if it fits already. The
+   * caller must drop the records before them.
    */
   overflow({ logStarts, positions, hasCaughtUp, progress }: Lineage): readonly number[] | undefined {
     if (!this.isFull) return undefined;
-    const [usedBytes, bytesMax, stretches] = [bytesOf([this.#options.store]), this.#bytesMax, this.#stretches];
+    const usedBytes = bytesOf([this.#options.store]);
+    const bytesMax = this.#bytesMax;
+    const stretches = this.#stretches;
     const fittingPart = bytesMax / usedBytes;
     if (!hasCaughtUp && !this.#hasSkipped) {
       this.#hasSkipped = true;
@@ -153,15 +167,18 @@ export class RecordWindow {
     this.#stretches = new Stretches();
     this.#floors = [];
     this.#completeMs = Number.NEGATIVE_INFINITY;
-    [this.#aged, this.#fitting, this.#hasSkipped] = [undefined, undefined, false];
+    this.#aged = undefined;
+    this.#fitting = undefined;
+    this.#hasSkipped = false;
   }
 
   /**
-   * Raises the first offset that the table keeps in each partition (`#floors`) to the partition's first record since `time`. Returns false if memory was
-   * cleared meanwhile.
+   * Raises the first offset that the table keeps in each partition (`#floors`) to the partition's first record since
+   * `time`. Returns false if memory was cleared meanwhile.
    *
-   * Each partition keeps at least its share of `keptOffsets`, in proportion to its length. Otherwise nearly all records could be dropped, because one record
-   * with a future timestamp can make `#timeOfNewest` return a time that is far too late.
+   * Each partition keeps at least its share of `keptOffsets`, in proportion to its length. Otherwise nearly all records
+   * could be dropped, because one record with a future timestamp can make `#timeOfNewest` return a time that is far too
+   * late.
    */
   async #raiseFloors(ends: readonly PartitionEnds[], time: () => Promise<number>, keptOffsets = 0): Promise<boolean> {
     const stretches = this.#stretches;
@@ -178,11 +195,12 @@ export class RecordWindow {
   }
 
   /**
-   * Finds the time at which about the newest `count` offsets of the topic begin, counted over all partitions. It uses bisection, and errs toward an earlier
-   * time, which covers more offsets.
+   * Finds the time at which about the newest `count` offsets of the topic begin, counted over all partitions. It uses
+   * bisection, and errs toward an earlier time, which covers more offsets.
    */
   async #timeOfNewest(ends: readonly PartitionEnds[], count: number): Promise<number> {
-    let [low, high] = [Math.max(0, this.#completeMs), this.#options.clock.nowMs()];
+    let low = Math.max(0, this.#completeMs);
+    let high = this.#options.clock.nowMs();
     for (let step = 0; step < searchStepsMax && high - low > 1; step += 1) {
       const middle = Math.floor((low + high) / 2);
       const offsets = await this.#offsetsSince(ends, middle);

@@ -13,15 +13,18 @@ export interface Stretch {
 /** The approximate overhead of a row in the store, besides its key, value and headers. */
 const rowBytes = headBytes + 64;
 
-/** Tracks the approximate size and age of the records in memory, by stretch. A stretch is a run of consecutive records of one partition. */
+/**
+ * Tracks the approximate size and age of the records in memory, by stretch. A stretch is a run of consecutive records
+ * of one partition.
+ */
 export class Stretches {
   /** For each partition, its stretches (runs of consecutive records), oldest first. */
   readonly #all: Stretch[][] = [];
   bytes = 0;
 
   /**
-   * Accounts for newly applied records. They extend the last stretch (run of consecutive records) of their partition. A new stretch begins whenever the last
-   * one has reached `bytesMax`.
+   * Accounts for newly applied records. They extend the last stretch (run of consecutive records) of their partition. A
+   * new stretch begins whenever the last one has reached `bytesMax`.
    */
   add(records: RecordSlices, bytesMax: number): void {
     const { partition, count, offsets, timestampsMs, keyLengths, valueLengths, headers } = records;
@@ -44,18 +47,23 @@ export class Stretches {
   }
 
   /**
-   * Removes and returns the oldest stretch (run of consecutive records) among all partitions, or undefined if none is left.
+   * Removes and returns the oldest stretch (run of consecutive records) among all partitions, or undefined if none is
+   * left.
    *
-   * A stretch is dated by its newest record, but no later than the oldest record of the partition's next stretch. Otherwise one record with a future timestamp
-   * would keep all later records of its partition in memory.
+   * A stretch is dated by its newest record, but no later than the oldest record of the partition's next stretch.
+   * Otherwise one record with a future timestamp would keep all later records of its partition in memory.
    */
   takeOldest(): { readonly partition: number; readonly stretch: Stretch } | undefined {
-    let [partition, earliestMs] = [-1, Number.POSITIVE_INFINITY];
+    let partition = -1;
+    let earliestMs = Number.POSITIVE_INFINITY;
     for (let each = 0; each < this.#all.length; each += 1) {
       const stretches = this.#all[each];
       if (!stretches?.length) continue;
       const endMs = Math.min(stretches[0]!.newestMs, stretches[1]?.oldestMs ?? Number.POSITIVE_INFINITY);
-      if (endMs < earliestMs) [partition, earliestMs] = [each, endMs];
+      if (endMs < earliestMs) {
+        partition = each;
+        earliestMs = endMs;
+      }
     }
     if (partition < 0) return undefined;
     const stretch = this.#all[partition]!.shift()!;

@@ -8,7 +8,9 @@ const noHeaders = Buffer.alloc(0);
 /** A reusable buffer in which rows are assembled, unless they are too large for it. */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Applies records to a table of records. Each record becomes its own row, even a tombstone or a record without a key. */
+/**
+ * Applies records to a table of records. Each record becomes its own row, even a tombstone or a record without a key.
+ */
 export function applyAsRows({ store, counters, changes }: ApplyContext, slices: RecordSlices, nowMs: number): void {
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(scratch, partition);
@@ -17,14 +19,16 @@ export function applyAsRows({ store, counters, changes }: ApplyContext, slices: 
   let json: Buffer = noHeaders;
   for (let i = 0; i < count; i += 1) {
     const headers = slices.headers?.get(i);
-    // The headers are converted only when they change. Records with the same headers share one object, so comparing identities is enough.
+    // The headers are converted only when they change. Records with the same headers share one object, so comparing
+    // identities is enough.
     if (headers !== lastHeaders) {
       lastHeaders = headers;
       json = headers === undefined ? noHeaders : Buffer.from(headersJson(headers));
       record.contentType = headers && contentTypeOf(headers);
       record.hasHeaders = headers !== undefined;
     }
-    const [keyLength, valueLength] = [Math.max(0, keyLengths[i]!), Math.max(0, valueLengths[i]!)];
+    const keyLength = Math.max(0, keyLengths[i]!);
+    const valueLength = Math.max(0, valueLengths[i]!);
     record.valueEnd = headBytes + keyLength + json.length + valueLength;
     const row = record.valueEnd <= scratch.length ? scratch : Buffer.allocUnsafe(record.valueEnd);
     record.buffer = row;

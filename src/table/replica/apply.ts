@@ -21,12 +21,18 @@ const aheadMsMax = 3_600_000;
 /** How many records' keys are hashed and prefetched in the store at once. */
 const groupRecords = 256;
 
-/** A reusable buffer into which a record's key and its decoded row are copied side by side. If they do not fit, a new buffer is allocated. */
+/**
+ * A reusable buffer into which a record's key and its decoded row are copied side by side. If they do not fit, a new
+ * buffer is allocated.
+ */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 /** The most UTF-8 bytes that one UTF-16 code unit of a string can take. */
 const utf8BytesMax = 3;
 
-/** Counts what became of the records so far. Each record is counted once, and may also count as `undecodable` or `misdated`. */
+/**
+ * Counts what became of the records so far. Each record is counted once, and may also count as `undecodable` or
+ * `misdated`.
+ */
 export class ApplyCounters {
   applied = 0;
   /** Records that were not newer than the stored one, because they were read twice. */
@@ -40,7 +46,10 @@ export class ApplyCounters {
   headersTooLong = 0;
   /** Debezium records that hold no row, such as heartbeats. They are applied as tombstones. */
   notRows = 0;
-  /** The number of records that could not be decoded, in a table that stores decoded rows instead of the records' bytes (`keep: rows`). */
+  /**
+   * The number of records that could not be decoded, in a table that stores decoded rows instead of the records' bytes
+   * (`keep: rows`).
+   */
   undecodable = 0;
   /** Records with a timestamp more than an hour in the future. */
   misdated = 0;
@@ -54,7 +63,9 @@ export interface ApplyContext extends Authorship {
   readonly store: Store;
   readonly homes: Homes;
   readonly partitions: number;
-  /** False if the node does not keep the partition. It then applies only the records that nodes write for each other. */
+  /**
+   * False if the node does not keep the partition. It then applies only the records that nodes write for each other.
+   */
   readonly isKept?: boolean;
   readonly decoding?: Decoding | undefined;
   readonly format?: KeyRules;
@@ -68,8 +79,8 @@ export interface ApplyContext extends Authorship {
 }
 
 /**
- * Applies records to the store. Every node comes to the same result, because the result depends only on the records and the
- * store. `nowMs` is noted as the time at which tombstones were applied.
+ * Applies records to the store. Every node comes to the same result, because the result depends only on the records and
+ * the store. `nowMs` is noted as the time at which tombstones were applied.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
   const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes } = context;
@@ -119,7 +130,8 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.keyStart = keyStart;
     record.keyEnd = keyEnd;
     record.offset = offsets[i]!;
-    // The headers are parsed only when they change. Records with the same headers share one object, so comparing identities is enough.
+    // The headers are parsed only when they change. Records with the same headers share one object, so comparing
+    // identities is enough.
     if (headers !== lastHeaders) {
       lastHeaders = headers;
       asOfMs = headers && readTime(headers, 'asOf');
@@ -133,8 +145,8 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.contentType = contentType;
     const row = valueLengths[i]! < 0 ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
     if (typeof row === 'object') keepRow(record, row, counters);
-    // Apply a record that holds no row, such as a Debezium heartbeat, as a deletion. Like any record, it makes compaction remove the earlier records of its
-    // key, so the store must drop the key's value too.
+    // Apply a record that holds no row, such as a Debezium heartbeat, as a deletion. Like any record, it makes
+    // compaction remove the earlier records of its key, so the store must drop the key's value too.
     const isDeletion = row === 'deletion' || row === 'other';
     if (isFirstWatched) firstRecords.applied(record);
     if (valueLengths[i]! < 0 && headers !== undefined) {
@@ -160,14 +172,16 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
 function decoded({ unavailable }: ApplyContext, decoding: Decoding, record: RecordView): KeptRow | RecordKind {
   const value = record.buffer.subarray(record.valueStart, record.valueEnd);
   const row = decoding.rowOf(value, record.contentType);
-  if (decoding.unavailableIn !== undefined && row !== 'deletion' && row !== 'other')
+  if (decoding.unavailableIn !== undefined && row !== 'deletion' && row !== 'other') {
     unavailable?.add(decoding.unavailableIn(value, record.contentType, row));
+  }
   return row;
 }
 
 /** Returns whether a record without a key is a truncation event, which says that the database has emptied the table. */
 function isTruncation(decoding: Decoding | undefined, slices: RecordSlices, i: number): boolean {
-  const [start, length] = [slices.valueStarts[i]!, slices.valueLengths[i]!];
+  const start = slices.valueStarts[i]!;
+  const length = slices.valueLengths[i]!;
   if (decoding?.isTruncation === undefined || length < 0) return false;
   const headers = slices.headers?.get(i);
   return decoding.isTruncation(slices.buffer.subarray(start, start + length), headers && contentTypeOf(headers));
@@ -204,7 +218,10 @@ function touchGroup(store: Store, slices: RecordSlices, first: number, hashes: I
   store.touch(hashes, groupCount);
 }
 
-/** Returns a blank record. It is written as a literal, because V8 is slower to fill an object that was made by spreading another. */
+/**
+ * Returns a blank record. It is written as a literal, because V8 is slower to fill an object that was made by spreading
+ * another.
+ */
 export function emptyRecord(buffer: Buffer, partition: number): RecordView {
   return {
     buffer,

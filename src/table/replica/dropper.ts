@@ -21,7 +21,10 @@ interface DropperParts extends Pick<Basics, 'store' | 'logger'> {
   fail(error: unknown): void;
 }
 
-/** Drops the records that Kafka has deleted, and the oldest ones of a table of records that is full. See docs/adr/0024-retention.md. */
+/**
+ * Drops the records that Kafka has deleted, and the oldest ones of a table of records that is full. See
+ * docs/adr/0024-retention.md.
+ */
 export class Dropper {
   /** Resolves when no more records are being dropped. */
   dropping: Promise<void> | undefined;
@@ -31,14 +34,21 @@ export class Dropper {
     this.#parts = parts;
   }
 
-  /** Begins to drop the oldest records, if this is a table of records that takes more than its share of the memory budget. */
+  /**
+   * Begins to drop the oldest records, if this is a table of records that takes more than its share of the memory
+   * budget.
+   */
   trim(): void {
-    const [{ window }, lineage] = [this.#parts, this.#parts.lineage()];
+    const { window } = this.#parts;
+    const lineage = this.#parts.lineage();
     if (lineage === undefined || this.dropping !== undefined || !window?.isFull) return;
     void this.moveStarts(() => window.overflow(lineage), lineage);
   }
 
-  /** Drops the records before the offsets that `choose` returns. Calls run one at a time, because both Kafka's retention and `trim` can cause them. */
+  /**
+   * Drops the records before the offsets that `choose` returns. Calls run one at a time, because both Kafka's retention
+   * and `trim` can cause them.
+   */
   moveStarts(choose: () => readonly number[] | undefined, lineage: Lineage): Promise<void> {
     const { window, changes, waits, look } = this.#parts;
     const drop = async (): Promise<void> => {
@@ -46,7 +56,8 @@ export class Dropper {
       if (chosen === undefined) return;
       const starts = lineage.logStarts.map((start, partition) => Math.max(start, chosen[partition] ?? 0));
       if (starts.every((start, partition) => start === lineage.logStarts[partition])) return;
-      // If records are dropped that this node has not read yet, fail all callers that wait for an offset. Otherwise they would take those records as applied.
+      // If records are dropped that this node has not read yet, fail all callers that wait for an offset. Otherwise
+      // they would take those records as applied.
       if (starts.some((start, partition) => start > lineage.positions[partition]!)) waits.abandon();
       changes.beginRemovals(starts);
       if (!(await this.drop(starts))) return;
@@ -63,7 +74,9 @@ export class Dropper {
     return dropping;
   }
 
-  /** Drops the records before `starts`, step by step. Returns false if the node has stopped or failed before the end. */
+  /**
+   * Drops the records before `starts`, step by step. Returns false if the node has stopped or failed before the end.
+   */
   async drop(starts: readonly number[]): Promise<boolean> {
     const { store, homes, window, changes, counters, hasEnded, fail, logger } = this.#parts;
     const steps = store.dropBefore(starts, (key, record, isIdle) => {

@@ -57,7 +57,8 @@ export class OffsetWaits {
       const late = waits.filter(({ deadlineMs }) => deadlineMs <= nowMs);
       for (const wait of late) waits.splice(waits.indexOf(wait), 1);
       this.#finish(late, false);
-      // Empty lists are deleted so that the map cannot grow without limit: clients may wait for any number of partitions that do not exist.
+      // Empty lists are deleted so that the map cannot grow without limit: clients may wait for any number of
+      // partitions that do not exist.
       if (waits.length === 0) this.#waits.delete(partition);
       for (const { deadlineMs } of waits) nextMs = Math.min(nextMs, deadlineMs);
     }

@@ -3,28 +3,41 @@ import type { ExpiredValues, KeyCopy, Store } from '../../store/store.ts';
 import type { Ending } from '../protocol/ending.ts';
 import { type Version, versionOf } from '../protocol/operation.ts';
 
-/** A record of another producer that came just before the tombstone of an expired value, and so has to be written again. */
+/**
+ * A record of another producer that came just before the tombstone of an expired value, and so has to be written again.
+ */
 export interface Overrun extends Version {
   readonly key: Buffer;
   /**
    * The offset of the last record in the partition that a restore of this overrun may overwrite. There are three cases:
    * - The tombstone of an expired value came after the overrun. `by` is the tombstone's offset.
-   * - The restore of an earlier overrun came after this one. A restore writes a tombstone and then a value, and `by` is that value's offset.
-   * - The tombstone has another spelling of the key, so the overrun is still the last record of its own spelling. `by` is the overrun's own offset.
+   * - The restore of an earlier overrun came after this one. A restore writes a tombstone and then a value, and `by` is
+   *   that value's offset.
+   * - The tombstone has another spelling of the key, so the overrun is still the last record of its own spelling. `by`
+   *   is the overrun's own offset.
    */
   readonly by: number;
 }
 
 type Saved = readonly [key: string, partition: number, offset: number, by: number];
 
-/** The memory limit for all overruns, which allows about 20,000 with short keys. A snapshot's summary has room for that many. */
+/**
+ * The memory limit for all overruns, which allows about 20,000 with short keys. A snapshot's summary has room for that
+ * many.
+ */
 const bytesMax = 4 * 1024 * 1024;
 /** The bytes of memory that an overrun takes besides its key. */
 const entryBytes = 200;
 
-/** The overruns that no node has restored yet. Every node that applies the records finds the same ones. See docs/adr/0040-expiry.md. */
+/**
+ * The overruns that no node has restored yet. Every node that applies the records finds the same ones. See
+ * docs/adr/0040-expiry.md.
+ */
 export class Overruns {
-  /** The object that restores overruns by writing their records again. It is undefined if this process never owns partitions, as on a read-only node. */
+  /**
+   * The object that restores overruns by writing their records again. It is undefined if this process never owns
+   * partitions, as on a read-only node.
+   */
   restorer: (Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void }) | undefined;
   /** Whether overruns were found since the last `review`. */
   hasNew = false;
@@ -66,8 +79,9 @@ export class Overruns {
   }
 
   /**
-   * Whether the overrun still needs a restore. That is so if the overrun is still listed here, and its key's last record in the overrun's partition is not
-   * beyond the offset `overrun.by`. A record beyond that offset is a restore or a newer write. Returns false if the key has no record in the partition.
+   * Whether the overrun still needs a restore. That is so if the overrun is still listed here, and its key's last
+   * record in the overrun's partition is not beyond the offset `overrun.by`. A record beyond that offset is a restore
+   * or a newer write. Returns false if the key has no record in the partition.
    */
   isOpen(overrun: Overrun): boolean {
     const last = this.#copyIn(overrun.partition, overrun.key);
@@ -76,7 +90,8 @@ export class Overruns {
 
   /**
    * Whether the key's tombstone has to stay in memory. An open overrun needs it as the condition of its restore. A
-   * producer's deletion closes the overrun, but a restore may be under way, and `applying` must then find that deletion.
+   * producer's deletion closes the overrun, but a restore may be under way, and `applying` must then find that
+   * deletion.
    */
   concerns(key: Buffer): boolean {
     return this.#keys.size > 0 && this.#keys.has(key.toString('latin1'));
@@ -96,8 +111,8 @@ export class Overruns {
   }
 
   /**
-   * Serializes the overruns that still need a restore, for a snapshot. Returns undefined if there are none. They cannot be recomputed from the snapshot's
-   * entries, which have only the tombstones and not the overwritten records.
+   * Serializes the overruns that still need a restore, for a snapshot. Returns undefined if there are none. They cannot
+   * be recomputed from the snapshot's entries, which have only the tombstones and not the overwritten records.
    */
   toText(): string | undefined {
     const records = this.#open().map(
@@ -106,14 +121,18 @@ export class Overruns {
     return records.length === 0 ? undefined : JSON.stringify({ version: 1, records });
   }
 
-  /** Replaces the list of overruns by the one that `toText` has saved in a snapshot. Throws if the text has an unknown format version. */
+  /**
+   * Replaces the list of overruns by the one that `toText` has saved in a snapshot. Throws if the text has an unknown
+   * format version.
+   */
   resumed(text: string | undefined): void {
     this.clear();
     if (text === undefined) return;
     const { version, records } = JSON.parse(text) as { readonly version: unknown; readonly records: readonly Saved[] };
     if (version !== 1) throw new Error(`its overruns have version ${version}, and this release knows only version 1`);
-    for (const [key, partition, offset, by] of records)
+    for (const [key, partition, offset, by] of records) {
       this.add({ key: Buffer.from(key, 'base64'), partition, offset, by });
+    }
   }
 
   add(overrun: Overrun): void {

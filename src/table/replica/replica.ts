@@ -47,15 +47,20 @@ export interface ReplicaOptions
   readonly snapshots?: SnapshotOptions | undefined;
   readonly homes: Homes;
   /**
-   * The rule for a topic from which Kafka deletes old records by age or size. Its `isAllowed` says whether the node serves such a topic. Without a rule, the
-   * node refuses it.
+   * The rule for a topic from which Kafka deletes old records by age or size. Its `isAllowed` says whether the node
+   * serves such a topic. Without a rule, the node refuses it.
    */
   readonly retention?: RetentionRule | undefined;
-  /** If true, the node waits for a topic that is missing or unusable. Otherwise such a topic is a fatal error at the start. */
+  /**
+   * If true, the node waits for a topic that is missing or unusable. Otherwise such a topic is a fatal error at the
+   * start.
+   */
   readonly waitsForTopic?: boolean;
   /** A node that lags behind Kafka by more than this is not ready. */
   readonly readyLagMaxMs: number;
-  /** Whether the node counts as ready while it serves only its snapshot, because Kafka has not answered since the start. */
+  /**
+   * Whether the node counts as ready while it serves only its snapshot, because Kafka has not answered since the start.
+   */
   readonly readyFromSnapshot?: boolean;
   /** Called when the table has been given up, because the node's tables take more than `memory` allows. */
   readonly onMemoryFull?: (() => void) | undefined;
@@ -76,15 +81,18 @@ export interface ReplicaStatus extends FollowerStatus {
   readonly skipped?: Skipped;
 }
 
-/** The parts of a table that exist once its replica is created. Parts that are created later select what they need with `Pick`. */
+/**
+ * The parts of a table that exist once its replica is created. Parts that are created later select what they need with
+ * `Pick`.
+ */
 export type ReplicaParts = Basics & { readonly replica: Replica; readonly homes: Homes };
 
 /** The maintenance tasks that a table of keys and a table of records do differently. */
 interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'prepare'> {
   apply(context: ApplyContext, records: RecordSlices, nowMs: number): void;
   /**
-   * Takes one step of the periodic clean-up, and returns true when a pass over the table is complete. A table of keys removes expired values and old
-   * tombstones. A table of records only checks its memory limit.
+   * Takes one step of the periodic clean-up, and returns true when a pass over the table is complete. A table of keys
+   * removes expired values and old tombstones. A table of records only checks its memory limit.
    */
   sweep(lineage: Lineage | undefined): boolean;
   /** This is absent if other threads cannot read the table. */
@@ -96,12 +104,16 @@ const waitsForSchema = 'the node reads no further until the schema registry retu
 const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
 const sweepEveryMs = 2_000;
 /**
- * The most steps that the periodic sweep for expired values and old tombstones takes before it pauses for `sweepEveryMs`. At this rate, it can drop fifty
- * thousand entries a second, and covers ten million keys in about three minutes.
+ * The most steps that the periodic sweep for expired values and old tombstones takes before it pauses for
+ * `sweepEveryMs`. At this rate, it can drop fifty thousand entries a second, and covers ten million keys in about three
+ * minutes.
  */
 const sweepsPerRound = 200;
 
-/** Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the keys, and writes snapshots. */
+/**
+ * Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the
+ * keys, and writes snapshots.
+ */
 export class Replica implements Service {
   readonly name = 'replica';
   readonly kind: TableKind;
@@ -109,14 +121,20 @@ export class Replica implements Service {
   readonly sweeper: Sweeper;
   /** Writes tombstones for expired values. If it is undefined, expired values are only dropped from memory. */
   expired: Pick<ExpiredValues, 'found'> | undefined;
-  /** Called whenever memory holds the whole topic after catching up, or holds a snapshot that is served until Kafka answers. */
+  /**
+   * Called whenever memory holds the whole topic after catching up, or holds a snapshot that is served until Kafka
+   * answers.
+   */
   onComplete: (() => void) | undefined;
   /** Tells users why the node is not reading the topic yet, or is not serving it. */
   delay: string | undefined;
   readonly firstRecords = new FirstRecords();
   readonly overruns: Overruns;
   readonly dropper: Dropper;
-  /** Resolves when the sort that follows catching up has ended: the keys are in order, or the topic was dropped, or the node stops. */
+  /**
+   * Resolves when the sort that follows catching up has ended: the keys are in order, or the topic was dropped, or the
+   * node stops.
+   */
   sorting: Promise<void> = Promise.resolve();
   /** Resolves when everything has been applied that the topic held at the start. */
   readonly caughtUp: Promise<void>;
@@ -189,8 +207,9 @@ export class Replica implements Service {
       resume: (opening, signal) => this.#resume(opening, signal),
       resumeEarly: async (signal) => {
         const early = await this.#snapshots?.resumeEarly(signal);
-        // Begin to sort the keys only in the next turn of the event loop. By then, the topic's reader has created its `Lineage` object from the snapshot. The
-        // sort stops whenever that object is replaced, because that normally means a rebuild, so a sort that began earlier would stop at once.
+        // Begin to sort the keys only in the next turn of the event loop. By then, the topic's reader has created its
+        // `Lineage` object from the snapshot. The sort stops whenever that object is replaced, because that normally
+        // means a rebuild, so a sort that began earlier would stop at once.
         if (early !== undefined) this.sorting = yieldToEventLoop().then(() => this.#orderKeys());
         return early;
       },
@@ -302,8 +321,8 @@ export class Replica implements Service {
   }
 
   /**
-   * Takes the table out of service for watchers and for other threads. All watches end with `error`, and other threads can no longer read the store. Passing
-   * undefined puts the table back into service.
+   * Takes the table out of service for watchers and for other threads. All watches end with `error`, and other threads
+   * can no longer read the store. Passing undefined puts the table back into service.
    */
   withdraw(error: BitacoraError | undefined): void {
     this.changes.withdraw(error);
@@ -334,7 +353,10 @@ export class Replica implements Service {
     return this.#follower.lineage?.hasCaughtUp ?? false;
   }
 
-  /** The age of the data while the node serves a snapshot because Kafka has not answered since the start. Otherwise it is undefined. */
+  /**
+   * The age of the data while the node serves a snapshot because Kafka has not answered since the start. Otherwise it
+   * is undefined.
+   */
   get staleMs(): number | undefined {
     const { isEarly, lineage } = this.#follower;
     return isEarly ? Math.max(0, this.#options.clock.nowMs() - lineage!.caughtUpAtMs) : undefined;
@@ -368,7 +390,10 @@ export class Replica implements Service {
     return this.#follower.lineage?.topic;
   }
 
-  /** Identifies the topic and the form in which memory keeps its values. Nodes compare this name before they use each other's answers. */
+  /**
+   * Identifies the topic and the form in which memory keeps its values. Nodes compare this name before they use each
+   * other's answers.
+   */
   get memoryName(): string | undefined {
     return this.topic && this.#memoryPrefix + topicName(this.topic);
   }
@@ -432,7 +457,9 @@ export class Replica implements Service {
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
     const partitions = lineage.positions.length;
     const isKept = shard?.holds(records.partition) ?? true;
-    const [counters, { decoding }, { topicId }] = [this.#counters, this.kind, lineage.topic];
+    const counters = this.#counters;
+    const { decoding } = this.kind;
+    const { topicId } = lineage.topic;
     const observers = { firstRecords, overruns, changes, unavailable: this.unavailable };
     const context = {
       store,
@@ -465,8 +492,9 @@ export class Replica implements Service {
   }
 
   /**
-   * Reads the topic again after a schema has changed. The records cannot be decoded again from memory, because their original bytes are gone: delete events
-   * are stored as tombstones, and with `keep: rows` other records are stored as decoded rows.
+   * Reads the topic again after a schema has changed. The records cannot be decoded again from memory, because their
+   * original bytes are gone: delete events are stored as tombstones, and with `keep: rows` other records are stored as
+   * decoded rows.
    */
   #readAgain(): void {
     this.#isOutdated = true;
@@ -476,8 +504,9 @@ export class Replica implements Service {
   }
 
   /**
-   * Loads the snapshot into the store, and returns the point from which to read the topic. Returns undefined if there is no usable snapshot. Kafka's retention
-   * may have deleted records after the snapshot was written, and these are dropped from the store first.
+   * Loads the snapshot into the store, and returns the point from which to read the topic. Returns undefined if there
+   * is no usable snapshot. Kafka's retention may have deleted records after the snapshot was written, and these are
+   * dropped from the store first.
    */
   async #resume(opening: Opening, signal: AbortSignal): Promise<ResumePoint | undefined> {
     const resumed = await this.#snapshots?.resume(opening, signal);
@@ -485,8 +514,9 @@ export class Replica implements Service {
     const starts = opening.ends.map(({ earliest }) => earliest);
     const hasMoved = resumed.logStarts.some((start, partition) => start < starts[partition]!);
     if (hasMoved) this.#snapshots?.startsMoved();
-    // Drop the records that Kafka has deleted since the snapshot, and then wake all watchers, because no record will tell them of these deletions. Watchers may
-    // be waiting already if the node has served the snapshot while Kafka was unreachable.
+    // Drop the records that Kafka has deleted since the snapshot, and then wake all watchers, because no record will
+    // tell them of these deletions. Watchers may be waiting already if the node has served the snapshot while Kafka was
+    // unreachable.
     if (hasMoved && (await this.dropper.drop(starts))) this.changes.endRemovals();
     return resumed;
   }
@@ -506,8 +536,8 @@ export class Replica implements Service {
   }
 
   /**
-   * Cleans up until the table stops. Every two seconds, it begins the restores of overruns that are due, and checks the next part of the store for expired
-   * values and old tombstones.
+   * Cleans up until the table stops. Every two seconds, it begins the restores of overruns that are due, and checks the
+   * next part of the store for expired values and old tombstones.
    */
   async #sweep(): Promise<void> {
     try {
@@ -530,21 +560,24 @@ export class Replica implements Service {
   /** Frees the memory of tombstones while no records arrive, as after a start from a snapshot or a refused write. */
   async #forgetTombstones(): Promise<void> {
     const { memory, store } = this.#options;
-    for (let left = sweepsPerRound; left > 0 && !this.#hasEnded && memory?.forgetTombstones(store); left -= 1)
+    for (let left = sweepsPerRound; left > 0 && !this.#hasEnded && memory?.forgetTombstones(store); left -= 1) {
       await yieldToEventLoop();
+    }
   }
 
   #snapshotSource(): Lineage | undefined {
     const { lineage, refusal } = this.#follower;
     // While the topic is unusable or has lost records, memory may be wrong and must not be saved.
     if (!lineage?.hasCaughtUp || lineage.loss !== undefined || refusal !== undefined) return undefined;
-    // Memory must not be saved if the node may have missed tombstones. The topic's reader also detects that, but only at its next periodic check.
+    // Memory must not be saved if the node may have missed tombstones. The topic's reader also detects that, but only
+    // at its next periodic check.
     return lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
   }
 
   /**
-   * Gives the table up and reports a fatal error. Call it when the store cannot take a record or sort its keys, most likely because memory is full.
-   * Reading on would leave a record out, so nothing more is applied, read or written, and the process has to end.
+   * Gives the table up and reports a fatal error. Call it when the store cannot take a record or sort its keys, most
+   * likely because memory is full. Reading on would leave a record out, so nothing more is applied, read or written,
+   * and the process has to end.
    */
   #fail(error: unknown): void {
     if (this.#hasFailed) return;
@@ -556,8 +589,8 @@ export class Replica implements Service {
   }
 
   /**
-   * Enforces the memory limits. If the topic exceeds MEMORY_MAX, it gives the table up and logs an error. The node stays up, because a restart would end
-   * the same way. `recordCount` says how many records have just been applied.
+   * Enforces the memory limits. If the topic exceeds MEMORY_MAX, it gives the table up and logs an error. The node
+   * stays up, because a restart would end the same way. `recordCount` says how many records have just been applied.
    */
   checkMemory(recordCount = 0): void {
     const { memory, store } = this.#options;

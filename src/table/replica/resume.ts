@@ -5,7 +5,10 @@ import { entryLayoutVersion } from '../../store/entry-layout.ts';
 import type { SnapshotHeader, SnapshotSummary } from '../../store/snapshot/snapshot-format.ts';
 import { tombstonesLast } from '../protocol/records.ts';
 
-/** A snapshot's header has a text, `coverage`, that names the partitions that its node keeps. This is the text for a node without SHARD, which keeps all. */
+/**
+ * A snapshot's header has a text, `coverage`, that names the partitions that its node keeps. This is the text for a
+ * node without SHARD, which keeps all.
+ */
 const whole = 'no SHARD';
 
 export interface NodeNow {
@@ -25,14 +28,15 @@ export interface Refusal {
 }
 
 /**
- * Returns why a node may not resume from a snapshot. Returns undefined if the snapshot plus the later records give the same
- * table as reading the whole topic. The reader checks separately, by leader epoch, whether the records before the snapshot's
- * positions were replaced. A snapshot without a topic id must also pass `unrecognized`.
+ * Returns why a node may not resume from a snapshot. Returns undefined if the snapshot plus the later records give the
+ * same table as reading the whole topic. The reader checks separately, by leader epoch, whether the records before the
+ * snapshot's positions were replaced. A snapshot without a topic id must also pass `unrecognized`.
  */
 export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now: NodeNow): Refusal | undefined {
   const { topic, ends, ordered, coverage, nowMs } = now;
-  if (topic.topicId === undefined && header.topicId !== undefined)
+  if (topic.topicId === undefined && header.topicId !== undefined) {
     return { code: 'no_topic_id', reason: 'the snapshot has a topic id, and these brokers have none' };
+  }
   const differs = (code: Refusal['code'], what: string, then: unknown, found: unknown): Refusal | undefined =>
     then === found ? undefined : { code, reason: `the snapshot has ${what} ${then}, but now it is ${found}` };
   const difference =
@@ -57,8 +61,8 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
     const position = header.positions[partition];
     const knownTo = summary.knownTo[partition];
     const logStart = header.logStarts[partition];
-    // Refuse the snapshot if the partition now begins at a lower offset than it did then, because the snapshot lacks those records.
-    // A higher start is fine: the node drops the records below it.
+    // Refuse the snapshot if the partition now begins at a lower offset than it did then, because the snapshot lacks
+    // those records. A higher start is fine: the node drops the records below it.
     if (logStart === undefined || logStart > earliest) {
       const reason = `partition ${partition} began at offset ${logStart} in the snapshot, and now begins at ${earliest}`;
       return { code: 'not_in_log', reason };
@@ -74,7 +78,10 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
   return isWritten ? tooOld(header, topic.deleteRetentionMs, nowMs) : undefined;
 }
 
-/** Asks Kafka whether a snapshot without a topic id was made from this topic. Returns undefined if it was, or if the snapshot has a topic id. */
+/**
+ * Asks Kafka whether a snapshot without a topic id was made from this topic. Returns undefined if it was, or if the
+ * snapshot has a topic id.
+ */
 export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Refusal | undefined> {
   const found = header.topicId === undefined ? await recognize(header.landmarks, log) : 'same';
   if (found === 'same') return undefined;
@@ -84,8 +91,8 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
 }
 
 /**
- * Returns the text that describes a node's configuration in a snapshot's header. It joins `coverage`, which names the partitions that the node keeps, with
- * `settings`, the table's settings that affect what the store contains.
+ * Returns the text that describes a node's configuration in a snapshot's header. It joins `coverage`, which names the
+ * partitions that the node keeps, with `settings`, the table's settings that affect what the store contains.
  */
 export function snapshotCoverage(coverage: string | undefined, settings: readonly string[]): string | undefined {
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
@@ -101,7 +108,10 @@ export async function otherSchemas(
   return { code: 'other_settings', reason };
 }
 
-/** Returns a refusal if the snapshot was written by a node with other partitions or settings, since keys could be missing or differ. */
+/**
+ * Returns a refusal if the snapshot was written by a node with other partitions or settings, since keys could be
+ * missing or differ.
+ */
 export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = whole): Refusal | undefined {
   if (then === now) return undefined;
   return { code: 'other_settings', reason: `the snapshot is of a node with ${then}, and this one has ${now}` };
@@ -109,10 +119,12 @@ export function otherCoverage({ coverage: then = whole }: SnapshotHeader, now = 
 
 /** Returns a refusal if the snapshot may lack the key without bytes and the table takes that key, or the reverse. */
 export function otherEmptyKey({ hasEmptyKey, skipped }: SnapshotHeader, takesEmptyKey: boolean): Refusal | undefined {
-  if (takesEmptyKey && hasEmptyKey === undefined && skipped?.withoutKey)
+  if (takesEmptyKey && hasEmptyKey === undefined && skipped?.withoutKey) {
     return { code: 'other_settings', reason: 'the snapshot may lack a key without bytes, which this table takes' };
-  if (!takesEmptyKey && hasEmptyKey)
+  }
+  if (!takesEmptyKey && hasEmptyKey) {
     return { code: 'other_settings', reason: 'the snapshot has a key without bytes, which this table does not take' };
+  }
   return undefined;
 }
 
@@ -120,8 +132,8 @@ export function otherEmptyKey({ hasEmptyKey, skipped }: SnapshotHeader, takesEmp
 export function tooOld(header: SnapshotHeader, deleteRetentionMs: number, nowMs: number): Refusal | undefined {
   const ageMs = nowMs - header.caughtUpAtMs;
   if (ageMs < 0) return { code: 'too_old', reason: 'the snapshot is from the future: a clock was set back' };
-  // Use the lower of the current `delete.retention.ms` and the one in the snapshot. Kafka sets a tombstone's lifetime when it first compacts it, so raising
-  // the setting later does not extend that lifetime.
+  // Use the lower of the current `delete.retention.ms` and the one in the snapshot. Kafka sets a tombstone's lifetime
+  // when it first compacts it, so raising the setting later does not extend that lifetime.
   const retentionMs = Math.min(deleteRetentionMs, header.deleteRetentionMs);
   if (tombstonesLast(ageMs, retentionMs)) return undefined;
   const reason =

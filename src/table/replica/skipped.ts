@@ -4,7 +4,10 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { ApplyCounters } from './apply.ts';
 
-/** The reasons for which a node skips a record of the topic instead of storing a row for it, each with advice for the user. */
+/**
+ * The reasons for which a node skips a record of the topic instead of storing a row for it, each with advice for the
+ * user.
+ */
 const reasons = {
   withoutKey: {
     what: 'without a key',
@@ -58,8 +61,8 @@ const names = Object.keys(reasons) as Reason[];
 const growthToLog = 10;
 
 /**
- * Counts the records that were skipped since the beginning of the topic. `ApplyCounters` alone is not enough, because it lacks the counts saved in a
- * snapshot, and is not reset by a rebuild.
+ * Counts the records that were skipped since the beginning of the topic. `ApplyCounters` alone is not enough, because
+ * it lacks the counts saved in a snapshot, and is not reset by a rebuild.
  */
 export class SkippedRecords {
   readonly #counters: ApplyCounters;

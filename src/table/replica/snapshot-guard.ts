@@ -46,9 +46,9 @@ export class SnapshotGuard {
   }
 
   /**
-   * Deletes the snapshot of a topic that the table no longer serves, or sets it aside. It waits for Kafka, and leaves the
-   * file as it is if `signal` aborts. `mayBeDeleted` says that the topic was in order when the table left it, so that its
-   * deletion since then was intended.
+   * Deletes the snapshot of a topic that the table no longer serves, or sets it aside. It waits for Kafka, and leaves
+   * the file as it is if `signal` aborts. `mayBeDeleted` says that the topic was in order when the table left it, so
+   * that its deletion since then was intended.
    */
   async release(mayBeDeleted: boolean, signal: AbortSignal): Promise<void> {
     const { path, clock } = this.#options;
@@ -96,11 +96,17 @@ export class SnapshotGuard {
     const topic = await log.describe();
     if (topic === undefined) return topicIsGone;
     const hasOtherId = header.topicId !== undefined && topic.topicId !== undefined && header.topicId !== topic.topicId;
-    if (hasOtherId || header.clusterId !== topic.clusterId || (await unrecognized(header, log))?.code === 'other_topic')
+    if (
+      hasOtherId ||
+      header.clusterId !== topic.clusterId ||
+      (await unrecognized(header, log))?.code === 'other_topic'
+    ) {
       return 'it was made from another topic';
+    }
     const ends = await log.ends();
-    if (summary.knownTo.some((position, partition) => position > (ends[partition]?.end ?? 0)))
+    if (summary.knownTo.some((position, partition) => position > (ends[partition]?.end ?? 0))) {
       return 'the topic has lost its latest records';
+    }
     if (comparison === 'offsets') return undefined;
     const starts = retention?.isAllowed ? ends.map(({ earliest }) => earliest) : [];
     const rows = await UnconfirmedRows.read(snapshot, { nowMs: clock.nowMs(), starts, signal });

@@ -65,7 +65,10 @@ const stalledMsMax = 12_000;
 const noticeAfterMs = 5_000;
 /** How often the node looks which kept snapshots exist. Users delete them, and a swap may add one. */
 const listEveryMs = 2_000;
-/** If the topic gets no records, the snapshot is rewritten after this fraction of `delete.retention.ms`, so that it never becomes too old to use. */
+/**
+ * If the topic gets no records, the snapshot is rewritten after this fraction of `delete.retention.ms`, so that it
+ * never becomes too old to use.
+ */
 const refreshPart = 0.25;
 /** A table with this many kept snapshots gets no further one. That bounds their number without deleting any. */
 const keptMax = 3;
@@ -134,8 +137,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Fills the store from the snapshot before Kafka has answered, unless the snapshot is too old or has other settings or schemas.
-   * `resume` later checks it against the topic. Returns the topic as the snapshot describes it.
+   * Fills the store from the snapshot before Kafka has answered, unless the snapshot is too old or has other settings
+   * or schemas. `resume` later checks it against the topic. Returns the topic as the snapshot describes it.
    */
   async resumeEarly(signal: AbortSignal): Promise<(Opening & { readonly resumed: ResumePoint }) | undefined> {
     const { coverage, schemas, clock, logger } = this.#options;
@@ -160,8 +163,9 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns why the node must not create a topic that is missing, as advice for the user. The reason is that the snapshot still has values of the topic, and
-   * may be their only copy. Returns undefined if there is no usable snapshot with values.
+   * Returns why the node must not create a topic that is missing, as advice for the user. The reason is that the
+   * snapshot still has values of the topic, and may be their only copy. Returns undefined if there is no usable
+   * snapshot with values.
    */
   async whyNotCreate(): Promise<string | undefined> {
     const { path } = this.#options.file;
@@ -222,8 +226,9 @@ export class SnapshotKeeper {
   async #makeRoom(): Promise<void> {
     await this.#compare('rows');
     await this.#listKept();
-    if (this.#kept.length >= keptMax && !(await this.#options.file.exists()))
+    if (this.#kept.length >= keptMax && !(await this.#options.file.exists())) {
       throw new Error(`the table has too many kept snapshots, so delete one of ${this.#kept.join(', ')}`);
+    }
   }
 
   /** Opens the snapshot and passes it to `use`. Returns undefined if there is no snapshot or it cannot be used. */
@@ -259,8 +264,9 @@ export class SnapshotKeeper {
       const startedMs = clock.monotonicMs();
       homes.records.resumed(header.owners);
       this.#options.overruns.resumed(summary.overruns);
-      for (const fault of await file.restore(snapshot, signal))
+      for (const fault of await file.restore(snapshot, signal)) {
         logger.warn(`cannot use an order in the snapshot ${file.path}: ${rootMessage(fault)}; sorting again`);
+      }
       const seconds = ((clock.monotonicMs() - startedMs) / 1000).toFixed(1);
       const keys = valuesAmong(summary);
       logger.info(`resumed from the snapshot: ${keys} keys in ${seconds} s`);
@@ -342,13 +348,18 @@ export class SnapshotKeeper {
       : 'no data is lost: the previous snapshot stays, and the next start has more of the topic to read';
   }
 
-  /** Aborts the snapshot that is being written, because memory can no longer be trusted. The previous snapshot stays. */
+  /**
+   * Aborts the snapshot that is being written, because memory can no longer be trusted. The previous snapshot stays.
+   */
   giveUp(): void {
     this.#writing.abort();
     this.#comparing.abort();
   }
 
-  /** Marks the snapshot as invalid, because it and memory no longer match the topic. `startOver` later deletes the file or sets it aside. */
+  /**
+   * Marks the snapshot as invalid, because it and memory no longer match the topic. `startOver` later deletes the file
+   * or sets it aside.
+   */
   discard(reason: string): void {
     this.giveUp();
     this.#saved = undefined;
@@ -373,11 +384,12 @@ export class SnapshotKeeper {
     const saved = this.#saved;
     if (saved === undefined || saved.topicId !== topicId || file.hasNewOrders) return true;
     if (positions.some((position, partition) => position !== saved.positions[partition])) return true;
-    // A new snapshot is due if Kafka's retention has deleted records, so that their values do not stay on this node's disk.
+    // A new snapshot is due if Kafka's retention has deleted records, so that their values do not stay on this node's
+    // disk.
     if (logStarts.some((start, partition) => start !== saved.logStarts[partition])) return true;
     const ageMs = clock.nowMs() - saved.caughtUpAtMs;
-    // A new snapshot is due if the saved one is getting too old to resume from, and a new one would be more recent. It is also due if the clock was set back,
-    // because a node refuses a snapshot from the future.
+    // A new snapshot is due if the saved one is getting too old to resume from, and a new one would be more recent. It
+    // is also due if the clock was set back, because a node refuses a snapshot from the future.
     return ageMs < 0 || (caughtUpAtMs > saved.caughtUpAtMs && ageMs > deleteRetentionMs * refreshPart);
   }
 
@@ -404,7 +416,8 @@ export class SnapshotKeeper {
     const { file, homes, coverage, schemas, clock, logger } = this.#options;
     const { deleteRetentionMs, logStarts, caughtUpAtMs, landmarksText: landmarks } = source;
     const { topic, topicId, clusterId } = source.topic;
-    // The positions are taken before the first entry is written, so a restart reads again whatever is applied during the write.
+    // The positions are taken before the first entry is written, so a restart reads again whatever is applied during
+    // the write.
     const positions = [...source.positions];
     const startedMs = clock.monotonicMs();
     const saved = { topicId, positions, logStarts, caughtUpAtMs };
@@ -429,8 +442,8 @@ export class SnapshotKeeper {
     });
     const subject = { ...about, createdAtMs: clock.nowMs() };
     const { bytes, keys } = await file.write(subject, reach, signal, () => this.#onProgress?.());
-    // The write may have been aborted just after the file was complete. Do not count the file as saved then. The abort may come from a rebuild of the table,
-    // which later deletes the file or sets it aside.
+    // The write may have been aborted just after the file was complete. Do not count the file as saved then. The abort
+    // may come from a rebuild of the table, which later deletes the file or sets it aside.
     if (signal.aborted) return;
     const durationMs = clock.monotonicMs() - startedMs;
     this.#saved = saved;
@@ -463,7 +476,9 @@ export class SnapshotKeeper {
   }
 }
 
-/** Returns where to continue reading after the snapshot. Partitions that were added since are read from their beginning. */
+/**
+ * Returns where to continue reading after the snapshot. Partitions that were added since are read from their beginning.
+ */
 function resumePoint({ header, summary }: Restored, ends: readonly PartitionEnds[]): Resumed {
   const from = ends.map(({ partition, earliest }) => ({
     offset: header.positions[partition] ?? earliest,

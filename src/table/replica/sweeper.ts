@@ -8,8 +8,8 @@ const sweepEntries = 500;
 /** The greatest difference that is assumed between the clocks of nodes and producers. */
 const clocksDifferMsMax = 60_000;
 /**
- * A value that has been expired for this long is dropped from memory even if no tombstone was written for it. This keeps memory from filling up while no node
- * can write tombstones.
+ * A value that has been expired for this long is dropped from memory even if no tombstone was written for it. This
+ * keeps memory from filling up while no node can write tombstones.
  */
 const expiredKeptMs = 3_600_000;
 
@@ -30,8 +30,9 @@ export class Sweeper {
   }
 
   /**
-   * Checks the next `sweepEntries` entries of the store, and returns true if it has reached the store's end. It drops a tombstone only after the node has
-   * read all partitions up to the time of the deletion, because unread records may hold older values of the key.
+   * Checks the next `sweepEntries` entries of the store, and returns true if it has reached the store's end. It drops a
+   * tombstone only after the node has read all partitions up to the time of the deletion, because unread records may
+   * hold older values of the key.
    */
   step(lineage: Lineage | undefined, deleter: Pick<ExpiredValues, 'found'> | undefined): boolean {
     const { store, clock, overruns } = this.#parts;
@@ -39,8 +40,9 @@ export class Sweeper {
     if (!lineage?.hasCaughtUp) return true;
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
     const nowMs = clock.nowMs();
-    // An expired value that gets no tombstone is dropped `expiredKeptMs` after its expiry. During the first `expiredKeptMs` after its start, the node drops
-    // none, so that it has time to write tombstones for values that expired long ago.
+    // An expired value that gets no tombstone is dropped `expiredKeptMs` after its expiry. During the first
+    // `expiredKeptMs` after its start, the node drops none, so that it has time to write tombstones for values that
+    // expired long ago.
     const isNew = clock.monotonicMs() - this.#startedMs < expiredKeptMs;
     let givenUpMs = isNew ? Number.NEGATIVE_INFINITY : nowMs - expiredKeptMs;
     if (deleter === undefined) givenUpMs = Number.POSITIVE_INFINITY;
@@ -51,7 +53,8 @@ export class Sweeper {
     };
     const expired = { nowMs, givenUpMs, found, pending, ended: overruns.restorer?.ended };
     if (!store.sweep(lineage.caughtUpAtMs - clocksDifferMsMax, sweepEntries, expired)) return false;
-    [this.expiring, this.#expiringSoFar] = [this.#expiringSoFar, { values: 0, ttlMs: 0 }];
+    this.expiring = this.#expiringSoFar;
+    this.#expiringSoFar = { values: 0, ttlMs: 0 };
     return true;
   }
 }

@@ -26,13 +26,16 @@ interface Pass {
 
 /** The approximate memory of a tombstone besides its key. */
 const tombstoneBytes = 60;
-/** After a pass has found only tombstones that must stay, the next one waits until their number has grown by this factor. */
+/**
+ * After a pass has found only tombstones that must stay, the next one waits until their number has grown by this
+ * factor.
+ */
 const retryFactor = 1.125;
 
 /**
- * Drops a table's tombstones before their time when the memory budget asks for it, the oldest first. It drops only those
- * that can hide nothing, whatever the unread records are, so it also works while the node reads the topic from its
- * beginning. docs/adr/0041-one-memory-budget.md lists what rests on tombstones.
+ * Drops a table's tombstones before their time when the memory budget asks for it, the oldest first. It drops only
+ * those that can hide nothing, whatever the unread records are, so it also works while the node reads the topic from
+ * its beginning. docs/adr/0041-one-memory-budget.md lists what rests on tombstones.
  */
 export class Tombstones implements Forgettable {
   readonly #parts: TombstonesParts;
@@ -73,7 +76,8 @@ export class Tombstones implements Forgettable {
     if (count() <= this.#neededCount * (isUrgent ? 1 : retryFactor)) return false;
     const target = count() - Math.ceil(bytes / this.#bytesEach);
     const hadForgotten = store.drops.forgottenMs !== undefined;
-    // A bounded call takes one step. An urgent one cannot wait for many passes: it ends the present one, and adds one over all offsets.
+    // A bounded call takes one step. An urgent one cannot wait for many passes: it ends the present one, and adds one
+    // over all offsets.
     for (let steps = isUrgent ? 2 : 1; steps > 0 && count() > target; steps -= 1) {
       const countBefore = count();
       this.#pass ??= this.#newPass(applied, isUrgent);
@@ -87,15 +91,17 @@ export class Tombstones implements Forgettable {
   }
 
   /**
-   * Call this after a batch has been applied. Returns true if a forgotten tombstone might have hidden one of its values,
-   * so that the topic has to be read again. That takes a value that is no newer than such a tombstone, after partitions
-   * were added, a producer has broken the promise of PARTITIONER, or keys with a schema have joined plain ones.
+   * Call this after a batch has been applied. Returns true if a forgotten tombstone might have hidden one of its
+   * values, so that the topic has to be read again. That takes a value that is no newer than such a tombstone, after
+   * partitions were added, a producer has broken the promise of PARTITIONER, or keys with a schema have joined plain
+   * ones.
    */
   isMisledBy(records: RecordSlices): boolean {
     const { partition, nextOffset, count, buffer, keyStarts, keyLengths, timestampsMs, valueLengths, headers } =
       records;
-    for (let i = 0; i < count && this.#hasSchemaKeys === false; i += 1)
+    for (let i = 0; i < count && this.#hasSchemaKeys === false; i += 1) {
       this.#hasSchemaKeys = keyLengths[i]! > 0 && this.#maySpell(buffer, keyStarts[i]!, keyStarts[i]! + keyLengths[i]!);
+    }
     this.#latest = { partition, nextOffset };
     const { forgottenMs } = this.#parts.store.drops;
     if (forgottenMs === undefined || this.#hasOnePlace) return false;
@@ -121,7 +127,9 @@ export class Tombstones implements Forgettable {
     return tombstoneBytes + keyBytes / Math.max(1, values + tombstones);
   }
 
-  /** Whether all records that a dropped tombstone could hide lie in its partition, where the offset alone orders them. */
+  /**
+   * Whether all records that a dropped tombstone could hide lie in its partition, where the offset alone orders them.
+   */
   get #hasOnePlace(): boolean {
     const { homes, lineage } = this.#parts;
     const partitions = lineage()?.positions.length ?? 1;

@@ -4,16 +4,25 @@ import type { Query } from '../../query/query.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 
-/** The most columns for which missing Debezium values are counted. The counts go into the header of each snapshot, which has to stay small. */
+/**
+ * The most columns for which missing Debezium values are counted. The counts go into the header of each snapshot, which
+ * has to stay small.
+ */
 const columnsMax = 32;
 const nameLengthMax = 128;
 
-/** Counts, by column, the records in which Debezium sent a placeholder instead of the column's value. The counts cover the topic from its beginning. */
+/**
+ * Counts, by column, the records in which Debezium sent a placeholder instead of the column's value. The counts cover
+ * the topic from its beginning.
+ */
 export class UnavailableColumns {
   #counts = new Map<string, number>();
   readonly #logged = new Set<string>();
 
-  /** For each column, the number of records in which Debezium sent its placeholder for an unavailable value. It is undefined if there was no such record. */
+  /**
+   * For each column, the number of records in which Debezium sent its placeholder for an unavailable value. It is
+   * undefined if there was no such record.
+   */
   get counts(): Readonly<Record<string, number>> | undefined {
     return this.#counts.size === 0 ? undefined : Object.fromEntries(this.#counts);
   }
@@ -26,8 +35,9 @@ export class UnavailableColumns {
   add(columns: readonly string[]): void {
     for (const name of columns) {
       const count = this.#counts.get(name) ?? 0;
-      if (count > 0 || (this.#counts.size < columnsMax && name.length <= nameLengthMax))
+      if (count > 0 || (this.#counts.size < columnsMax && name.length <= nameLengthMax)) {
         this.#counts.set(name, count + 1);
+      }
     }
   }
 
@@ -41,8 +51,8 @@ export class UnavailableColumns {
   }
 
   /**
-   * Returns a hint for each column that the query filters, sorts or groups by, if Debezium has ever sent its placeholder for an unavailable value in that
-   * column.
+   * Returns a hint for each column that the query filters, sorts or groups by, if Debezium has ever sent its
+   * placeholder for an unavailable value in that column.
    */
   hints({ filter, grouping, order }: Query): { code: 'value_unavailable'; field: string; message: string }[] {
     if (this.#counts.size === 0) return [];

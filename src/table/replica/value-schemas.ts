@@ -7,8 +7,8 @@ import { contentTypeOf } from '../protocol/records.ts';
 const retryMs = 1_000;
 
 /**
- * Returns the length of the prefix that names a value's schema. Confluent's prefix is a zero byte and an id of 4 bytes. If those 4 bytes are zero too, the
- * id is Apicurio's, which has 8 bytes.
+ * Returns the length of the prefix that names a value's schema. Confluent's prefix is a zero byte and an id of 4 bytes.
+ * If those 4 bytes are zero too, the id is Apicurio's, which has 8 bytes.
  */
 function framingBytes(buffer: Buffer, start: number, length: number): number {
   if (buffer[start] !== 0 || length < 5) return Math.min(length, framingBytesMax);
@@ -19,15 +19,16 @@ export interface SchemaWait {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /**
-   * Reports that reading the topic is paused for a schema. It is called with true after each failed attempt to fetch the schema from the registry, and with
-   * false when reading can go on.
+   * Reports that reading the topic is paused for a schema. It is called with true after each failed attempt to fetch
+   * the schema from the registry, and with false when reading can go on.
    */
   readonly onWait?: (isWaiting: boolean) => void;
 }
 
 /**
- * Fetches the schemas of the records' values, which are needed to tell a delete event from a row and to decode the row. It waits as long as the
- * registry is down, or until `signal` is aborted. It does not wait for a schema that the registry reports as missing.
+ * Fetches the schemas of the records' values, which are needed to tell a delete event from a row and to decode the row.
+ * It waits as long as the registry is down, or until `signal` is aborted. It does not wait for a schema that the
+ * registry reports as missing.
  */
 export function awaitValueSchemas(
   format: Format,
@@ -38,7 +39,8 @@ export function awaitValueSchemas(
   const lacking = new Map<string, readonly [framing: string, contentType: string | undefined]>();
   let hasUnframed = false;
   for (let i = 0; i < count; i += 1) {
-    const [start, own] = [valueStarts[i]!, headers?.get(i)];
+    const start = valueStarts[i]!;
+    const own = headers?.get(i);
     const contentType = own && contentTypeOf(own);
     const isUnframed = contentType === undefined && (valueLengths[i] === 0 || buffer[start]! > 1);
     hasUnframed ||= isUnframed && valueLengths[i]! >= 0;
@@ -46,8 +48,8 @@ export function awaitValueSchemas(
     const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
-  // Some values have no schema id. If the format is `registry`, they need the subject's latest schema. Add the empty string for that schema to `lacking`, which
-  // otherwise lists schemas by the id prefix of a value.
+  // Some values have no schema id. If the format is `registry`, they need the subject's latest schema. Add the empty
+  // string for that schema to `lacking`, which otherwise lists schemas by the id prefix of a value.
   if (hasUnframed) lacking.set('', ['', undefined]);
   const missing = () => [...lacking.values()].filter((each) => format.lacksSchema?.(...each));
   if (missing().length === 0) return undefined;

@@ -37,8 +37,9 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
   }
   if (!replica.hasCaughtUp || replica.staleMs !== undefined) throw notCaughtUp('Another node has to answer.');
   const { finder } = table.keys;
-  if (finder === undefined && range?.byValue)
+  if (finder === undefined && range?.byValue) {
     throw new BitacoraError('topic_unusable', 'The nodes of this table have different values of KEY_FORMAT.');
+  }
   if (example !== undefined && finder?.values.hasAny === false) await finder.valueOf(example, true);
   finder?.index.learn(orders);
   const scan = range?.byValue ? table.keys.scan() : new Scan(table);
@@ -75,14 +76,12 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
 }
 
 async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadline): Promise<Partial<HolderAnswer>> {
-  const [{ prefixes, types, nowMs, rangeGroup, group = rangeGroup, ...texts }, { partitions }] = [
-    question.query!,
-    question,
-  ];
+  const { prefixes, types, nowMs, rangeGroup, group = rangeGroup, ...texts } = question.query!;
+  const { partitions } = question;
   const all = firstPartitions(table.replica.partitions!);
   const isAll = all.every((each) => !table.shard!.holds(each) || partitions.includes(each));
-  // Limit the query to `prefixes`, because the asking node's client may have rights only to those keys. Also limit it to the requested partitions, unless they
-  // include all that this node keeps (`isAll`).
+  // Limit the query to `prefixes`, because the asking node's client may have rights only to those keys. Also limit it
+  // to the requested partitions, unless they include all that this node keeps (`isAll`).
   const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
   const asked = parseQuery({ ...texts, group, count: texts.count && group === undefined });
   const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));
@@ -102,7 +101,10 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   return { keys: entries.map(([key]) => key), matches };
 }
 
-/** Ends a grouped query by returning each group's intermediate state instead of its result. The asking node merges the states from all nodes. */
+/**
+ * Ends a grouped query by returning each group's intermediate state instead of its result. The asking node merges the
+ * states from all nodes.
+ */
 const asStates: GroupsEnd = async (_query, groups, facts) => {
   const states = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
   return { ...facts, entries: [], after: undefined, count: undefined, groups: states, passedOver: groups.passedOver };

@@ -10,14 +10,17 @@ import type { ReplicaParts } from '../replica/replica.ts';
 
 export interface ShardGuardParts extends Pick<ReplicaParts, 'replica' | 'clock' | 'readTimeoutMs'> {
   readonly holders: Holders;
-  /** Finds the stored spellings of a key. It is undefined if the table's format does not decode keys, so that keys are compared as bytes. */
+  /**
+   * Finds the stored spellings of a key. It is undefined if the table's format does not decode keys, so that keys are
+   * compared as bytes.
+   */
   readonly finder: KeyFinder | undefined;
 }
 
 const keysPerQuestion = 500;
 /**
- * Limits the memory for the tombstones and expired values that the store's sweep wants to drop, and that wait here for a check with other nodes. Beyond the
- * limit, `offer` ignores them, and the next sweep offers them again.
+ * Limits the memory for the tombstones and expired values that the store's sweep wants to drop, and that wait here for
+ * a check with other nodes. Beyond the limit, `offer` ignores them, and the next sweep offers them again.
  */
 const offeredBytesMax = 8 * 1024 * 1024;
 /** The approximate memory that a tombstone or expired value takes while it waits here, besides its key. */
@@ -25,18 +28,23 @@ const copyBytes = 250;
 const hidingMax = 100_000;
 const askAgainMs = 60_000;
 /**
- * How long this node keeps tombstones and expired values while other nodes do not answer whether dropping them is safe. Dropping one could bring back an older
- * value of the key in another node's partition. After this time, the node drops them anyway, provided that each key has one spelling and can only be in its
- * home. No older value is expected elsewhere then.
+ * How long this node keeps tombstones and expired values while other nodes do not answer whether dropping them is safe.
+ * Dropping one could bring back an older value of the key in another node's partition. After this time, the node drops
+ * them anyway, provided that each key has one spelling and can only be in its home. No older value is expected
+ * elsewhere then.
  */
 const unansweredMsMax = 3_600_000;
 
-/** Keeps a tombstone or an expired value in memory while it hides a value at another node. See docs/adr/0019-tables-larger-than-one-node.md. */
+/**
+ * Keeps a tombstone or an expired value in memory while it hides a value at another node. See
+ * docs/adr/0019-tables-larger-than-one-node.md.
+ */
 export class ShardGuard implements DropGuard {
   readonly #parts: ShardGuardParts;
   /**
-   * The versions of the tombstones and expired values that the store has asked permission to drop. A version is added when the store asks. It is removed when
-   * the store collects the permission with `take`, or when the permission is denied.
+   * The versions of the tombstones and expired values that the store has asked permission to drop. A version is added
+   * when the store asks. It is removed when the store collects the permission with `take`, or when the permission is
+   * denied.
    */
   #offered = new Set<string>();
   #offeredBytes = 0;
@@ -93,9 +101,11 @@ export class ShardGuard implements DropGuard {
   /** Asks the other nodes which of the waiting tombstones and expired values may be dropped. Never rejects. */
   async #askAll(): Promise<void> {
     this.#isAsking = true;
-    // Wait for the next turn first, because the store calls `offer` in the middle of its sweep and must not be read then.
+    // Wait for the next turn first, because the store calls `offer` in the middle of its sweep and must not be read
+    // then.
     for (await nextTurn(); this.#waiting.length > 0; await nextTurn()) {
-      const [offered, copies] = [this.#offered, this.#waiting.splice(0, keysPerQuestion)];
+      const offered = this.#offered;
+      const copies = this.#waiting.splice(0, keysPerQuestion);
       const hides = await this.#whichHide(copies).catch(() => undefined);
       if (offered !== this.#offered) continue;
       if (hides === undefined) {
@@ -134,22 +144,24 @@ export class ShardGuard implements DropGuard {
     const partitions = holders.all.filter((partition) => !holders.holds(partition));
     if (partitions.length === 0) return copies.map(() => false);
     const keys = copies.map(({ key }) => key);
-    // Fetch the keys' copies from the other partitions by a linearizable read. A holder that lags could miss an older value, which would come back once this
-    // node drops the tombstone that hides it.
+    // Fetch the keys' copies from the other partitions by a linearizable read. A holder that lags could miss an older
+    // value, which would come back once this node drops the tombstone that hides it.
     const held = await holders.copies(keys, { partitions, consistency: { level: 'linearizable' } });
     if (held.partitions > count || held.copies.some((each) => each instanceof BitacoraError)) return undefined;
     const positions = new Map([...held.places].map(([partition, { position }]) => [partition, position]));
-    // Give the requests for other spellings a deadline. A holder must then decode all its keys in time, or fail the request. Without a deadline, it would leave
-    // out keys whose schema it lacks, and this node could drop a tombstone that still hides one of them.
+    // Give the requests for other spellings a deadline. A holder must then decode all its keys in time, or fail the
+    // request. Without a deadline, it would leave out keys whose schema it lacks, and this node could drop a tombstone
+    // that still hides one of them.
     const session = timed({ level: 'session', positions }, this.#parts);
-    // `isPlain` says that this node has seen no key that is encoded with a schema. Other nodes may have such keys, and these may be other spellings of the keys
-    // here. To find out, ask for the spellings of any one key: the keys in the answers show how the other nodes encode keys.
+    // `isPlain` says that this node has seen no key that is encoded with a schema. Other nodes may have such keys, and
+    // these may be other spellings of the keys here. To find out, ask for the spellings of any one key: the keys in the
+    // answers show how the other nodes encode keys.
     if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
     const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];
     return copies.map((copy, i) => {
       const others = held.copies[i] as KeyCopy[];
-      // A tombstone must stay if it is newer than a live value at another node. An expired value must stay if another node has any live value. The store
-      // applies the same rule to its own copies.
+      // A tombstone must stay if it is newer than a live value at another node. An expired value must stay if another
+      // node has any live value. The store applies the same rule to its own copies.
       if (others.some((other) => other.isLive && (!copy.isTombstone || beats(copy, other)))) return true;
       const [first, ...older] = spellings[i] ?? [];
       return first?.key.equals(copy.key) === true && older.some((each) => each.copy.isLive);

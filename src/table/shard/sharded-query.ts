@@ -18,8 +18,8 @@ import type { ViewedQuery } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 
 /**
- * A key that one node has reported as matching the query's filter. That node has checked only the listed `partitions`. The key may have a newer record in
- * another partition, and so may not match after all.
+ * A key that one node has reported as matching the query's filter. That node has checked only the listed `partitions`.
+ * The key may have a newer record in another partition, and so may not match after all.
  */
 interface Candidate extends Place {
   readonly key: Buffer;
@@ -67,47 +67,54 @@ export class ShardedQuery {
   }
 
   /**
-   * Returns one page of matches. Each node reports candidates: the keys that match in its own partitions. A split key may have a newer copy at another node,
-   * and is dropped if that copy does not match. The page may then be short, so more candidates are requested.
+   * Returns one page of matches. Each node reports candidates: the keys that match in its own partitions. A split key
+   * may have a newer copy at another node, and is dropped if that copy does not match. The page may then be short, so
+   * more candidates are requested.
    */
   async page(): Promise<QueryResult> {
     const { order, limit, texts } = this.#query;
     const matches: [key: Buffer, value: StoredValue][] = [];
     const rowOf = (key: Buffer): string => this.#finder?.index.placeOf(key) ?? key.toString('latin1');
-    let [rows, version] = [new Set<string>(), this.#finder?.placesVersion];
+    let rows = new Set<string>();
+    let version = this.#finder?.placesVersion;
     const sink = new PageSink(this.#query, (id) => ({
       copyKey: () => matches[id]![0],
       copy: () => matches[id]![1],
       bytes: 0,
     }));
-    let [{ after }, asked, bytes] = [this.#query, limit, 0];
+    let { after } = this.#query;
+    let asked = limit;
+    let bytes = 0;
     do {
       const question = { sort: texts.sort, limit: asked, after: after && order.format(after) };
       const answer = await this.#candidates(question).catch((error: unknown) => {
-        // Each pass of this loop asks the nodes for more candidate keys. If the first pass times out, `after` is still the query's own cursor, and the query
-        // fails. If a later pass times out, return the rows found so far as a short page, from which the client can continue.
+        // Each pass of this loop asks the nodes for more candidate keys. If the first pass times out, `after` is still
+        // the query's own cursor, and the query fails. If a later pass times out, return the rows found so far as a
+        // short page, from which the client can continue.
         if (after === this.#query.after || !hasCode(error, 'query_too_slow')) throw error;
       });
       if (answer === undefined) break;
       const { items: candidates, end } = answer;
       for await (const [{ key }, value, document] of this.#matching(candidates)) {
         const keyText = key.toString('latin1');
-        // `rows` has the rows that are already on the page. It identifies each by a string that is the same for all spellings of the key, because a row may get
-        // another spelling between two requests. These strings change when the node learns of a new order of key fields (`placesVersion`), and the set must
-        // then be rebuilt.
+        // `rows` has the rows that are already on the page. It identifies each by a string that is the same for all
+        // spellings of the key, because a row may get another spelling between two requests. These strings change when
+        // the node learns of a new order of key fields (`placesVersion`), and the set must then be rebuilt.
         let row = rowOf(key);
         while (version !== this.#finder?.placesVersion) {
           version = this.#finder?.placesVersion;
-          [rows, row] = [new Set(matches.map(([each]) => rowOf(each))), rowOf(key)];
+          rows = new Set(matches.map(([each]) => rowOf(each)));
+          row = rowOf(key);
         }
-        // Skip a row that is already on the page. Also skip a row whose current value sorts after `end`. The nodes have reported their matches only up to
-        // `end`, so other matches may lie between `end` and this row.
+        // Skip a row that is already on the page. Also skip a row whose current value sorts after `end`. The nodes have
+        // reported their matches only up to `end`, so other matches may lie between `end` and this row.
         if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
         rows.add(row);
         sink.add(matches.push([key, value]) - 1, document, { keyText });
         bytes += value.latin1.length;
       }
-      [after, asked] = [end && { text: end.text, first: end.first }, Math.min(4 * asked, queryLimitMax)];
+      after = end && { text: end.text, first: end.first };
+      asked = Math.min(4 * asked, queryLimitMax);
     } while (
       after !== undefined &&
       sink.best.size < limit &&
@@ -130,11 +137,14 @@ export class ShardedQuery {
     return { entries: [], after: undefined, count, ...this.#facts };
   }
 
-  /** Runs a grouped query across the nodes. Returns undefined if `fits` reports that the groups take too much memory. */
+  /**
+   * Runs a grouped query across the nodes. Returns undefined if `fits` reports that the groups take too much memory.
+   */
   async groups(fits: Fits): Promise<QueryResult | undefined> {
     const sink = new GroupSink(this.#query, this.#deadline.clock);
     if (this.#areDisjoint) {
-      let [heldBytes, isHolding] = [0, true];
+      let heldBytes = 0;
+      let isHolding = true;
       const holds = ({ groups1 = [] }: HeldMatches): boolean => {
         for (const { length } of groups1) heldBytes += length;
         isHolding &&= fits(heldBytes);
@@ -146,12 +156,13 @@ export class ShardedQuery {
         shares = await this.#ask({ count: true, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
         if (!isHolding) return undefined;
       } finally {
-        // The request is over, so make the callback `holds` above discard the groups of any further answer. A slow node may still answer after another node has
-        // answered in its place, and its groups would only take memory.
+        // The request is over, so make the callback `holds` above discard the groups of any further answer. A slow node
+        // may still answer after another node has answered in its place, and its groups would only take memory.
         isHolding = false;
       }
-      for (const [member, kinds] of sink.groups.passedOver.entries())
+      for (const [member, kinds] of sink.groups.passedOver.entries()) {
         for (const kind of shares.flatMap(({ passedOver }) => passedOver?.[member] ?? [])) kinds.add(kind);
+      }
       const pace = paced();
       for (const state of shares.flatMap(({ groups1 }) => groups1!)) {
         sink.groups.merge(state);
@@ -160,8 +171,9 @@ export class ShardedQuery {
       }
     } else {
       for await (const candidates of this.#allCandidates(valuesPerRead)) {
-        for await (const [candidate, { partition }, document] of this.#matching(candidates))
+        for await (const [candidate, { partition }, document] of this.#matching(candidates)) {
           if (candidate.partitions.includes(partition)) sink.add(-1, document);
+        }
         if (!fits(sink.bytes)) return undefined;
       }
     }
@@ -169,8 +181,8 @@ export class ShardedQuery {
   }
 
   /**
-   * Yields all candidates (keys that match in the partitions of some node) in key order, up to `count` at a time. A key comes once for each node at which it
-   * matches.
+   * Yields all candidates (keys that match in the partitions of some node) in key order, up to `count` at a time. A key
+   * comes once for each node at which it matches.
    */
   async *#allCandidates(count: number): AsyncGenerator<readonly Candidate[], void> {
     const { timeoutMs } = this.#deadline;
@@ -186,7 +198,10 @@ export class ShardedQuery {
     } while (after !== undefined);
   }
 
-  /** Takes keys that matched in the partitions of some node, and yields those whose latest value across all partitions matches the filter. */
+  /**
+   * Takes keys that matched in the partitions of some node, and yields those whose latest value across all partitions
+   * matches the filter.
+   */
   async *#matching(candidates: readonly Candidate[]): AsyncGenerator<[Candidate, StoredValue, Document], void> {
     const { filter } = this.#query;
     const { key: keyFormat, value: format } = this.#format;
@@ -214,8 +229,9 @@ export class ShardedQuery {
   }
 
   /**
-   * Sends the query to nodes that together keep all partitions, and returns each node's matches. For a grouped query, `holds` is called with each answer as
-   * it arrives. If it returns false, that answer's groups are discarded to save memory.
+   * Sends the query to nodes that together keep all partitions, and returns each node's matches. For a grouped query,
+   * `holds` is called with each answer as it arrives. If it returns false, that answer's groups are discarded to save
+   * memory.
    */
   async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
     const { filter, order, grouping, view } = this.#query;
@@ -247,8 +263,8 @@ export class ShardedQuery {
   }
 
   /**
-   * Takes keys that matched in the partitions of some node, and returns each with its latest value across all partitions. It leaves out a key that has no value
-   * any more, or whose row has a later record under another spelling.
+   * Takes keys that matched in the partitions of some node, and returns each with its latest value across all
+   * partitions. It leaves out a key that has no value any more, or whose row has a later record under another spelling.
    */
   async #values(candidates: readonly Candidate[], valueBytesMax: number): Promise<[Candidate, StoredValue][]> {
     const keysOf = (some: readonly Candidate[]): Buffer[] => some.map(({ key }) => key);

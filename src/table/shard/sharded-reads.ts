@@ -78,7 +78,10 @@ export class ShardSession {
 
 type Answered = { readonly partitions: readonly number[]; readonly answer: HolderAnswer };
 
-/** Merges the pages of several nodes into one, ordered by `text`. `ends` lists where the pages end, for those nodes that have further pages. */
+/**
+ * Merges the pages of several nodes into one, ordered by `text`. `ends` lists where the pages end, for those nodes that
+ * have further pages.
+ */
 export function mergePages<T extends { readonly text: string }, End extends { readonly text: string }>(
   items: readonly T[],
   ends: readonly End[],
@@ -86,8 +89,8 @@ export function mergePages<T extends { readonly text: string }, End extends { re
 ): { readonly items: readonly T[]; readonly end: T | End | undefined } {
   const byText = (a: T | End, b: T | End): number => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0);
   const sorted = items.toSorted(byText);
-  // End the merged page at the earliest point at which any node's page ends. That node may have further keys that were not fetched yet, so the merged list
-  // could have gaps beyond that point.
+  // End the merged page at the earliest point at which any node's page ends. That node may have further keys that were
+  // not fetched yet, so the merged list could have gaps beyond that point.
   const [end] = [...ends, ...(sorted.length > limit ? [sorted[limit - 1]!] : [])].sort(byText);
   return { items: sorted.filter(({ text }) => end === undefined || text <= end.text), end };
 }

@@ -6,12 +6,15 @@ import { beginsWith } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 
 /**
- * A scan of a sharded table. It collects each page's keys from nodes that together keep all partitions. Then it reads each key, because the key may have
- * a newer record at another node.
+ * A scan of a sharded table. It collects each page's keys from nodes that together keep all partitions. Then it reads
+ * each key, because the key may have a newer record at another node.
  */
 export class ShardedScan extends Scan {
   readonly #session: ShardSession;
-  /** Returns the consistency with a new deadline. Each page gets its own, because a scan may last longer than one request. */
+  /**
+   * Returns the consistency with a new deadline. Each page gets its own, because a scan may last longer than one
+   * request.
+   */
   readonly #begin: () => Consistency;
   /** This is undefined if keys are plain bytes. */
   readonly #finder: KeyFinder | undefined;
@@ -33,7 +36,9 @@ export class ShardedScan extends Scan {
   }
 
   override async fetch(range: KeyRange): Promise<void> {
-    const [session, finder, consistency] = [this.#session, this.#finder, this.#begin()];
+    const session = this.#session;
+    const finder = this.#finder;
+    const consistency = this.#begin();
     session.deadline = consistency.deadline;
     let { keys, after } = await this.#keysIn({ ...range, limit: Math.min(range.limit, pageEntriesMax) }, consistency);
     if (finder?.haveSpellings) {
@@ -51,9 +56,11 @@ export class ShardedScan extends Scan {
 
   async #keysIn(range: KeyRange, consistency: Consistency): Promise<{ keys: Buffer[]; after: Buffer | undefined }> {
     const finder = range.byValue ? this.#finder : undefined;
-    // Throw here if a bound is invalid. Other nodes would only report that they cannot answer, and the client would not learn why.
+    // Throw here if a bound is invalid. Other nodes would only report that they cannot answer, and the client would not
+    // learn why.
     for (const text of [range.from, range.to]) if (text !== undefined) finder?.values.bound(text);
-    const [version, orders] = [finder?.placesVersion, finder?.values.orders.all];
+    const version = finder?.placesVersion;
+    const orders = finder?.values.orders.all;
     const shares = await this.#session.ask({ consistency }, (send) =>
       send({ range, orders, example: finder?.values.example }),
     );
@@ -61,8 +68,9 @@ export class ShardedScan extends Scan {
     const keys = shares.flatMap(({ answer }) => answer.keys);
     const both = [...keys, ...shares.flatMap(({ answer }) => answer.after ?? [])];
     const texts = await finder?.placesOf(both);
-    // This node has just learned from the answers how the other nodes' keys are encoded, and in which order their fields are compared. If that has changed how
-    // it sorts keys, `placesVersion` has changed too. The nodes may then have sorted their pages differently, so ask them again.
+    // This node has just learned from the answers how the other nodes' keys are encoded, and in which order their
+    // fields are compared. If that has changed how it sorts keys, `placesVersion` has changed too. The nodes may then
+    // have sorted their pages differently, so ask them again.
     if (version !== finder?.placesVersion) return this.#keysIn(range, consistency);
     const placed = both.map((key, i) => ({ key, text: texts?.[i] ?? key.toString('latin1') }));
     const distinct = new Map(placed.slice(0, keys.length).map((each) => [each.text, each]));

@@ -19,12 +19,15 @@ import { readShards, type ShardParts } from './sharded-reads.ts';
 import { ShardedScan } from './sharded-scan.ts';
 
 /**
- * A new node waits this long to find holders of all other partitions, and then reports ready anyway, because the first node of
- * a cluster is alone. It waits longer only while something keeps it from finding other nodes.
+ * A new node waits this long to find holders of all other partitions, and then reports ready anyway, because the first
+ * node of a cluster is alone. It waits longer only while something keeps it from finding other nodes.
  */
 const meetingMs = 10_000;
 
-/** A table of which this node keeps only some partitions. It asks other nodes for the rest. See docs/adr/0019-tables-larger-than-one-node.md. */
+/**
+ * A table of which this node keeps only some partitions. It asks other nodes for the rest. See
+ * docs/adr/0019-tables-larger-than-one-node.md.
+ */
 export class ShardedTable extends Table {
   readonly #own: TableParts & ShardParts;
   readonly #startedMs: number;
@@ -32,7 +35,8 @@ export class ShardedTable extends Table {
   #hasMet = false;
 
   constructor(parts: TableParts & ShardParts) {
-    // Turn off asking all peers for a key that is not in memory. A sharded table asks the holders of the key's partitions instead.
+    // Turn off asking all peers for a key that is not in memory. A sharded table asks the holders of the key's
+    // partitions instead.
     super({ ...parts, missLookup: 'never' });
     this.#own = parts;
     const { shard, holders, clock } = parts;
@@ -70,8 +74,8 @@ export class ShardedTable extends Table {
   }
 
   /**
-   * `Table.view` returns a key's value straight from this node's memory. With SHARD, the key's latest value may be at another node, so this override always
-   * returns undefined, and the caller falls back to `read`.
+   * `Table.view` returns a key's value straight from this node's memory. With SHARD, the key's latest value may be at
+   * another node, so this override always returns undefined, and the caller falls back to `read`.
    */
   override view(): undefined {
     return undefined;
@@ -101,7 +105,10 @@ export class ShardedTable extends Table {
     return query.isCount ? attempt().count() : attempt().page();
   }
 
-  /** Watches the partitions that this node keeps. Rejects with `partition_unavailable` for a single key whose home this node does not keep. */
+  /**
+   * Watches the partitions that this node keeps. Rejects with `partition_unavailable` for a single key whose home this
+   * node does not keep.
+   */
   override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys } = request;
     const { shard } = this.#own;
@@ -112,7 +119,8 @@ export class ShardedTable extends Table {
   }
 
   override peek(key: Buffer): Peeked {
-    // The key may be in a partition that this node does not keep. `caughtUp: false` stops the peer from trusting a "not found".
+    // The key may be in a partition that this node does not keep. `caughtUp: false` stops the peer from trusting a "not
+    // found".
     return { ...super.peek(key), caughtUp: false };
   }
 

@@ -6,7 +6,10 @@ import type { WatchPosition } from './watch-position.ts';
 /** The new state of a key, and the position after the change. */
 export interface Change extends KeyState {
   readonly position: WatchPosition;
-  /** The key's values before and after the change. It is set for a live query, if the value that the watcher had before is known. */
+  /**
+   * The key's values before and after the change. It is set for a live query, if the value that the watcher had before
+   * is known.
+   */
   readonly transition?: Transition | undefined;
   /** The key's decoded value. It is set only for a live query, and only if the value matches the query. */
   readonly match?: Decoded;
@@ -28,8 +31,8 @@ export type WatchedKeys = (
   | { readonly prefix: Buffer }
 ) & {
   /**
-   * A function that returns all spellings of a key, or an empty list if the key has only one. The property is present if a watched row may have a spelling that
-   * the watch does not cover, such as one outside the watched prefix.
+   * A function that returns all spellings of a key, or an empty list if the key has only one. The property is present
+   * if a watched row may have a spelling that the watch does not cover, such as one outside the watched prefix.
    */
   readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
 };

@@ -22,8 +22,8 @@ export interface ChangesOptions extends PositionsOptions {
 interface SharedPage {
   readonly after: WatchPosition;
   /**
-   * Identifies the request that this cached page of changes answers. It encodes the watched keys, the most changes in a page, and whether the watcher filters
-   * the changes by a query.
+   * Identifies the request that this cached page of changes answers. It encodes the watched keys, the most changes in a
+   * page, and whether the watcher filters the changes by a query.
    */
   readonly name: string;
   readonly page: ChangePage;
@@ -35,18 +35,22 @@ const keptWithoutWatchersMs = 120_000;
 /** The most pages in the cache of shared pages. Watchers that keep pace with each other need no more. */
 const sharedPagesMax = 32;
 /**
- * How many waiting live queries are woken in one turn of the event loop, among those whose filter requires a field to equal a constant. The number can be high,
- * because only a change of a row with that constant wakes such a query, so each usually has just one change to send.
+ * How many waiting live queries are woken in one turn of the event loop, among those whose filter requires a field to
+ * equal a constant. The number can be high, because only a change of a row with that constant wakes such a query, so
+ * each usually has just one change to send.
  */
 const interestedPerTurn = 256;
 
 /**
- * The changes of a table, for any number of watchers. It keeps no state for them: a watcher brings its position and gets what has changed since.
- * Recent changes are kept once for all watchers. For older ones, it walks through the keys of the store and returns the latest state of each
- * that has changed. See docs/adr/0017-watches-without-state.md.
+ * The changes of a table, for any number of watchers. It keeps no state for them: a watcher brings its position and
+ * gets what has changed since. Recent changes are kept once for all watchers. For older ones, it walks through the keys
+ * of the store and returns the latest state of each that has changed. See docs/adr/0017-watches-without-state.md.
  */
 export class Changes {
-  /** Returns all spellings of a changed key, so that their watchers are woken too. If it returns undefined, all watchers are woken. */
+  /**
+   * Returns all spellings of a changed key, so that their watchers are woken too. If it returns undefined, all watchers
+   * are woken.
+   */
   spellingsOf: ((key: Buffer) => readonly { readonly key: Buffer }[] | undefined) | undefined;
   readonly positions: Positions;
   readonly #options: ChangesOptions;
@@ -57,8 +61,9 @@ export class Changes {
   readonly #removals = new Removals();
   readonly #waits = new WaitingWatchers();
   /**
-   * The waiting watchers whose filter requires a field to equal a constant, such as `status = "open"`. Such a watcher is woken only if a changed row has that
-   * field value, before or after the change (see `Interests`). Other watchers are woken by any change of a watched key.
+   * The waiting watchers whose filter requires a field to equal a constant, such as `status = "open"`. Such a watcher
+   * is woken only if a changed row has that field value, before or after the change (see `Interests`). Other watchers
+   * are woken by any change of a watched key.
    */
   readonly #interested = new WaitingWatchers(interestedPerTurn);
   readonly #interests = new Interests((name) => {
@@ -73,11 +78,15 @@ export class Changes {
     this.positions = new Positions(options);
   }
 
-  /** Whether watchers or listeners need the changes. If so, the caller must call `applied` for each record that changes the store. */
+  /**
+   * Whether watchers or listeners need the changes. If so, the caller must call `applied` for each record that changes
+   * the store.
+   */
   get isWatched(): boolean {
     const { store, clock } = this.#options;
-    if (this.#isKept && !this.#isWaitedFor && clock.monotonicMs() - this.#usedAtMs >= keptWithoutWatchersMs)
+    if (this.#isKept && !this.#isWaitedFor && clock.monotonicMs() - this.#usedAtMs >= keptWithoutWatchersMs) {
       this.#forget();
+    }
     return this.#isKept || store.listeners.withChanged.length > 0;
   }
 
@@ -85,7 +94,10 @@ export class Changes {
     return this.#waits.size > 0 || this.#interested.size > 0;
   }
 
-  /** Returns the key's state before a record is applied, to be passed to `applied`. It includes the value only while there are live queries. */
+  /**
+   * Returns the key's state before a record is applied, to be passed to `applied`. It includes the value only while
+   * there are live queries.
+   */
   before(key: Buffer, nowMs: number): Version | KeyState | undefined {
     const { store } = this.#options;
     return this.#interests.size > 0 ? store.state(key, Number.NEGATIVE_INFINITY) : store.copies(key, nowMs)[0];
@@ -99,8 +111,9 @@ export class Changes {
     const state = store.state(key, clock.nowMs())!;
     // The key's state is unchanged if the record lost to a newer copy in another partition.
     const isSame = before?.partition === state.record.partition && before.offset === state.record.offset;
-    // Ignore a record that changes nothing here, but only if Kafka has never deleted records of the topic. Otherwise a watcher may come from a node that
-    // still had the deleted records. Its state of the key may differ, so it needs this change.
+    // Ignore a record that changes nothing here, but only if Kafka has never deleted records of the topic. Otherwise a
+    // watcher may come from a node that still had the deleted records. Its state of the key may differ, so it needs
+    // this change.
     if (isSame && !lineage()!.logStarts.some((start) => start > 0)) return;
     const name = key.toString('latin1');
     if (!isSame) this.#tell(name, state.record);
@@ -114,7 +127,8 @@ export class Changes {
     }
     let transition: Transition | undefined;
     if (this.#interests.size > 0) {
-      // If memory had already dropped the expired value before its tombstone came, the former value is unknown, and so is which live queries it matched.
+      // If memory had already dropped the expired value before its tombstone came, the former value is unknown, and so
+      // is which live queries it matched.
       const isFormerLost =
         formerState === undefined &&
         state.gone === 'expired' &&
@@ -153,8 +167,9 @@ export class Changes {
     if (this.#options.onlyGrows) return;
     const { logStarts, positions } = this.#options.lineage()!;
     for (const [partition, start] of starts.entries()) {
-      // Watchers are sent a list of the keys that Kafka's retention has removed. Start that list for a partition only if this node has read all the records
-      // that are being removed. Otherwise the list would be incomplete: a watcher that comes from another node may have seen keys that this node never read.
+      // Watchers are sent a list of the keys that Kafka's retention has removed. Start that list for a partition only
+      // if this node has read all the records that are being removed. Otherwise the list would be incomplete: a watcher
+      // that comes from another node may have seen keys that this node never read.
       const isRead = start <= positions[partition]!;
       if (isRead && start > logStarts[partition]!) this.#removals.begin(partition, logStarts[partition]!, start);
     }
@@ -168,8 +183,8 @@ export class Changes {
   }
 
   /**
-   * Call this when memory has finished dropping the records that Kafka's retention has deleted. It completes the list of their keys, and wakes all watchers so
-   * that they are told of these keys.
+   * Call this when memory has finished dropping the records that Kafka's retention has deleted. It completes the list
+   * of their keys, and wakes all watchers so that they are told of these keys.
    */
   endRemovals(): void {
     this.#removals.end([...(this.#options.lineage()?.positions ?? [])]);
@@ -189,7 +204,10 @@ export class Changes {
     for (const listener of this.#options.store.listeners.withChanged) listener.changed(key, record);
   }
 
-  /** Forgets all changes, and invalidates the watchers' positions. Call it before memory is cleared because the topic was recreated or has lost records. */
+  /**
+   * Forgets all changes, and invalidates the watchers' positions. Call it before memory is cleared because the topic
+   * was recreated or has lost records.
+   */
   clear(): void {
     this.positions.clearedAtMs = this.#options.clock.nowMs();
     this.#forget();
@@ -199,8 +217,8 @@ export class Changes {
   }
 
   /**
-   * Returns the next page of changes after the watcher's position `after`, as soon as there is one. The node must already have read up to that position.
-   * Rejects with `position_gone` if changes since then may be missing.
+   * Returns the next page of changes after the watcher's position `after`, as soon as there is one. The node must
+   * already have read up to that position. Rejects with `position_gone` if changes since then may be missing.
    *
    * The page may have changes that do not match `query`. The caller must filter them with `changesOfMatches`.
    */
@@ -213,7 +231,8 @@ export class Changes {
     let position = after;
     for (;;) {
       const page = this.#page(position, selection);
-      // The watcher is not up to date yet, and this loop may have to go through many more keys of the store. Let other work run between the pages.
+      // The watcher is not up to date yet, and this loop may have to go through many more keys of the store. Let other
+      // work run between the pages.
       if (!page.isCurrent) await nextTurn();
       const leftMs = untilMs - clock.monotonicMs();
       if (page.changes.length > 0 || position === 'now' || leftMs <= 0 || signal?.aborted) return page;
@@ -227,8 +246,8 @@ export class Changes {
   }
 
   /**
-   * Returns the watch position before the batch of records that is being applied. Each change in the batch derives its own position from this base. The object
-   * is cached, so that all changes of one batch share it.
+   * Returns the watch position before the batch of records that is being applied. Each change in the batch derives its
+   * own position from this base. The object is cached, so that all changes of one batch share it.
    */
   #base(lineage: Lineage): WatchPosition {
     const { positions } = lineage;
@@ -263,7 +282,10 @@ export class Changes {
     return walkFrom(withinPartitions(from, now.seen.length));
   }
 
-  /** Returns a page of recent changes, from the cache of shared pages if possible. Empty pages are not cached, because they are soon outdated. */
+  /**
+   * Returns a page of recent changes, from the cache of shared pages if possible. Empty pages are not cached, because
+   * they are soon outdated.
+   */
   #sharedPage(after: WatchPosition, now: WatchPosition, selection: Selection): ChangePage {
     const { keys, interest } = selection;
     if (interest !== undefined || keys.spellingsOf !== undefined) return this.#recent.page(after.seen, now, selection);
@@ -286,8 +308,8 @@ export class Changes {
   }
 
   /**
-   * Call this after old changes were dropped from the list of recent changes. It removes them from the index of live queries too, and clears the cache of pages
-   * that watchers share.
+   * Call this after old changes were dropped from the list of recent changes. It removes them from the index of live
+   * queries too, and clears the cache of pages that watchers share.
    */
   #dropped(): void {
     this.#interests.dropBefore(this.#recent.first);

@@ -6,17 +6,22 @@ import { filterLimits } from '../../query/filter.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 
 /**
- * Limits the bytes that are read to find the filters that one changed row may match. Each field that occurs in the indexed filters is looked up in the row,
- * which may take a pass over the whole value. Beyond the limit, the filters on the remaining fields are all reported as possible matches.
+ * Limits the bytes that are read to find the filters that one changed row may match. Each field that occurs in the
+ * indexed filters is looked up in the row, which may take a pass over the whole value. Beyond the limit, the filters on
+ * the remaining fields are all reported as possible matches.
  */
 const searchedBytesMax = 2 * 1024 * 1024;
 /**
- * A row's field value is encoded as a string, to compare it with the constants in filters. The encoding may stop at this length. No filter is large enough for
- * a constant with so long an encoding, so a longer value equals no constant anyway.
+ * A row's field value is encoded as a string, to compare it with the constants in filters. The encoding may stop at
+ * this length. No filter is large enough for a constant with so long an encoding, so a longer value equals no constant
+ * anyway.
  */
 const textLengthMax = 4 * filterLimits.bytes;
 
-/** A condition that a field equals a constant. The constant is given as its sort text, a string that is the same for equal values. */
+/**
+ * A condition that a field equals a constant. The constant is given as its sort text, a string that is the same for
+ * equal values.
+ */
 type Point = readonly [path: Path, text: string];
 
 interface Shared<Posting> {
@@ -32,8 +37,9 @@ interface Field<Posting> {
 
 export interface Entered<Posting> {
   /**
-   * A filter is indexed under some of its conditions `field = constant`. This list has the `Posting` of each: the object that stands for the condition in the
-   * index. If a row matches the filter, `ConstantIndex.search` reports at least one of these objects.
+   * A filter is indexed under some of its conditions `field = constant`. This list has the `Posting` of each: the
+   * object that stands for the condition in the index. If a row matches the filter, `ConstantIndex.search` reports at
+   * least one of these objects.
    */
   readonly postings: readonly Posting[];
   leave(): void;
@@ -42,9 +48,10 @@ export interface Entered<Posting> {
 /**
  * An index of filters. Given a row, it finds the filters that the row may match, without evaluating them all.
  *
- * Each filter is indexed under conditions of the form `field = constant`, one of which every matching row must meet. Each condition has one `Posting`, an
- * object that stands for all filters with that condition. The user of this class chooses its type, such as a set of queries. The method `search` takes a row,
- * and reports the posting of each condition that the row meets.
+ * Each filter is indexed under conditions of the form `field = constant`, one of which every matching row must meet.
+ * Each condition has one `Posting`, an object that stands for all filters with that condition. The user of this class
+ * chooses its type, such as a set of queries. The method `search` takes a row, and reports the posting of each
+ * condition that the row meets.
  */
 export class ConstantIndex<Posting> {
   readonly #fields = new Map<string, Field<Posting>>();
@@ -52,10 +59,12 @@ export class ConstantIndex<Posting> {
   readonly #found: (posting: Posting) => void;
 
   /**
-   * `newPosting` creates the object that stands for a new condition `field = constant`. The method `search` takes a row, and calls `found` with the object of
-   * each condition that the row meets. It may report the same object more than once.
+   * `newPosting` creates the object that stands for a new condition `field = constant`. The method `search` takes a
+   * row, and calls `found` with the object of each condition that the row meets. It may report the same object more
+   * than once.
    *
-   * `found` must not evaluate a filter. Filters share their `Path` objects with this index, and these objects hold the state of the running `search`.
+   * `found` must not evaluate a filter. Filters share their `Path` objects with this index, and these objects hold the
+   * state of the running `search`.
    */
   constructor(newPosting: () => Posting, found: (posting: Posting) => void) {
     this.#newPosting = newPosting;
@@ -71,8 +80,8 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Indexes the filter under conditions of the form `field = constant`, one of which every matching row must meet. Returns undefined if the filter has no such
-   * conditions; the index then cannot rule out any row for it.
+   * Indexes the filter under conditions of the form `field = constant`, one of which every matching row must meet.
+   * Returns undefined if the filter has no such conditions; the index then cannot rule out any row for it.
    */
   enter(filter: Clause): Entered<Posting> | undefined {
     const points = this.#pointsOf(filter);
@@ -84,9 +93,9 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Finds the indexed conditions `field = constant` that this decoded row meets. For each, it calls the constructor's callback `found` with the `Posting` that
-   * stands for the condition. If the row is too large to look up every field, the fields with the fewest constants are skipped, and all their conditions count
-   * as met.
+   * Finds the indexed conditions `field = constant` that this decoded row meets. For each, it calls the constructor's
+   * callback `found` with the `Posting` that stands for the condition. If the row is too large to look up every field,
+   * the fields with the fewest constants are skipped, and all their conditions count as met.
    */
   search(document: Document): void {
     let searchesLeft = Math.max(1, Math.floor(searchedBytesMax / (document.end - document.start)));
@@ -100,11 +109,11 @@ export class ConstantIndex<Posting> {
   }
 
   /**
-   * Chooses a list of conditions `field = constant` under which to index a filter. Every row that matches the filter meets at least one of them. Returns
-   * undefined if there is no such list.
+   * Chooses a list of conditions `field = constant` under which to index a filter. Every row that matches the filter
+   * meets at least one of them. Returns undefined if there is no such list.
    *
-   * Each `$eq` or `$in` of the filter offers a list, and so does an `$or` whose branches all have one. The method prefers a short list that few other filters
-   * share, because it is likely the most selective.
+   * Each `$eq` or `$in` of the filter offers a list, and so does an `$or` whose branches all have one. The method
+   * prefers a short list that few other filters share, because it is likely the most selective.
    */
   #pointsOf({ conditions, alternatives }: Clause): readonly Point[] | undefined {
     const choices: (readonly Point[])[] = [];

@@ -22,8 +22,8 @@ export class Decoded {
   }
 
   /**
-   * Decodes the value into a document, without copying it or checking that it is valid JSON. That saves work for values that no query matches. The
-   * result is valid only until the next call of `peek` on any value.
+   * Decodes the value into a document, without copying it or checking that it is valid JSON. That saves work for values
+   * that no query matches. The result is valid only until the next call of `peek` on any value.
    */
   peek(reader: DocumentReader): Document | NoDocument {
     const { latin1, contentType } = this.stored;
@@ -42,14 +42,17 @@ export class Decoded {
 
 /** The values of a key before and after a change. */
 export interface Transition {
-  /** The value before the change, or undefined if the key had none. An expired value counts, because a watcher keeps it until it gets an event. */
+  /**
+   * The value before the change, or undefined if the key had none. An expired value counts, because a watcher keeps it
+   * until it gets an event.
+   */
   readonly former: Decoded | undefined;
   /** The value after the change. It is undefined if the key has no value, or if the value has not been decoded. */
   readonly value: Decoded | undefined;
 }
 
 /**
- * The values before and after a change, for a row that a new watcher gets in its first listing of the table. `former` is undefined because the watcher had no
- * value before, and `value` because the row has not been decoded yet.
+ * The values before and after a change, for a row that a new watcher gets in its first listing of the table. `former`
+ * is undefined because the watcher had no value before, and `value` because the row has not been decoded yet.
  */
 export const firstSight: Transition = { former: undefined, value: undefined };

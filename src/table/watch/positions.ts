@@ -9,19 +9,31 @@ import { tombstonesLast } from '../protocol/records.ts';
 import { type WatchPosition, withStarts } from './watch-position.ts';
 
 export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
-  /** True for a table of records, whose rows are added but never changed. Its oldest rows are dropped eventually, but watchers are not told of that. */
+  /**
+   * True for a table of records, whose rows are added but never changed. Its oldest rows are dropped eventually, but
+   * watchers are not told of that.
+   */
   readonly onlyGrows?: boolean;
   /** Returns the topic and positions of the data in memory, or undefined while they are unknown. */
   readonly lineage: () => Lineage | undefined;
-  /** Names the partitions in memory, or is undefined for all. A watch can continue only at a node with the same partitions. */
+  /**
+   * Names the partitions in memory, or is undefined for all. A watch can continue only at a node with the same
+   * partitions.
+   */
   readonly coverage?: string | undefined;
-  /** The settings that decide which fields rows keep (`Keeper.settings`). A watch cannot continue at a node with other settings, because its rows differ. */
+  /**
+   * The settings that decide which fields rows keep (`Keeper.settings`). A watch cannot continue at a node with other
+   * settings, because its rows differ.
+   */
   readonly kept?: string | undefined;
 }
 
 /** Creates the positions of watchers, and checks whether this node can continue a watch from a given position. */
 export class Positions {
-  /** The time at which the node last found that the topic was recreated or had lost records. Older positions are not valid. */
+  /**
+   * The time at which the node last found that the topic was recreated or had lost records. Older positions are not
+   * valid.
+   */
   clearedAtMs = Number.NEGATIVE_INFINITY;
   /** Set while clients may not watch: watches end with this error. */
   withdrawal: BitacoraError | undefined;
@@ -66,8 +78,9 @@ export class Positions {
     const { store, lineage, clock, onlyGrows } = this.#options;
     const isMissed = (end: number, partition: number): boolean => needed.some((since) => end > (since[partition] ?? 0));
     if (onlyGrows) {
-      if (store.droppedTo.some(isMissed) || now.starts?.some(isMissed))
+      if (store.droppedTo.some(isMissed) || now.starts?.some(isMissed)) {
         throw gone('records have left the table since then');
+      }
     } else if (
       store.droppedTo.some(isMissed) ||
       !tombstonesLast(clock.nowMs() - timeMs, lineage()!.deleteRetentionMs)
@@ -76,7 +89,10 @@ export class Positions {
     }
   }
 
-  /** Returns the short name by which positions identify the topic. Without a topic id, other nodes cannot recognize the topic, so the name is random. */
+  /**
+   * Returns the short name by which positions identify the topic. Without a topic id, other nodes cannot recognize the
+   * topic, so the name is random.
+   */
   #nameOf(topic: TopicDescription): string {
     return getOrAdd(this.#topicNames, topic, () => {
       const { coverage = '', kept = '' } = this.#options;

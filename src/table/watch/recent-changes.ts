@@ -26,8 +26,8 @@ const changeBytes = 400;
 const transitionBytes = 400;
 
 /**
- * One of the recent changes. There may be fifty thousand in a second, and the garbage collector copies each one, so the object
- * is small: the key's buffer and the position are made only on demand.
+ * One of the recent changes. There may be fifty thousand in a second, and the garbage collector copies each one, so the
+ * object is small: the key's buffer and the position are made only on demand.
  */
 export class Recorded implements Version {
   /** The key, one character for each byte. */
@@ -57,17 +57,18 @@ export class Recorded implements Version {
     this.partition = partition;
     this.offset = offset;
     this.bytes = changeBytes + 2 * name.length + record.latin1.length + 8 * base.seen.length;
-    // For live queries, a change also keeps the row's old and new value (`transition`). Both count twice toward the memory limit of recent changes, because
-    // each is kept as bytes and in decoded form.
-    if (transition !== undefined)
+    // For live queries, a change also keeps the row's old and new value (`transition`). Both count twice toward the
+    // memory limit of recent changes, because each is kept as bytes and in decoded form.
+    if (transition !== undefined) {
       this.bytes += transitionBytes + record.latin1.length + 2 * (transition.former?.stored.latin1.length ?? 0);
+    }
     this.transition = transition;
     this.#base = base;
   }
 
   /**
-   * The watch position after this change. Every call returns the same object. Watchers at the same position share cached responses, and that cache compares
-   * positions by identity.
+   * The watch position after this change. Every call returns the same object. Watchers at the same position share
+   * cached responses, and that cache compares positions by identity.
    */
   get position(): WatchPosition {
     if (this.#position !== undefined) return this.#position;
@@ -100,7 +101,10 @@ export class Recorded implements Version {
   }
 }
 
-/** The last changes of a table, in the order in which they were applied. Each has a number, which is one more than that of the one before. */
+/**
+ * The last changes of a table, in the order in which they were applied. Each has a number, which is one more than that
+ * of the one before.
+ */
 export class RecentChanges {
   /** The list has every change since these positions. */
   since: readonly number[] = [];
@@ -145,18 +149,20 @@ export class RecentChanges {
   /**
    * Returns a page of the selected changes that are new to a watcher, which has read each partition up to `seen`.
    *
-   * The watcher may come from a node that applied the partitions in another order. For example, this node applied change A in partition 0 and then change B in
-   * partition 1, but the watcher has seen only B. The page then omits B. If A and B have the same key, the page sends A's change with the key's state after B,
-   * so that the key does not go back to an older value.
+   * The watcher may come from a node that applied the partitions in another order. For example, this node applied
+   * change A in partition 0 and then change B in partition 1, but the watcher has seen only B. The page then omits B.
+   * If A and B have the same key, the page sends A's change with the key's state after B, so that the key does not go
+   * back to an older value.
    */
   page(seen: readonly number[], now: WatchPosition, { matches, limit, isLive, interest }: Selection): ChangePage {
     const recent = this.#changes;
     const isNew = ({ partition, offset }: Recorded): boolean => offset >= (seen[partition] ?? 0);
     const first = firstWhere(recent, (change) => change.isBeyond(seen));
     const meeting = firstWhere(recent, (change) => change.covers(seen));
-    // Nodes may apply the partitions in different orders, so changes that the watcher has seen may be mixed with new ones here. `first` is the first new
-    // change, and `meeting` is the first change after which this node had applied all that the watcher has seen. `inStep` is the index at which the mixed part
-    // is over. From there on, a key's value before a change is the value that the watcher has, so a live query can rely on it.
+    // Nodes may apply the partitions in different orders, so changes that the watcher has seen may be mixed with new
+    // ones here. `first` is the first new change, and `meeting` is the first change after which this node had applied
+    // all that the watcher has seen. `inStep` is the index at which the mixed part is over. From there on, a key's
+    // value before a change is the value that the watcher has, so a live query can rely on it.
     const inStep = first >= meeting ? first : meeting + 1;
     const mixed = first < meeting ? mixedChanges(recent.slice(first, inStep), first, isNew) : undefined;
     const changes: Change[] = [];
@@ -173,27 +179,29 @@ export class RecentChanges {
       if (i >= meeting) changes.push(change.at(change.position, isLive && i >= inStep));
       else {
         const { last, lastNew, lastSeen } = mixed!.get(change.name)!;
-        // The watcher comes from a node that applied these changes in another order, and has seen some of them. Send each key once: at its last unseen change
-        // (`lastNew`), but with its latest state among these changes (`last`).
+        // The watcher comes from a node that applied these changes in another order, and has seen some of them. Send
+        // each key once: at its last unseen change (`lastNew`), but with its latest state among these changes (`last`).
         //
-        // A live query also gets each unseen change after the key's last seen one (`lastSeen`), because the page may end before `lastNew`. If such a change
-        // took the row out of the result and were left out, the watcher would never learn of it. The next page would omit the key's later change, in which
-        // neither the old nor the new value matches.
+        // A live query also gets each unseen change after the key's last seen one (`lastSeen`), because the page may
+        // end before `lastNew`. If such a change took the row out of the result and were left out, the watcher would
+        // never learn of it. The next page would omit the key's later change, in which neither the old nor the new
+        // value matches.
         const shown = change === lastNew ? last : isLive && i > lastSeen ? change : undefined;
         if (shown === undefined) continue;
         changes.push(shown.at({ ...change.position, seen: [...known] }, false));
       }
       bytes += change.bytes;
-      if (changes.length >= limit || bytes >= pageBytesMax)
+      if (changes.length >= limit || bytes >= pageBytesMax) {
         return { changes, position: changes.at(-1)!.position, isCurrent: false };
+      }
     }
     return { changes, position: now, isCurrent: true };
   }
 }
 
 /**
- * Sums up one key's recent changes for a watcher that comes from another node. That node may have applied the partitions in another order, so the watcher may
- * have seen some of these changes and missed earlier ones.
+ * Sums up one key's recent changes for a watcher that comes from another node. That node may have applied the
+ * partitions in another order, so the watcher may have seen some of these changes and missed earlier ones.
  */
 interface Mixed {
   last: Recorded;

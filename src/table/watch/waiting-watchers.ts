@@ -5,16 +5,25 @@ import { namesOf, type WatchedKeys } from './change.ts';
 import type { Interest } from './interests.ts';
 import type { WatchPosition } from './watch-position.ts';
 
-/** Why a wait has ended: a key changed, nothing changed, or memory was cleared. For a change, the outcome is the position right before the first change. */
+/**
+ * Why a wait has ended: a key changed, nothing changed, or memory was cleared. For a change, the outcome is the
+ * position right before the first change.
+ */
 type Outcome = WatchPosition | 'unchanged' | 'cleared';
 
 interface Waiting {
-  /** Why the wait ends. It is set as soon as the watcher is woken, while `end` may be called some turns of the event loop later. */
+  /**
+   * Why the wait ends. It is set as soon as the watcher is woken, while `end` may be called some turns of the event
+   * loop later.
+   */
   outcome?: Outcome;
   end(): void;
 }
 
-/** Indexes the waiting watchers by key and prefix, so that a change finds its watchers without a search through all of them. */
+/**
+ * Indexes the waiting watchers by key and prefix, so that a change finds its watchers without a search through all of
+ * them.
+ */
 export class WaitingWatchers {
   size = 0;
   readonly #byKey = new Map<string, Set<Waiting>>();
@@ -22,7 +31,10 @@ export class WaitingWatchers {
   /** How many prefixes have each length. */
   readonly #prefixLengths = new Map<number, number>();
   readonly #woken: Waiting[] = [];
-  /** Groups the waits by their abort signal, because adding a listener for each wait would cost more than the rest of the wait. */
+  /**
+   * Groups the waits by their abort signal, because adding a listener for each wait would cost more than the rest of
+   * the wait.
+   */
   readonly #bySignal = new WeakMap<AbortSignal, Set<Waiting>>();
   readonly #wokenPerTurn: number;
 
@@ -31,16 +43,16 @@ export class WaitingWatchers {
   }
 
   /**
-   * Whether any watcher is waiting for exactly this name. A name is a key or, for live queries, the id of a condition `field = constant`. Watchers of a prefix
-   * are ignored.
+   * Whether any watcher is waiting for exactly this name. A name is a key or, for live queries, the id of a condition
+   * `field = constant`. Watchers of a prefix are ignored.
    */
   has(name: string): boolean {
     return this.#byKey.has(name);
   }
 
   /**
-   * Waits until `wake` is called with a watched key, `waitMs` has passed, or `signal` aborts. Instead of keys, a live query may pass `names`: the ids of its
-   * filter's conditions `field = constant`.
+   * Waits until `wake` is called with a watched key, `waitMs` has passed, or `signal` aborts. Instead of keys, a live
+   * query may pass `names`: the ids of its filter's conditions `field = constant`.
    */
   wait(
     watched: WatchedKeys | Pick<Interest, 'names'>,
@@ -74,7 +86,9 @@ export class WaitingWatchers {
     });
   }
 
-  /** Returns the set of waits that end when this signal aborts. The first call for a signal adds its one abort listener. */
+  /**
+   * Returns the set of waits that end when this signal aborts. The first call for a signal adds its one abort listener.
+   */
   #endedBy(signal: AbortSignal): Set<Waiting> {
     return getOrAdd(this.#bySignal, signal, () => {
       signal.addEventListener('abort', () => {
@@ -88,13 +102,15 @@ export class WaitingWatchers {
   wake(key: string, before: WatchPosition): void {
     if (this.size === 0) return;
     this.#wakeGroup(this.#byKey, key, before);
-    for (const length of this.#prefixLengths.keys())
+    for (const length of this.#prefixLengths.keys()) {
       if (length <= key.length) this.#wakeGroup(this.#byPrefix, key.slice(0, length), before);
+    }
   }
 
   wakeAll(outcome: Outcome): void {
-    for (const groups of [this.#byKey, this.#byPrefix])
+    for (const groups of [this.#byKey, this.#byPrefix]) {
       for (const name of groups.keys()) this.#wakeGroup(groups, name, outcome);
+    }
   }
 
   #wakeGroup(groups: Map<string, Set<Waiting>>, name: string, outcome: Outcome): void {
@@ -111,7 +127,10 @@ export class WaitingWatchers {
     if (isIdle) void this.#endInTurns();
   }
 
-  /** Ends the woken waits, a few per turn. Each watcher makes and sends a page, so ending all at once would block the event loop. */
+  /**
+   * Ends the woken waits, a few per turn. Each watcher makes and sends a page, so ending all at once would block the
+   * event loop.
+   */
   async #endInTurns(): Promise<void> {
     while (this.#woken.length > 0) {
       await nextTurn();

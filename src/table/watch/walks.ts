@@ -7,8 +7,8 @@ import { pageBytesMax, type RecentChanges, type Selection } from './recent-chang
 import type { Removals } from './removals.ts';
 import { type Walk, type WatchPosition, withStarts } from './watch-position.ts';
 
-// The functions in this file serve watchers that are new, or that have fallen further behind than the buffer of recent changes reaches. They read the current
-// state of each key from the store.
+// The functions in this file serve watchers that are new, or that have fallen further behind than the buffer of recent
+// changes reaches. They read the current state of each key from the store.
 
 type Parts = Pick<Basics, 'store' | 'clock'>;
 
@@ -20,8 +20,9 @@ export function newWalk(since: Walk['since']): Walk {
 }
 
 /**
- * Returns the next page of a *walk*, which sends a watcher the keys of the store in order. Each page begins with new changes to keys that were already sent.
- * If the watcher is so slow that these changes are no longer kept, a second walk follows the first to deliver them.
+ * Returns the next page of a *walk*, which sends a watcher the keys of the store in order. Each page begins with new
+ * changes to keys that were already sent. If the watcher is so slow that these changes are no longer kept, a second
+ * walk follows the first to deliver them.
  */
 export function walkPage(
   { store, clock }: Parts,
@@ -34,9 +35,9 @@ export function walkPage(
   const { keys, limit, isLive } = selection;
   const changes: Change[] = [];
   let { timeMs, seen } = from;
-  // A page normally starts with the new changes to keys that were already sent. Send none of them if the buffer of recent changes has lost some, now or at an
-  // earlier page (`reached` is then set). Those still in the buffer could be older than states that the watcher has already got. A second walk delivers them
-  // later.
+  // A page normally starts with the new changes to keys that were already sent. Send none of them if the buffer of
+  // recent changes has lost some, now or at an earlier page (`reached` is then set). Those still in the buffer could be
+  // older than states that the watcher has already got. A second walk delivers them later.
   const isMissing = from.walk!.reached !== undefined || !recent.hasAllSince(seen);
   if (!isMissing) {
     const matches = after === undefined ? () => false : matcher(keys, after);
@@ -50,9 +51,11 @@ export function walkPage(
     if (since === undefined) timeMs = now.timeMs;
   }
   const changesIn = ({ prefix, to }: Pick<KeyRange, 'prefix' | 'to'>): ChangedKeys => {
-    const [range, nowMs] = [{ prefix, to, after, limit: limit - changes.length }, clock.nowMs()];
+    const range = { prefix, to, after, limit: limit - changes.length };
+    const nowMs = clock.nowMs();
     if (since === undefined || keys.spellingsOf === undefined) return store.changes(range, since, nowMs);
-    // A key also counts as changed if another spelling of it has changed, because that spelling may lie outside of the watched keys.
+    // A key also counts as changed if another spelling of it has changed, because that spelling may lie outside of the
+    // watched keys.
     const hasChanged = ({ key }: { key: Buffer }): boolean =>
       store.copies(key, nowMs).some(({ partition, offset }) => offset >= (since[partition] ?? 0));
     const all = store.changes(range, [], nowMs);
@@ -76,9 +79,9 @@ export function walkPage(
 }
 
 /**
- * Extends a page with the keys whose records Kafka's retention has deleted since the watcher's position. It sends each key in its current state, and only after
- * the watcher has got all other changes, so that no older state can follow. Such a key may still have a value: a newer one, or an older one in another
- * partition.
+ * Extends a page with the keys whose records Kafka's retention has deleted since the watcher's position. It sends each
+ * key in its current state, and only after the watcher has got all other changes, so that no older state can follow.
+ * Such a key may still have a value: a newer one, or an older one in another partition.
  */
 export function withRemovals(
   { store, clock }: Parts,
@@ -91,20 +94,24 @@ export function withRemovals(
   const starts = now.starts!;
   const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
   if (known === starts) return pageWithStarts(page, starts);
-  // `told` is, for each partition, the offset below which the watcher has been told of the records that Kafka's retention deleted. Another node may have told
-  // it of more deletions than this node has made, so this node may still send it such deleted values. Therefore lower `told` to this node's own first offset.
-  // When this node drops those records, they lie above `told`, and their deletion is reported again.
+  // `told` is, for each partition, the offset below which the watcher has been told of the records that Kafka's
+  // retention deleted. Another node may have told it of more deletions than this node has made, so this node may still
+  // send it such deleted values. Therefore lower `told` to this node's own first offset. When this node drops those
+  // records, they lie above `told`, and their deletion is reported again.
   const told = starts.map((start, partition) => Math.min(start, known[partition] ?? 0));
   if (told.every((start, partition) => start === starts[partition])) return pageWithStarts(page, starts);
-  if (!removals.hasAll(told, starts))
+  if (!removals.hasAll(told, starts)) {
     throw gone('Kafka has deleted records, and this node cannot name all of their keys');
+  }
   const untold = pageWithStarts(page, [...told]);
   if (!page.isCurrent) return untold;
   const changes = [...untold.changes];
-  let [passed, bytes] = [0, 0];
+  let passed = 0;
+  let bytes = 0;
   for (const { name, record, isIdle } of removals.since(untold.position.starts!)) {
-    if (changes.length >= limit || bytes >= pageBytesMax || passed >= passedRemovalsMax)
+    if (changes.length >= limit || bytes >= pageBytesMax || passed >= passedRemovalsMax) {
       return { changes, position: withStarts(now, told), isCurrent: false };
+    }
     told[record.partition] = record.offset + 1;
     const key = matches(name) ? Buffer.from(name, 'latin1') : undefined;
     const state =

@@ -11,13 +11,17 @@ import type { WatchPosition } from './watch-position.ts';
 
 export interface WatchRequest {
   readonly keys: WatchedKeys;
-  /** Where to continue. `start` sends all keys that have a value, and then changes. `now` sends only the changes from now on. */
+  /**
+   * Where to continue. `start` sends all keys that have a value, and then changes. `now` sends only the changes from
+   * now on.
+   */
   readonly after: WatchPosition | 'start' | 'now';
   /** The filter of a live query. Only values that match it count. */
   readonly query?: WatchFilter | undefined;
   /**
-   * Turns off a shortcut for live queries. If `query` requires a field to equal a constant, the node normally skips the changes of rows that have no such
-   * value, before or after the change. If this flag is true, no change is skipped in that way. The caller applies the filter in either case.
+   * Turns off a shortcut for live queries. If `query` requires a field to equal a constant, the node normally skips the
+   * changes of rows that have no such value, before or after the change. If this flag is true, no change is skipped in
+   * that way. The caller applies the filter in either case.
    */
   readonly needsAll?: boolean;
   /** Adds the expiry of values whose tombstones have not come. */
@@ -44,8 +48,9 @@ export class WatchFilter {
   readonly format: Format;
   readonly reader: DocumentReader;
   /**
-   * A signal that the caller must abort when the watcher leaves. Until then, the node tracks which changes concern this filter. It also keeps each changed
-   * key's previous value, to tell whether the row matched the filter before the change.
+   * A signal that the caller must abort when the watcher leaves. Until then, the node tracks which changes concern this
+   * filter. It also keeps each changed key's previous value, to tell whether the row matched the filter before the
+   * change.
    */
   readonly signal: AbortSignal;
 
@@ -60,7 +65,10 @@ export class WatchFilter {
 
 export type Watch = (request: WatchRequest) => Promise<ChangePage>;
 
-/** Calls `watch` and passes its changes through `select`. It keeps watching until `select` returns a change or the wait is over. */
+/**
+ * Calls `watch` and passes its changes through `select`. It keeps watching until `select` returns a change or the wait
+ * is over.
+ */
 export async function watchSelected(
   watch: Watch,
   request: WatchRequest,
@@ -79,7 +87,9 @@ export async function watchSelected(
   }
 }
 
-/** Turns changes of keys into changes of the query's result. A key whose value no longer matches is reported as deleted. */
+/**
+ * Turns changes of keys into changes of the query's result. A key whose value no longer matches is reported as deleted.
+ */
 export async function changesOfMatches(query: WatchFilter, all: readonly Change[]): Promise<Change[]> {
   const changes: Change[] = [];
   const pace = paced();
@@ -97,8 +107,9 @@ export async function changesOfMatches(query: WatchFilter, all: readonly Change[
     }
     const wasMatch =
       transition === undefined || (transition.former !== undefined && matches(query, key, transition.former));
-    if (wasMatch === true || (wasMatch !== false && (await wasMatch)))
+    if (wasMatch === true || (wasMatch !== false && (await wasMatch))) {
       changes.push({ key, record, gone: gone ?? 'deleted', position, isUnmatched: gone === undefined });
+    }
   }
   return changes;
 }

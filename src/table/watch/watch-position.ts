@@ -4,7 +4,10 @@ import { BitacoraError } from '../../runtime/errors.ts';
 export interface WatchPosition {
   /** Identifies the topic, also among topics of the same name. */
   readonly topic: string;
-  /** The last time at which the watcher had seen the whole topic, in milliseconds since the epoch. Every change that it has missed is newer. */
+  /**
+   * The last time at which the watcher had seen the whole topic, in milliseconds since the epoch. Every change that it
+   * has missed is newer.
+   */
   readonly timeMs: number;
   /** By partition, the next offset that the watcher has not seen. */
   readonly seen: readonly number[];
@@ -21,17 +24,21 @@ export interface WatchPosition {
 }
 
 export interface Walk {
-  /** The last key that was sent in this walk, which lists the table's keys to a watcher in order. It is undefined before the first key. */
+  /**
+   * The last key that was sent in this walk, which lists the table's keys to a watcher in order. It is undefined before
+   * the first key.
+   */
   readonly after: Buffer | undefined;
   /**
-   * How far the watcher had read each partition before this walk began. A walk goes through the table's keys in order, and sends those that have changed since
-   * these offsets. It is undefined for a new watcher, which gets all keys.
+   * How far the watcher had read each partition before this walk began. A walk goes through the table's keys in order,
+   * and sends those that have changed since these offsets. It is undefined for a new watcher, which gets all keys.
    */
   readonly since: readonly number[] | undefined;
   /**
-   * Set if the watcher was so slow that the node had to skip changes while it listed the table's keys to it. `seen` then stays behind, although the keys are
-   * sent in their current state. This field says how far the node had read each partition when it sent the latest page. A node that continues the listing must
-   * first read this far, or it would send older states.
+   * Set if the watcher was so slow that the node had to skip changes while it listed the table's keys to it. `seen`
+   * then stays behind, although the keys are sent in their current state. This field says how far the node had read
+   * each partition when it sent the latest page. A node that continues the listing must first read this far, or it
+   * would send older states.
    */
   readonly reached?: readonly number[] | undefined;
 }
@@ -39,13 +46,15 @@ export interface Walk {
 /** More partitions than any topic has. */
 const partitionsMax = 100_000;
 const separator = '~';
-/** Stands for the key without bytes, because an empty field means that a walk has sent no key. It decodes to no bytes. */
+/**
+ * Stands for the key without bytes, because an empty field means that a walk has sent no key. It decodes to no bytes.
+ */
 const emptyKey = '-';
 
 /**
- * Formats a position as text that is short enough for an HTTP header: fields separated by `~`, with numbers in base 36. The partitions' first offsets
- * (`starts`) are appended to the field with the time, so that nodes of older releases can still parse the text. Those nodes do not know `starts`, and ignore
- * extra numbers in that field.
+ * Formats a position as text that is short enough for an HTTP header: fields separated by `~`, with numbers in base 36.
+ * The partitions' first offsets (`starts`) are appended to the field with the time, so that nodes of older releases can
+ * still parse the text. Those nodes do not know `starts`, and ignore extra numbers in that field.
  */
 export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: WatchPosition): string {
   const time = starts === undefined ? timeMs.toString(36) : vectorText([timeMs, ...starts]);
@@ -75,8 +84,9 @@ export function parseWatchPosition(text: string): WatchPosition {
 }
 
 /**
- * Returns the position with a new `starts`, the partitions' first offsets. If the position already has that array, it is returned itself, not a copy. Watchers
- * at the same position share cached responses, and that cache compares positions by identity.
+ * Returns the position with a new `starts`, the partitions' first offsets. If the position already has that array, it
+ * is returned itself, not a copy. Watchers at the same position share cached responses, and that cache compares
+ * positions by identity.
  */
 export function withStarts(position: WatchPosition, starts: WatchPosition['starts']): WatchPosition {
   if (position.starts === starts) return position;
@@ -85,8 +95,9 @@ export function withStarts(position: WatchPosition, starts: WatchPosition['start
 }
 
 /**
- * Removes from a client's position the offsets of partitions that the topic does not have. When the node lists the table's keys to a watcher, it repeats the
- * position with every key, so an oversized position would inflate the response.
+ * Removes from a client's position the offsets of partitions that the topic does not have. When the node lists the
+ * table's keys to a watcher, it repeats the position with every key, so an oversized position would inflate the
+ * response.
  */
 export function withinPartitions(position: WatchPosition, partitions: number): WatchPosition {
   const { seen, walk } = position;

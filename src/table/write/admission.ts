@@ -25,8 +25,9 @@ export class Admission {
     checkTakesWrites(replica.kind);
     const refused = refuseWrites?.();
     if (refused !== undefined) throw refused;
-    if (this.isReadOnly)
+    if (this.isReadOnly) {
       throw new BitacoraError('read_only', 'This node takes no writes (READ_ONLY=true). Write to another one.');
+    }
     const { refusal } = replica;
     if (refusal !== undefined) throw new BitacoraError('topic_unusable', `The node refuses writes: ${refusal}.`);
     checkTopic(replica);
@@ -35,9 +36,9 @@ export class Admission {
   }
 
   /**
-   * Returns a promise that the write must await before it is sent, or undefined if it may go ahead. Writes wait after the node has started or its process was
-   * frozen, until the node has checked whether it missed a swap of the table's topic. The table may refuse writes by then, so the caller must repeat the checks
-   * of the method `begin`.
+   * Returns a promise that the write must await before it is sent, or undefined if it may go ahead. Writes wait after
+   * the node has started or its process was frozen, until the node has checked whether it missed a swap of the table's
+   * topic. The table may refuse writes by then, so the caller must repeat the checks of the method `begin`.
    */
   hold(deadlineMs: number): Promise<void> | undefined {
     const held = this.#parts.holdWrites?.();
@@ -47,20 +48,22 @@ export class Admission {
   /** Whether `hold` would make a write wait. */
   get isHeld(): boolean {
     const held = this.#parts.holdWrites?.();
-    // `held` is the promise that writes must await before they are sent. Ignore its rejection here, because each write that awaits it reports the error.
+    // `held` is the promise that writes must await before they are sent. Ignore its rejection here, because each write
+    // that awaits it reports the error.
     held?.catch(() => {});
     return held !== undefined;
   }
 
   /**
-   * Waits for `held`, the promise that a write must await before it may be sent. Rejects shortly before the write's deadline, because a write sent any later
-   * would often end with an unknown outcome.
+   * Waits for `held`, the promise that a write must await before it may be sent. Rejects shortly before the write's
+   * deadline, because a write sent any later would often end with an unknown outcome.
    */
   async released(held: Promise<void>, deadlineMs: number): Promise<void> {
     const { clock } = this.#parts;
     const waitMs = 0.9 * (deadlineMs - clock.monotonicMs());
     const ended = held.then(() => true);
-    // Check the clock as well. If the process was suspended, `ended` may win against the timer although the deadline has passed.
+    // Check the clock as well. If the process was suspended, `ended` may win against the timer although the deadline
+    // has passed.
     if ((await withDeadline(ended, Math.max(0, waitMs), clock)) && clock.monotonicMs() < deadlineMs) return;
     const detail =
       'The node did not learn in time from Kafka what other nodes have done. Nothing was written. Try again later.';
@@ -68,8 +71,9 @@ export class Admission {
   }
 
   /**
-   * Checks that the table takes writes, and calls `work` with the write's deadline. If the node is still checking whether the table was swapped, it waits for
-   * that check first. It does not wait for a further check that begins meanwhile.
+   * Checks that the table takes writes, and calls `work` with the write's deadline. If the node is still checking
+   * whether the table was swapped, it waits for that check first. It does not wait for a further check that begins
+   * meanwhile.
    */
   async admit<T>(work: (deadlineMs: number) => Promise<T>): Promise<T> {
     const deadlineMs = this.begin();
@@ -79,16 +83,19 @@ export class Admission {
   }
 
   /**
-   * Returns the key's home partition. Throws `memory_full` if the value does not fit into this node's memory, and `not_caught_up` for a deletion while the node
-   * may not know all of the key's copies. The memory check is skipped if the write fits into `roomBytes`, which the caller knows to be free.
+   * Returns the key's home partition. Throws `memory_full` if the value does not fit into this node's memory, and
+   * `not_caught_up` for a deletion while the node may not know all of the key's copies. The memory check is skipped if
+   * the write fits into `roomBytes`, which the caller knows to be free.
    */
   homeFor({ key, value, rows }: OwnedWrite, roomBytes = 0): number {
     const { replica, homes, holders, memory } = this.#parts;
     const home = homes.of(rows?.anchor ?? key, replica.partitions!);
-    if (value !== null && key.length + value.length > roomBytes && (holders?.holds(home) ?? true))
+    if (value !== null && key.length + value.length > roomBytes && (holders?.holds(home) ?? true)) {
       memory?.requireRoom(key.length + value.length);
-    if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp)
+    }
+    if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp) {
       throw notCaughtUp('It may not know yet in which partitions the key has to be deleted.');
+    }
     return home;
   }
 }

@@ -4,8 +4,8 @@ import type { Outcome, WrittenRecord } from '../protocol/operation.ts';
 import { headersOf } from '../protocol/records.ts';
 import type { WriteParts } from './parts.ts';
 
-// These functions finish a write that Kafka has acknowledged. They wait until this node's own reads see the write. After a deletion, they also write tombstones
-// for the key's older values in other partitions.
+// These functions finish a write that Kafka has acknowledged. They wait until this node's own reads see the write.
+// After a deletion, they also write tombstones for the key's older values in other partitions.
 
 /** Says when a write resolves: `applied` when this node's own reads see it, and `logged` as soon as Kafka has it. */
 export type Wait = 'applied' | 'logged';
@@ -46,12 +46,16 @@ export function startAt({ replica }: WriteParts, partition: number, deadlineMs: 
   return { deadlineMs, topic: replica.topic, partition, position: replica.position(partition), author };
 }
 
-/** Finishes a write that Kafka has acknowledged. Returns a promise only if work is left; most records are already applied by then. */
+/**
+ * Finishes a write that Kafka has acknowledged. Returns a promise only if work is left; most records are already
+ * applied by then.
+ */
 export function afterAppend(parts: WriteParts, records: Records, wait: Wait, start: Start): Soon<Visibility> {
   const { replica, holders } = parts;
   const last = records.at(-1);
   if (last === undefined) return visible;
-  // Kafka gave the write an offset that this node had already read past before the write began. So the topic was recreated or truncated.
+  // Kafka gave the write an offset that this node had already read past before the write began. So the topic was
+  // recreated or truncated.
   if (last.partition === start.partition && last.offset < start.position && replica.topic === start.topic) {
     replica.look();
     return inOtherTopic;
@@ -62,8 +66,9 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
 }
 
 /**
- * Finishes a write that Kafka has acknowledged. If the caller asked for it, it waits until the records are applied. For each deleted key, it then writes
- * tombstones for older values in other partitions. A failure here does not undo the write.
+ * Finishes a write that Kafka has acknowledged. If the caller asked for it, it waits until the records are applied. For
+ * each deleted key, it then writes tombstones for older values in other partitions. A failure here does not undo the
+ * write.
  */
 async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, start: Start): Promise<Visibility> {
   const { replica, holders, clock } = parts;
@@ -76,14 +81,16 @@ async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, sta
   else if (!applied && reason === undefined && wait === 'applied' && replica.isCaughtUp(partition)) {
     applied = await replica.reaches(partition, offset + 1, leftMs);
   }
-  // Delete older copies only after the wait. By then the node may have read newer records of the key, which change what has to be deleted.
+  // Delete older copies only after the wait. By then the node may have read newer records of the key, which change what
+  // has to be deleted.
   for (const record of records) if (record.isDeletion) await cleanUp(parts, record, start.author);
   return reason === undefined ? { applied } : { applied, reason };
 }
 
 /**
- * Writes tombstones for a deleted key's older values in partitions other than its home. Those values would come back when Kafka drops the tombstone in
- * the home. Each new tombstone gets the time of the record that it replaces, so that it hides nothing else.
+ * Writes tombstones for a deleted key's older values in partitions other than its home. Those values would come back
+ * when Kafka drops the tombstone in the home. Each new tombstone gets the time of the record that it replaces, so that
+ * it hides nothing else.
  */
 async function cleanUp(parts: WriteParts, tombstone: WrittenRecord, author: string | undefined): Promise<void> {
   const { key, partition: home, timestampMs: deletedAtMs } = tombstone;

@@ -31,15 +31,17 @@ interface Terms {
 }
 
 /**
- * A proposed change of the agreement is pending until the node that proposed it has fenced the owners of all partitions. If that takes longer than this, plus
- * some time for each partition, the node has probably died, and other nodes finish the change.
+ * A proposed change of the agreement is pending until the node that proposed it has fenced the owners of all
+ * partitions. If that takes longer than this, plus some time for each partition, the node has probably died, and other
+ * nodes finish the change.
  */
 const pendingMs = 4_000;
 const pendingMsPerPartition = 50;
 
 /**
- * Makes sure that all nodes write each key to the same partition, and tracks the owner of each partition. The agreement is stored in the side
- * topic. A record of release 0.1.0 in the table's own topic overrides it. See docs/adr/0018-conditional-writes.md.
+ * Makes sure that all nodes write each key to the same partition, and tracks the owner of each partition. The agreement
+ * is stored in the side topic. A record of release 0.1.0 in the table's own topic overrides it. See
+ * docs/adr/0018-conditional-writes.md.
  */
 export class Agreement {
   readonly #options: WriteParts & { readonly side: SideTopic };
@@ -59,7 +61,10 @@ export class Agreement {
     return this.#side()?.active;
   }
 
-  /** An example key whose spelling all nodes use for new keys. If it is undefined, each node spells new keys like the newest key that it has. */
+  /**
+   * An example key whose spelling all nodes use for new keys. If it is undefined, each node spells new keys like the
+   * newest key that it has.
+   */
   get spelling(): Buffer | undefined {
     return this.#side()?.spelling;
   }
@@ -81,8 +86,8 @@ export class Agreement {
   }
 
   /**
-   * A token for the current agreement. It becomes a new object whenever anything changes that owners depend on, so owners compare it by identity. While it
-   * is undefined, owners must wait for `settle`.
+   * A token for the current agreement. It becomes a new object whenever anything changes that owners depend on, so
+   * owners compare it by identity. While it is undefined, owners must wait for `settle`.
    */
   get terms(): object | undefined {
     const { homes, replica, side } = this.#options;
@@ -97,7 +102,10 @@ export class Agreement {
     return this.#terms;
   }
 
-  /** Says why owners write old records into the table's topic and how to stop that, as text for users. It is undefined if they write none. */
+  /**
+   * Says why owners write old records into the table's topic and how to stop that, as text for users. It is undefined
+   * if they write none.
+   */
   get whyOldRecords(): string | undefined {
     const { topic, peers, side } = this.#options;
     const node = peers?.oldNode(topic);
@@ -117,8 +125,9 @@ export class Agreement {
   }
 
   /**
-   * Makes one attempt to get an agreement into force. If there is none, it proposes one. If a rehome is under way, it waits for the new agreement to take
-   * effect. Callers repeat the call until the getter `terms` shows that an agreement is in force.
+   * Makes one attempt to get an agreement into force. If there is none, it proposes one. If a rehome is under way, it
+   * waits for the new agreement to take effect. Callers repeat the call until the getter `terms` shows that an
+   * agreement is in force.
    */
   settle(): Promise<void> {
     return this.#settling.join(() => this.#settle());
@@ -127,14 +136,15 @@ export class Agreement {
   /** Waits until the node has applied everything that owners wrote before the last change of the agreement. */
   async reachMarkers(): Promise<void> {
     const { shard } = this.#options;
-    for (const [partition, end] of (this.active?.markers ?? []).entries())
+    for (const [partition, end] of (this.active?.markers ?? []).entries()) {
       if (shard?.reads(partition) ?? true) await this.#reach(partition, end);
+    }
   }
 
   /**
-   * Tells other nodes that this node now owns the partition, and returns the offset at which the new owner's writes can begin. Normally the notice goes into
-   * the side topic, and the offset is the one after the fence. While owners must write old records, the notice is a record in the partition itself, and the
-   * offset is the one after that record.
+   * Tells other nodes that this node now owns the partition, and returns the offset at which the new owner's writes can
+   * begin. Normally the notice goes into the side topic, and the offset is the one after the fence. While owners must
+   * write old records, the notice is a record in the partition itself, and the offset is the one after that record.
    */
   async announce(partition: number, epoch: Epoch): Promise<number> {
     const { side, replica, peers } = this.#options;
@@ -144,13 +154,19 @@ export class Agreement {
     return epoch.end;
   }
 
-  /** Changes the agreed partitioner and number of partitions while nodes run. If another node begins a change at the same moment, the first proposal wins. */
+  /**
+   * Changes the agreed partitioner and number of partitions while nodes run. If another node begins a change at the
+   * same moment, the first proposal wins.
+   */
   async move(homes: AgreedHomes): Promise<void> {
     await this.#propose('pending', { ...homes, generation: (this.active?.generation ?? 0) + 1 });
     await this.#activate();
   }
 
-  /** Returns this table's records in the side topic. It is a method, because V8 is slow to call a private getter and every write calls it. */
+  /**
+   * Returns this table's records in the side topic. It is a method, because V8 is slow to call a private getter and
+   * every write calls it.
+   */
   #side(): TableSide | undefined {
     const { side, replica } = this.#options;
     return side.records.of(replica.topic?.topicId);
@@ -191,13 +207,17 @@ export class Agreement {
     return side.append(agreementRecord(replica.topic?.topicId, state, generation));
   }
 
-  /** Writes the agreement as release 0.1.0 does: this node takes over partition 0 and writes an old record there, unless one exists. */
+  /**
+   * Writes the agreement as release 0.1.0 does: this node takes over partition 0 and writes an old record there, unless
+   * one exists.
+   */
   async #proposeOld({ partitioner, partitions }: AgreedHomes): Promise<void> {
     const { log, homes } = this.#options;
     const epoch = await log.takeOver(0, this.ownerOf(0)?.producerId);
     await this.#reach(0, await this.announce(0, epoch));
-    if (homes.records.homes === undefined)
+    if (homes.records.homes === undefined) {
       await this.#reach(0, await this.#writeOld(epoch, homesKey, { partitioner, partitions }));
+    }
   }
 
   async #writeOld(epoch: Epoch, key: Buffer, fields: Owner | AgreedHomes): Promise<number> {
@@ -226,8 +246,8 @@ export class Agreement {
   }
 
   /**
-   * Puts the proposed version of the agreement into force. It first fences the owners of all partitions, so that none writes under the old version any more.
-   * An owner that takes over afterwards reads the new version before it writes.
+   * Puts the proposed version of the agreement into force. It first fences the owners of all partitions, so that none
+   * writes under the old version any more. An owner that takes over afterwards reads the new version before it writes.
    */
   async #activate(): Promise<void> {
     const { log, clock, writeTimeoutMs } = this.#options;

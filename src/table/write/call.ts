@@ -8,9 +8,14 @@ import type { ShownTicket } from '../protocol/tickets.ts';
 const frameBytes = 64;
 const noRecords: readonly WrittenRecord[] = [];
 
-/** A callback that gets the outcome of a call, possibly before the method that began the call returns. It must not throw. */
+/**
+ * A callback that gets the outcome of a call, possibly before the method that began the call returns. It must not
+ * throw.
+ */
 export type Resolve = (outcome: Outcome) => void;
-/** A callback that gets the error of a call, possibly before the method that began the call returns. It must not throw. */
+/**
+ * A callback that gets the error of a call, possibly before the method that began the call returns. It must not throw.
+ */
 export type Reject = (error: unknown) => void;
 
 /** The members of a call that its operation's arguments do not have. */
@@ -27,18 +32,22 @@ export class Call {
   readonly bytes: number;
   /** The deadline on the monotonic clock. A ticket may shorten it. */
   deadlineMs: number;
-  /** The ticket that came with a forwarded call. It is null if the sender has none yet and asks for one, and undefined if the call needs none. */
+  /**
+   * The ticket that came with a forwarded call. It is null if the sender has none yet and asks for one, and undefined
+   * if the call needs none.
+   */
   ticket: ShownTicket | null | undefined;
   /**
-   * The `beatsMs` of the operation's arguments, if they have one: the latest timestamp among the spellings of the call's keys. The call's records must be dated
-   * later, so that they win over all those spellings.
+   * The `beatsMs` of the operation's arguments, if they have one: the latest timestamp among the spellings of the
+   * call's keys. The call's records must be dated later, so that they win over all those spellings.
    */
   readonly beatsMs: number | undefined;
   readonly author: string | undefined;
   readonly rows: RowTerms | undefined;
   /**
-   * True for a plain write that needs no owner, and is queued only to keep its order. A table gets owners with its first operation, such as a conditional
-   * write. While that operation waits for an owner, a later write of the same key must not overtake it by going straight to Kafka.
+   * True for a plain write that needs no owner, and is queued only to keep its order. A table gets owners with its
+   * first operation, such as a conditional write. While that operation waits for an owner, a later write of the same
+   * key must not overtake it by going straight to Kafka.
    */
   onlyFollows = false;
   /**
@@ -73,7 +82,10 @@ export class Call {
     return this.#names;
   }
 
-  /** Lets the operation fetch what it needs to read the values, such as schemas. Returns undefined if there is nothing to wait for. */
+  /**
+   * Lets the operation fetch what it needs to read the values, such as schemas. Returns undefined if there is nothing
+   * to wait for.
+   */
   prepare(values: readonly (StoredValue | undefined)[]): Promise<unknown> | undefined {
     const waits = values.flatMap((found) => (found && this.operation.prepare?.(found)) ?? []);
     return waits.length === 0 ? undefined : Promise.all(waits);
@@ -96,21 +108,29 @@ export class Job implements QueuedWrite {
   readonly bytes: number;
   readonly deadlineMs: number;
   state: QueuedWrite['state'] = 'queued';
-  /** The agreement under which the job's keys were assigned to this partition. The job is refused if the owner's agreement is another one. */
+  /**
+   * The agreement under which the job's keys were assigned to this partition. The job is refused if the owner's
+   * agreement is another one.
+   */
   readonly terms: object | undefined;
   /** With SHARD, this has the copies of each key of the call in the partitions that this node does not keep. */
   readonly elsewhere: readonly (readonly KeyCopy[])[] | undefined;
   readonly isBlind: boolean;
-  // The following fields hold the outcome of running this call's operation. They are overwritten if the operation runs again, as when it did not fit into a
-  // batch.
+  // The following fields hold the outcome of running this call's operation. They are overwritten if the operation runs
+  // again, as when it did not fit into a batch.
   result: unknown;
   refusal: BitacoraError | undefined;
   /** The job's records are the `count` records of the batch from the index `first` on. */
   first = 0;
   count = 0;
-  /** Whether the job's operation has read a key whose value comes from an earlier write in the same batch, which Kafka has not acknowledged yet. */
+  /**
+   * Whether the job's operation has read a key whose value comes from an earlier write in the same batch, which Kafka
+   * has not acknowledged yet.
+   */
   hasReadPending = false;
-  /** If the call has row terms, this has the name of each key's row. An item is undefined if the key cannot be decoded. */
+  /**
+   * If the call has row terms, this has the name of each key's row. An item is undefined if the key cannot be decoded.
+   */
   rowNames: readonly (string | undefined)[] | undefined;
   records = noRecords;
   readonly #resolve: Resolve;

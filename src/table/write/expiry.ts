@@ -38,12 +38,16 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
     if (tombstone === undefined) return;
     this.#deleting.add(name);
     expire(tombstone)
-      // Ignore a failure to write the tombstone. The store's next periodic sweep finds the expired value again, and retries.
+      // Ignore a failure to write the tombstone. The store's next periodic sweep finds the expired value again, and
+      // retries.
       .catch(() => {})
       .finally(() => this.#deleting.delete(name));
   };
 
-  /** Writes tombstones now for the expired values among `keys`, or in the whole table if `keys` is absent. Returns whether it found any. Never rejects. */
+  /**
+   * Writes tombstones now for the expired values among `keys`, or in the whole table if `keys` is absent. Returns
+   * whether it found any. Never rejects.
+   */
   async remove(keys?: readonly Buffer[]): Promise<boolean> {
     const { store, peers, clock } = this.#options;
     if (peers?.isClockOff) return false;
@@ -64,7 +68,8 @@ export class Expiry implements Pick<ExpiredValues, 'found'> {
   async #remove(keys: readonly Buffer[]): Promise<boolean> {
     const { expire } = this.#options;
     const tombstones = keys.flatMap((key) => this.#tombstoneOf(key) ?? []);
-    // Ignore a failure to write a tombstone. The store's next periodic sweep finds the expired value again, and retries.
+    // Ignore a failure to write a tombstone. The store's next periodic sweep finds the expired value again, and
+    // retries.
     await inSlices(tombstones, (tombstone) => expire(tombstone).catch(() => {}));
     return tombstones.length > 0;
   }

@@ -24,15 +24,22 @@ interface Waiting {
 const requestKeysMax = 1_000;
 const requestBytesMax = 1024 * 1024;
 const waitingBytesMax = 64 * 1024 * 1024;
-/** The lowest assumed ratio of the owner's clock rate to the sender's. NTP changes the rate of each clock by at most 0.05 %. */
+/**
+ * The lowest assumed ratio of the owner's clock rate to the sender's. NTP changes the rate of each clock by at most
+ * 0.05 %.
+ */
 const clockRateMin = 0.999;
 /**
- * If an owner does not answer a forwarded call, the sender fences it, so that it cannot make the write later. If the call's deadline is closer than this, the
- * sender just waits for the deadline instead, because the owner cannot write after it either.
+ * If an owner does not answer a forwarded call, the sender fences it, so that it cannot make the write later. If the
+ * call's deadline is closer than this, the sender just waits for the deadline instead, because the owner cannot write
+ * after it either.
  */
 const fenceMsMin = 1_000;
 
-/** Sends calls to the owners of partitions. While one request for a partition is in progress, further calls wait and then go together. */
+/**
+ * Sends calls to the owners of partitions. While one request for a partition is in progress, further calls wait and
+ * then go together.
+ */
 export class Forwarding {
   readonly #options: ForwardingOptions;
   /** The waiting calls for each pair of partition and node. */
@@ -78,15 +85,16 @@ export class Forwarding {
       const newest = outcomes.findLast((outcome) => outcome instanceof NewTicket);
       if (newest) this.#tickets.set(partition, { node: peer.id, ticket: newest.ticket, gotAtMs: clock.monotonicMs() });
       waiting.unshift(...again);
-      // After a change of owner, the waiting calls fail too. Otherwise they would overtake the failed calls, which are going to be retried.
+      // After a change of owner, the waiting calls fail too. Otherwise they would overtake the failed calls, which are
+      // going to be retried.
       if (changed !== undefined) for (const { settle } of waiting.splice(0)) settle(changed);
     }
     this.#routes.delete(route);
   }
 
   /**
-   * Sends the calls to the owner, and returns an outcome for each. If an outcome is unknown, it first makes sure that the owner can no longer run the call.
-   * Otherwise the call could overwrite the client's next write.
+   * Sends the calls to the owner, and returns an outcome for each. If an outcome is unknown, it first makes sure that
+   * the owner can no longer run the call. Otherwise the call could overwrite the client's next write.
    */
   async #request(peer: Peer, partition: number, sent: readonly Waiting[], nowMs: number): Promise<Forwarded[]> {
     const { isCandidate, replica } = this.#options;
@@ -103,14 +111,16 @@ export class Forwarding {
     const ticket = this.#ticketFor(partition, peer.id, deadlineMs);
     const told = await peer.write({ topic, partition, calls, ticket, timeoutMs: Math.ceil(deadlineMs - nowMs) });
     const outcomes = sent.map((_, i) => (told === 'unsent' ? told : (told[i] ?? new NoOutcome())));
-    if (ticket !== null && outcomes.some((outcome) => outcome instanceof NoOutcome))
+    if (ticket !== null && outcomes.some((outcome) => outcome instanceof NoOutcome)) {
       await this.#revoke(partition, ticket, deadlineMs);
+    }
     return outcomes;
   }
 
   /**
-   * Returns the ticket to send to this owner, or null if this node has none from it. The ticket gets `deadlineMs`, converted to the owner's clock. The
-   * conversion errs on the early side, because the owner read its clock before this node received the ticket.
+   * Returns the ticket to send to this owner, or null if this node has none from it. The ticket gets `deadlineMs`,
+   * converted to the owner's clock. The conversion errs on the early side, because the owner read its clock before this
+   * node received the ticket.
    */
   #ticketFor(partition: number, node: string, deadlineMs: number): ShownTicket | null {
     const held = this.#tickets.get(partition);
@@ -129,7 +139,8 @@ export class Forwarding {
     for (const backoff = new Backoff(50, 500); leftMs() > 0; ) {
       if (isLaterEpoch(agreement.ownerOf(partition), ticket)) return;
       if (leftMs() >= fenceMsMin) {
-        // Fencing fails if Kafka is unreachable, or if another node takes over at the same moment. The loop then tries again.
+        // Fencing fails if Kafka is unreachable, or if another node takes over at the same moment. The loop then tries
+        // again.
         const fenced = log.takeOver(partition, ticket.producerId).catch(() => undefined);
         if ((await withDeadline(fenced, leftMs(), clock)) !== undefined) return;
       }

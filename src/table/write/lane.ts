@@ -11,20 +11,25 @@ export interface Try {
 }
 
 export interface LaneOptions {
-  /** Chooses the node that is to run the call. Returns undefined if no agreement is in force, so that `recover` has to run first. */
+  /**
+   * Chooses the node that is to run the call. Returns undefined if no agreement is in force, so that `recover` has to
+   * run first.
+   */
   plan(call: Call): Try | undefined;
   /**
-   * Whether the call can run only at the partition's owner. It is false for a plain write that is queued just to keep its order.
+   * Whether the call can run only at the partition's owner. It is false for a plain write that is queued just to keep
+   * its order.
    *
-   * If `recover` fails, such a write fails at once, so that its sender can write it straight to Kafka. It stays queued only if an earlier call for the same key
-   * does.
+   * If `recover` fails, such a write fails at once, so that its sender can write it straight to Kafka. It stays queued
+   * only if an earlier call for the same key does.
    */
   needsOwner(call: Call): boolean;
   /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
   mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
   /**
-   * Prepares for sending the queued calls again: it gets an agreement into force and, after a change of owner, finds out who owns the partition now. `errors`
-   * has the errors of the failed attempts. Rejects if the deadline of `call` passes first.
+   * Prepares for sending the queued calls again: it gets an agreement into force and, after a change of owner, finds
+   * out who owns the partition now. `errors` has the errors of the failed attempts. Rejects if the deadline of `call`
+   * passes first.
    */
   recover(call: Call, errors: readonly unknown[]): Promise<void>;
   /** Handles a call that the lane has given up after an error. The returned promise becomes the call's outcome. */
@@ -44,14 +49,15 @@ interface Turn {
 }
 
 /**
- * If the search for a partition's owner fails, a queued call counts as timed out if its deadline is at most this far away. Otherwise each nearly expired call
- * would start a search of its own, only to fail too.
+ * If the search for a partition's owner fails, a queued call counts as timed out if its deadline is at most this far
+ * away. Otherwise each nearly expired call would start a search of its own, only to fail too.
  */
 const lateWithinMs = 100;
 
 /**
- * Keeps this node's calls for one partition in order while its owner changes. Calls do not wait for each other as long as they go to the same node. When a
- * call must be tried again, or the node changes, later calls are held until no call is under way. Then all held calls continue together.
+ * Keeps this node's calls for one partition in order while its owner changes. Calls do not wait for each other as long
+ * as they go to the same node. When a call must be tried again, or the node changes, later calls are held until no call
+ * is under way. Then all held calls continue together.
  */
 export class Lane {
   readonly #options: LaneOptions;
@@ -118,8 +124,9 @@ export class Lane {
     this.#underWay -= 1;
     if (this.#held.length === 0) return;
     for (const key of mayBeWritten ? call.declared.writes : []) {
-      for (const failed of this.#failed.get(key.toString('latin1')) ?? [])
+      for (const failed of this.#failed.get(key.toString('latin1')) ?? []) {
         failed.isOvertaken ||= failed.number < number;
+      }
     }
     void this.#resume();
   }
@@ -134,13 +141,14 @@ export class Lane {
     const { clock } = this.#options;
     this.#isResuming = true;
     const errors = this.#held.flatMap(({ error }) => error ?? []);
-    // Await even if there is no error to back off from. Writes that are queued in the same tick can then join the held ones, and the partition's owner is
-    // looked up once for all of them.
+    // Await even if there is no error to back off from. Writes that are queued in the same tick can then join the held
+    // ones, and the partition's owner is looked up once for all of them.
     await (errors.length > 0 ? pause(clock, this.#backoff.nextMs()) : undefined);
     this.#held.sort((a, b) => a.number - b.number);
     for (let isRecovered = false; !isRecovered && this.#held.length > 0; ) isRecovered = await this.#recover(errors);
     const held = this.#held;
-    [this.#held, this.#isResuming] = [[], false];
+    this.#held = [];
+    this.#isResuming = false;
     this.#failed.clear();
     for (const turn of held) {
       turn.error = undefined;
@@ -151,9 +159,9 @@ export class Lane {
   }
 
   /**
-   * Tries to find the partition's owner before the deadline of the oldest queued call, and returns whether that succeeded. On failure, all queued calls fail,
-   * with one exception. If the oldest call has simply run out of time, a call that still has time stays queued if it needs an owner, or must follow such a call
-   * for the same key.
+   * Tries to find the partition's owner before the deadline of the oldest queued call, and returns whether that
+   * succeeded. On failure, all queued calls fail, with one exception. If the oldest call has simply run out of time, a
+   * call that still has time stays queued if it needs an owner, or must follow such a call for the same key.
    */
   async #recover(errors: readonly unknown[]): Promise<boolean> {
     const { recover, needsOwner, clock } = this.#options;

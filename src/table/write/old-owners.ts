@@ -19,10 +19,12 @@ export interface OldOwner {
 }
 
 /**
- * Runs an operation on this node, because the partition's owner has release 0.1.0 and cannot run it. That happens during an upgrade with SHARD, while no
- * upgraded node keeps the partition. The operation's writes go to the owner, on the condition that their keys have not changed since they were read.
+ * Runs an operation on this node, because the partition's owner has release 0.1.0 and cannot run it. That happens
+ * during an upgrade with SHARD, while no upgraded node keeps the partition. The operation's writes go to the owner, on
+ * the condition that their keys have not changed since they were read.
  *
- * A changed value normally keeps the Kafka headers of its previous record. Here it loses them, because release 0.1.0 cannot keep headers.
+ * A changed value normally keeps the Kafka headers of its previous record. Here it loses them, because release 0.1.0
+ * cannot keep headers.
  */
 export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outcome> {
   for (;;) {
@@ -46,11 +48,12 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
       },
     };
     const result = call.operation.run(transaction, call.args);
-    // Refuse an operation on several keys unless it writes all of them. An owner of release 0.1.0 can check conditions only on writes, so a key that is only
-    // read could change unnoticed.
+    // Refuse an operation on several keys unless it writes all of them. An owner of release 0.1.0 can check conditions
+    // only on writes, so a key that is only read could change unnoticed.
     const isOnlyRead = (key: Buffer): boolean => !writes.some((write) => write.key.equals(key));
-    if (call.keys.some((key) => !key.equals(call.keys[0]!)) && call.keys.some(isOnlyRead))
+    if (call.keys.some((key) => !key.equals(call.keys[0]!)) && call.keys.some(isOnlyRead)) {
       throw cannot('run transactions');
+    }
     if (writes.length === 0) return { result, records: [] };
     try {
       return { result, records: (await owner.write(new Call(writeOperation, writes, call.deadlineMs))).records };

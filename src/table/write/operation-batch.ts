@@ -17,15 +17,16 @@ import type { PartitionParts, Tenure } from './tenure.ts';
 import { bytesOfHeaders } from './write-checks.ts';
 
 /**
- * Before an operation reads a key, the owner must have applied the partition up to its own last write. It waits at most this long for that, because the
- * partition's other operations are held up meanwhile.
+ * Before an operation reads a key, the owner must have applied the partition up to its own last write. It waits at most
+ * this long for that, because the partition's other operations are held up meanwhile.
  */
 export const readBackMsMax = 1_000;
 
 /**
- * Runs operations one after the other, and collects their records into one batch for Kafka. An operation's result is returned only when it is certain that no
- * other producer wrote its keys in the meantime. If Kafka appends the batch at the position up to which this node had read, nobody wrote in between. Otherwise
- * the node reads the records in between, and checks their keys.
+ * Runs operations one after the other, and collects their records into one batch for Kafka. An operation's result is
+ * returned only when it is certain that no other producer wrote its keys in the meantime. If Kafka appends the batch at
+ * the position up to which this node had read, nobody wrote in between. Otherwise the node reads the records in
+ * between, and checks their keys.
  */
 export class OperationBatch implements Batch<Job> {
   readonly records: HomeRecord[] = [];
@@ -36,7 +37,10 @@ export class OperationBatch implements Batch<Job> {
   readonly #canRead: boolean;
   /** Whether the node knows all spellings of the rows that it has applied. */
   readonly #knowsRows: boolean;
-  /** Detects writes by other producers to the keys that this batch's operations have read. It is undefined until an operation of the batch has read a key. */
+  /**
+   * Detects writes by other producers to the keys that this batch's operations have read. It is undefined until an
+   * operation of the batch has read a key.
+   */
   #watch: KeyWatch | undefined;
   /** The keys of the operations that must wait. Later operations on these keys wait too. */
   readonly #blocked = new Set<string>();
@@ -66,8 +70,9 @@ export class OperationBatch implements Batch<Job> {
       return 'later';
     }
     if (job.isBlind) state.run(job);
-    // Operations that read keys, such as scripts, may take much CPU time. While the node is pausing such work (`isResting`), leave this operation to the next
-    // batch. The batch's first operation that reads (`#watch` is still undefined) is exempt, because it has already waited in `OwnedPartition.prepare`.
+    // Operations that read keys, such as scripts, may take much CPU time. While the node is pausing such work
+    // (`isResting`), leave this operation to the next batch. The batch's first operation that reads (`#watch` is still
+    // undefined) is exempt, because it has already waited in `OwnedPartition.prepare`.
     else if (this.#watch !== undefined && isResting()) return 'full';
     else asLongWork(() => state.run(job));
     if (!this.#fits(job)) {
@@ -139,15 +144,18 @@ export class OperationBatch implements Batch<Job> {
         const timestampMs = record.asOfMs ?? logAppendTimeMs ?? record.timestampMs;
         const offset = baseOffset + i;
         records[i - job.first] = { partition, offset, timestampMs, key: record.key, isDeletion: record.value === null };
-        // Cache the new record's headers. The key's next change may have to copy them, and would otherwise fetch them from Kafka. A key such as a counter is
-        // likely to change again soon.
+        // Cache the new record's headers. The key's next change may have to copy them, and would otherwise fetch them
+        // from Kafka. A key such as a counter is likely to change again soon.
         if (write.keepsHeaders && write.headers !== undefined) tenure.headers.set({ partition, offset }, write.headers);
       }
       job.records = records;
     }
   }
 
-  /** Checks whether other producers wrote the jobs' keys before the batch landed. If the jobs wrote nothing, it checks up to the end of the partition. */
+  /**
+   * Checks whether other producers wrote the jobs' keys before the batch landed. If the jobs wrote nothing, it checks
+   * up to the end of the partition.
+   */
   async #check(jobs: readonly Job[], appended: AppendedBatch | undefined): Promise<Exceptions<Job>> {
     const { partition, replica, clock } = this.#options;
     let to = appended?.baseOffset;
@@ -157,9 +165,10 @@ export class OperationBatch implements Batch<Job> {
       return new Map(jobs.map((job) => [job, error as BitacoraError]));
     }
     const leftMs = Math.max(...jobs.map(({ deadlineMs }) => deadlineMs)) - clock.monotonicMs();
-    // The operations read their keys as of the offset `#state.from`, and their batch landed at `to`. If the batch wrote nothing, `to` is the partition's end.
-    // Wait until this node has applied the records in between, to see whether another producer wrote one of the keys there. If `to` is below `#state.from`, the
-    // topic was recreated, and that cannot be determined.
+    // The operations read their keys as of the offset `#state.from`, and their batch landed at `to`. If the batch wrote
+    // nothing, `to` is the partition's end. Wait until this node has applied the records in between, to see whether
+    // another producer wrote one of the keys there. If `to` is below `#state.from`, the topic was recreated, and that
+    // cannot be determined.
     const isRead =
       to >= this.#state.from &&
       (await replica.reaches(partition, to, appended === undefined ? readBackMsMax : Math.max(0, leftMs))) &&
@@ -168,8 +177,9 @@ export class OperationBatch implements Batch<Job> {
   }
 
   /**
-   * Asks Kafka for the partition's end, for a batch of operations that wrote nothing. Their results are valid only if no other producer has written their keys
-   * up to that end. Throws `owner_changed` if the agreement has changed, because the keys may then belong to another partition.
+   * Asks Kafka for the partition's end, for a batch of operations that wrote nothing. Their results are valid only if
+   * no other producer has written their keys up to that end. Throws `owner_changed` if the agreement has changed,
+   * because the keys may then belong to another partition.
    */
   async #provenEnd(): Promise<number> {
     const { partition, log, replica, agreement } = this.#options;
@@ -181,7 +191,8 @@ export class OperationBatch implements Batch<Job> {
       throw new BitacoraError('log_unavailable', detail);
     }
     if (end === tenure.end) return end;
-    // The partition has grown by something that this owner did not write. That may be the fence of `bitacora rehome`, so read the agreement again.
+    // The partition has grown by something that this owner did not write. That may be the fence of `bitacora rehome`,
+    // so read the agreement again.
     await agreement.refresh();
     if (!tenure.isValid) throw ownerChanged();
     tenure.end = end;
@@ -189,9 +200,10 @@ export class OperationBatch implements Batch<Job> {
   }
 
   /**
-   * Decides what happens to the operations whose keys another producer may have written after the operations read them. An operation that wrote nothing runs
-   * again. One that wrote fails with `condition_unconfirmed`. `gapEnd` is the offset up to which the node has checked the partition for other producers'
-   * records. It is undefined if that check failed, so that all reads are in doubt.
+   * Decides what happens to the operations whose keys another producer may have written after the operations read them.
+   * An operation that wrote nothing runs again. One that wrote fails with `condition_unconfirmed`. `gapEnd` is the
+   * offset up to which the node has checked the partition for other producers' records. It is undefined if that check
+   * failed, so that all reads are in doubt.
    */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
     const watch = this.#watch!;
@@ -201,9 +213,9 @@ export class OperationBatch implements Batch<Job> {
       const isDoubtful =
         gapEnd === undefined ||
         job.call.names.some((name, at) => watch.isWrittenBefore(name, watchedRowOf(job, at), gapEnd));
-      // An operation (`job`) that wrote nothing can safely run again, and must do so if its result may be wrong. That is so if another producer may have
-      // written its keys. It is also so if the operation read an earlier write of this batch: the result may include that write's predicted offset, and the
-      // real one may differ.
+      // An operation (`job`) that wrote nothing can safely run again, and must do so if its result may be wrong. That
+      // is so if another producer may have written its keys. It is also so if the operation read an earlier write of
+      // this batch: the result may include that write's predicted offset, and the real one may differ.
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
       exceptions.set(job, unconfirmed());
@@ -214,7 +226,9 @@ export class OperationBatch implements Batch<Job> {
   }
 }
 
-/** Returns the name of the row whose spellings the job depends on, or undefined if it depends only on the key's bytes. */
+/**
+ * Returns the name of the row whose spellings the job depends on, or undefined if it depends only on the key's bytes.
+ */
 function watchedRowOf({ call, rowNames }: Job, at: number): string | undefined {
   return call.rows?.isBurial ? undefined : rowNames?.[at];
 }

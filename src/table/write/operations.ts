@@ -22,8 +22,8 @@ export const writeOperation: Operation<WriteGroup, undefined> = {
   bytesOf: (group) => group.reduce((sum, write) => sum + bytesOfWrite(write), 0),
   isBlind: (group) => group.every(({ onlyIf, keepsHeaders }) => onlyIf === undefined && !keepsHeaders),
   keepsHeaders: (group) => group.some(({ keepsHeaders }) => keepsHeaders),
-  // `accepts` validates arguments that come from another node. A trivial check is enough here, because forwarded writes have their own message format, whose
-  // parser has already validated them.
+  // `accepts` validates arguments that come from another node. A trivial check is enough here, because forwarded writes
+  // have their own message format, whose parser has already validated them.
   accepts: Array.isArray,
   run(transaction, group) {
     for (const write of group) requireCondition(transaction, write);
@@ -61,7 +61,10 @@ export const expireOperation: Operation<NewExpiry, undefined> = {
   },
 };
 
-/** Returns the current value of a key that an operation is about to change. Throws `key_not_found` or `condition_failed`. */
+/**
+ * Returns the current value of a key that an operation is about to change. Throws `key_not_found` or
+ * `condition_failed`.
+ */
 export function presentValue(transaction: Transaction, key: Buffer, onlyIf: Condition | undefined): StoredValue {
   const found = transaction.get(key);
   if (found === undefined) throw new BitacoraError('key_not_found', 'No value is stored under this key.');
@@ -79,7 +82,9 @@ function isCondition(value: unknown): value is Condition {
   return value === 'absent' || value === 'present' || (isCount(partition) && isCount(offset));
 }
 
-/** Whether the write is the tombstone of an expired value. Such a tombstone carries the time at which the value expired. */
+/**
+ * Whether the write is the tombstone of an expired value. Such a tombstone carries the time at which the value expired.
+ */
 export function isExpiry({ value, expiresAtMs }: KeyWrite): boolean {
   return value === null && expiresAtMs !== undefined;
 }

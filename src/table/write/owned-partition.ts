@@ -7,7 +7,8 @@ import { OperationBatch, readBackMsMax } from './operation-batch.ts';
 import { type PartitionParts, Tenure } from './tenure.ts';
 
 /**
- * After losing a partition, a node does not take it back for a random time in this range. Otherwise two nodes could take it from each other at every write.
+ * After losing a partition, a node does not take it back for a random time in this range. Otherwise two nodes could
+ * take it from each other at every write.
  */
 const restMsMin = 100;
 const restMsMax = 1_000;
@@ -28,9 +29,9 @@ export class OwnedPartition implements Composer<Job> {
   }
 
   /**
-   * Runs the call, and takes the partition over if necessary. Rejects with `owner_changed` if another node has just taken it
-   * over, and with `condition_unconfirmed` if another producer wrote a key at the same moment. It can also reject with a
-   * `NewTicket`, with the operation's own error, or as `Log.append` does.
+   * Runs the call, and takes the partition over if necessary. Rejects with `owner_changed` if another node has just
+   * taken it over, and with `condition_unconfirmed` if another producer wrote a key at the same moment. It can also
+   * reject with a `NewTicket`, with the operation's own error, or as `Log.append` does.
    */
   run(call: Call, known: Pick<Job, 'terms' | 'elsewhere'>, resolve: Resolve, reject: Reject): void {
     const { log, partition } = this.#options;

@@ -6,6 +6,9 @@ import type { HolderParts } from '../read/holders.ts';
 export interface WriteParts extends Omit<HolderParts, 'format' | 'readTimeoutMs' | 'metrics'>, Authorship {
   /** Returns the error with which writes are refused for now, or undefined if they are accepted. */
   readonly refuseWrites?: (() => BitacoraError | undefined) | undefined;
-  /** Returns a promise that writes must await before `refuseWrites` can decide, or undefined if they need not wait. The writes fail if the promise rejects. */
+  /**
+   * Returns a promise that writes must await before `refuseWrites` can decide, or undefined if they need not wait. The
+   * writes fail if the promise rejects.
+   */
   readonly holdWrites?: (() => Promise<void> | undefined) | undefined;
 }

@@ -53,18 +53,30 @@ export class PendingValue implements StoredValue {
   }
 }
 
-/** The table as the operations of one batch see it: the store plus the writes of earlier operations in the batch. It is discarded with its batch. */
+/**
+ * The table as the operations of one batch see it: the store plus the writes of earlier operations in the batch. It is
+ * discarded with its batch.
+ */
 export class PendingState implements Transaction {
   readonly nowMs: number;
   /** The batch's writes in order, including those that the operation now running has made so far. */
   readonly writes: PendingValue[] = [];
-  /** The node's position in the partition when the batch was begun. The batch's first record gets this offset, unless another producer writes first. */
+  /**
+   * The node's position in the partition when the batch was begun. The batch's first record gets this offset, unless
+   * another producer writes first.
+   */
   readonly from: number;
   readonly #options: PartitionParts;
   readonly #tenure: Tenure;
-  /** The free memory when the batch was begun. It stays valid, because a batch is built synchronously, so the store cannot grow meanwhile. */
+  /**
+   * The free memory when the batch was begun. It stays valid, because a batch is built synchronously, so the store
+   * cannot grow meanwhile.
+   */
   readonly #roomBytes: number;
-  /** Maps each key to its last write in this batch. It is filled only when an operation reads; `#indexed` says how many of `writes` it covers so far. */
+  /**
+   * Maps each key to its last write in this batch. It is filled only when an operation reads; `#indexed` says how many
+   * of `writes` it covers so far.
+   */
   readonly #byName = new Map<string, PendingValue>();
   #indexed = 0;
   /** Finds the other spellings of a key. It is undefined if the table identifies keys by their bytes. */
@@ -126,8 +138,9 @@ export class PendingState implements Transaction {
     const pending = this.#pending(at);
     if (pending !== undefined) return pending.isLiveAt(this.nowMs) ? pending : undefined;
     const { elsewhere, call } = this.#job;
-    if (elsewhere === undefined && !call.rows?.endedAt?.length)
+    if (elsewhere === undefined && !call.rows?.endedAt?.length) {
       return this.#options.store.view(key, this.#now)?.copy(withValue);
+    }
     return this.#copies(at, true)[0]?.found;
   }
 
@@ -149,7 +162,8 @@ export class PendingState implements Transaction {
     const key = this.#job.rowNames === undefined ? given.key : this.#spellingFor(given, at);
     const write = key === given.key ? headed : { ...headed, key };
     const isRestore = write.restoredAsOfMs !== undefined;
-    // The restore of an overrun skips the limits on value size and memory, because it only writes a value again that was in the topic before.
+    // The restore of an overrun skips the limits on value size and memory, because it only writes a value again that
+    // was in the topic before.
     if (!isRestore && write.value !== null) {
       checkValueSize(write, valueBytesMax);
       const bytes = write.key.length + write.value.length;
@@ -189,8 +203,9 @@ export class PendingState implements Transaction {
     for (const key of astray) if (!this.last(key)?.isLive) throw rowHasChanged();
     for (const { key, partition } of foundAt) {
       const last = this.last(key);
-      if (last?.isLive && last.partition !== partition && last.partition !== this.#options.partition)
+      if (last?.isLive && last.partition !== partition && last.partition !== this.#options.partition) {
         throw rowHasChanged();
+      }
     }
     if (!isBurial && writable === undefined && readable === undefined) return;
     for (const [at, key] of declared.writes.entries()) {
@@ -216,7 +231,9 @@ export class PendingState implements Transaction {
     return { key: other.key, copy: { ...other.copy, isLive: false } };
   }
 
-  /** Whether the job may use the record of another spelling. It needs no right if its result shows nothing of the key. */
+  /**
+   * Whether the job may use the record of another spelling. It needs no right if its result shows nothing of the key.
+   */
   #mayRead(key: Buffer, other: Latest<PendingValue>): boolean {
     const { rows, declared } = this.#job.call;
     return isAmong(other.key, rows!.readable) || !declared.reads.some((each) => each.equals(key));

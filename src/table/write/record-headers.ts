@@ -9,8 +9,8 @@ const keptBytesMax = 8 * 1024 * 1024;
 const entryBytes = 200;
 
 /**
- * Caches the Kafka headers of keys' current records at the partition's owner. When an operation changes a value, the new record copies the headers of the
- * previous one. The store keeps no headers, so they are fetched from Kafka.
+ * Caches the Kafka headers of keys' current records at the partition's owner. When an operation changes a value, the
+ * new record copies the headers of the previous one. The store keeps no headers, so they are fetched from Kafka.
  */
 export class RecordHeaders {
   readonly #log: Pick<Log, 'headersAt'>;
@@ -27,13 +27,16 @@ export class RecordHeaders {
     return this.#fetches.size === 0 ? undefined : Promise.all(this.#fetches.values());
   }
 
-  /** Returns the record's headers, or the error with which their fetch failed. Returns undefined if they have not been fetched yet. */
+  /**
+   * Returns the record's headers, or the error with which their fetch failed. Returns undefined if they have not been
+   * fetched yet.
+   */
   of(version: Version): HeaderList | BitacoraError | undefined {
     const name = versionOf(version);
     const known = this.#known.get(name);
     if (known !== undefined || this.#fetches.has(name) || this.#fetches.size >= fetchesMax) return known;
-    // A record that compaction has removed counts as having no headers. The key then has a newer record, which `OperationBatch` detects when it checks for
-    // other producers' writes.
+    // A record that compaction has removed counts as having no headers. The key then has a newer record, which
+    // `OperationBatch` detects when it checks for other producers' writes.
     const fetched = this.#log.headersAt(version.partition, version.offset).then(
       (headers) => headers ?? [],
       (error: BitacoraError) => error,
@@ -48,15 +51,15 @@ export class RecordHeaders {
 
   set(version: Version, headers: HeaderList | BitacoraError): void {
     this.#known.set(versionOf(version), headers);
-    // After a failed fetch, count the cache as over its limit. It is then emptied after the current batch, and the next batch fetches the headers from Kafka
-    // again.
+    // After a failed fetch, count the cache as over its limit. It is then emptied after the current batch, and the next
+    // batch fetches the headers from Kafka again.
     if (headers instanceof BitacoraError) this.#bytes = Number.POSITIVE_INFINITY;
     else this.#bytes += bytesOfHeaders(headers) + entryBytes * (headers.length + 1);
   }
 
   /**
-   * Empties this cache of record headers if it is over its size limit, or if it remembers a failed fetch from Kafka. Call it only after a batch of operations
-   * has finished with the headers.
+   * Empties this cache of record headers if it is over its size limit, or if it remembers a failed fetch from Kafka.
+   * Call it only after a batch of operations has finished with the headers.
    */
   trim(): void {
     if (this.#bytes <= keptBytesMax) return;

@@ -13,31 +13,36 @@ export interface RehomeRequest {
 
 export interface Rehomed {
   /**
-   * The agreement before the rehome. It is undefined if the table had no owners, and so no agreement. Such a table needs no rehome, because its nodes use added
-   * partitions at once.
+   * The agreement before the rehome. It is undefined if the table had no owners, and so no agreement. Such a table
+   * needs no rehome, because its nodes use added partitions at once.
    */
   readonly before: AgreedHomes | undefined;
   readonly after: AgreedHomes | undefined;
   readonly removedRecords: number;
 }
 
-/** Makes all nodes choose homes by the topic's current number of partitions. Existing records stay where they are, and the latest record of a key counts. */
+/**
+ * Makes all nodes choose homes by the topic's current number of partitions. Existing records stay where they are, and
+ * the latest record of a key counts.
+ */
 export async function rehome(parts: OwnerParts, { partitioner, removesOldRecords }: RehomeRequest): Promise<Rehomed> {
   const { replica, homes, agreement } = parts;
   const agreed = (): AgreedHomes | undefined =>
     homes.agreed && { partitioner: homes.agreed.partitioner, partitions: homes.agreed.partitions };
   const requireSideTopic = (): void => {
     const why = agreement.whyOldRecords;
-    if (why !== undefined)
+    if (why !== undefined) {
       throw refused(`Nodes keep their agreement in the table's topic, because ${why}, then try again.`);
+    }
   };
   await agreement.refresh();
   const before = agreed();
   const hasNoOwners = before === undefined && partitioner === undefined;
   if (hasNoOwners && !removesOldRecords) return { before, after: undefined, removedRecords: 0 };
   requireSideTopic();
-  if (hasNoOwners)
+  if (hasNoOwners) {
     return { before, after: undefined, removedRecords: await changing(parts, () => removeOldRecords(parts)) };
+  }
   const partitions = await settledPartitions(parts);
   requireSideTopic();
   const after = { partitioner: partitioner ?? agreed()!.partitioner, partitions };
@@ -55,15 +60,19 @@ export async function rehome(parts: OwnerParts, { partitioner, removesOldRecords
   });
 }
 
-/** Runs work that writes several records. If it fails after it may have written some, the error becomes `write_outcome_unknown`. */
+/**
+ * Runs work that writes several records. If it fails after it may have written some, the error becomes
+ * `write_outcome_unknown`.
+ */
 async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Result>): Promise<Result> {
   const oldRecords = homes.records.all.length;
   try {
     return await work();
   } catch (error) {
     if (!(error instanceof BitacoraError)) throw error;
-    // If the error is a definite refusal and no old record has been removed yet, nothing has changed. Pass that error on, because it tells the user what to do.
-    // An error with the status 503 may have come after a write, so it counts as a refusal only if Kafka has rejected the write.
+    // If the error is a definite refusal and no old record has been removed yet, nothing has changed. Pass that error
+    // on, because it tells the user what to do. An error with the status 503 may have come after a write, so it counts
+    // as a refusal only if Kafka has rejected the write.
     const isRefusal = errorTable[error.code].status !== 503 || error.code === 'log_rejected';
     if (isRefusal && homes.records.all.length >= oldRecords) throw error;
     const detail = `The rehome has stopped with ${error.code}, and may be partly done. Repeat it.`;
@@ -71,22 +80,26 @@ async function changing<Result>({ homes }: OwnerParts, work: () => Promise<Resul
   }
 }
 
-/** Waits until the agreement is settled, and returns the topic's number of partitions. Another node's rehome may unsettle the agreement at any moment. */
+/**
+ * Waits until the agreement is settled, and returns the topic's number of partitions. Another node's rehome may
+ * unsettle the agreement at any moment.
+ */
 async function settledPartitions({ log, agreement, writeTimeoutMs, clock }: OwnerParts): Promise<number> {
   for (const deadlineMs = clock.monotonicMs() + writeTimeoutMs; ; await pause(clock, 50)) {
     await agreement.settle();
     const { partitions } = (await log.describe()) ?? {};
     if (agreement.terms !== undefined && partitions !== undefined) return partitions;
-    if (clock.monotonicMs() > deadlineMs)
+    if (clock.monotonicMs() > deadlineMs) {
       throw new BitacoraError('not_caught_up', 'The node is still reading the topic. Try again later.');
+    }
   }
 }
 
 async function removeOldRecords(parts: OwnerParts): Promise<number> {
   const { log, replica, homes, agreement, writeTimeoutMs, clock } = parts;
   const { homes: old, all } = homes.records;
-  // The old record with the agreement is about to be deleted, and nodes then fall back to the agreement in the side topic. Make the two equal first, so that
-  // all nodes choose the same homes while only some have read the deletion.
+  // The old record with the agreement is about to be deleted, and nodes then fall back to the agreement in the side
+  // topic. Make the two equal first, so that all nodes choose the same homes while only some have read the deletion.
   if (old !== undefined && !isSame(old, agreement.active!)) await agreement.move(old);
   for (const { partition, key } of all) {
     const { offset } = await log.append({ partition, key, value: null, timestampMs: clock.nowMs() });

@@ -22,8 +22,9 @@ export interface RestorerOptions extends WriteParts, Pick<Router, 'isInCharge'> 
 type WholeRecord = KeyRecord & { readonly headers: HeaderList };
 
 /**
- * An overrun is normally restored by the node that is first in line to own the key's partition. Any other node waits this long before it restores the overrun
- * itself. The first node might never do so, because it has an earlier release or cannot write.
+ * An overrun is normally restored by the node that is first in line to own the key's partition. Any other node waits
+ * this long before it restores the overrun itself. The first node might never do so, because it has an earlier release
+ * or cannot write.
  */
 const othersWaitMs = 5_000;
 const retryMsMax = 60_000;
@@ -31,7 +32,10 @@ const retryMsMax = 60_000;
 const restoresMax = 16;
 const examinedMax = 10_000;
 
-/** Restores overruns: records of other producers that the tombstone of an expired value has overwritten by mistake. See docs/adr/0040-expiry.md. */
+/**
+ * Restores overruns: records of other producers that the tombstone of an expired value has overwritten by mistake. See
+ * docs/adr/0040-expiry.md.
+ */
 export class Restorer {
   readonly #options: RestorerOptions;
   /** When this node first looked at each overrun, and when it may try next. `dueMs` is infinite during a try. */
@@ -40,8 +44,9 @@ export class Restorer {
   #waiting: Overrun[] = [];
   #running = 0;
   /**
-   * When a key expires, its tombstone can wrongly hide a newer value that is stored under another spelling. Checking a hidden value for that mistake takes a
-   * fetch from Kafka. This set has the versions of the values whose check has begun, so that later sweeps of the store do not repeat it.
+   * When a key expires, its tombstone can wrongly hide a newer value that is stored under another spelling. Checking a
+   * hidden value for that mistake takes a fetch from Kafka. This set has the versions of the values whose check has
+   * begun, so that later sweeps of the store do not repeat it.
    */
   readonly #examined = new Set<string>();
   #examining = 0;
@@ -63,8 +68,9 @@ export class Restorer {
   }
 
   /**
-   * Checks whether the tombstone of an expired key wrongly hides a value that is stored under another spelling of the key. If so, it schedules that value for
-   * a restore. The store's periodic sweep calls it, because the node cannot tell this while it applies the tombstone.
+   * Checks whether the tombstone of an expired key wrongly hides a value that is stored under another spelling of the
+   * key. If so, it schedules that value for a restore. The store's periodic sweep calls it, because the node cannot
+   * tell this while it applies the tombstone.
    */
   readonly ended = (key: Buffer): void => {
     const index = this.#options.keyIndex();
@@ -89,11 +95,12 @@ export class Restorer {
   }
 
   /**
-   * Whether a tombstone wrongly hides `hidden`, a record of the same key under another spelling. An expiry should delete only the expired value, not a later
-   * write. The result is true if all of these hold:
+   * Whether a tombstone wrongly hides `hidden`, a record of the same key under another spelling. An expiry should
+   * delete only the expired value, not a later write. The result is true if all of these hold:
    * - The tombstone was written for an expiry.
    * - `hidden` is newer than the value that expired.
-   * - The tombstone has not overwritten a record that is newer than `hidden`. Such a record would be the one to restore.
+   * - The tombstone has not overwritten a record that is newer than `hidden`. Such a record would be the one to
+   *   restore.
    */
   async #hidesByMistake({ key, copy: tombstone }: Spelled, hidden: Omit<Copy, 'isTombstone'>): Promise<boolean> {
     const { log, replica } = this.#options;
@@ -102,8 +109,9 @@ export class Restorer {
       return headers && readEnding(headers, replica.topic?.topicId, slices);
     });
     if (ending === undefined) return false;
-    // Check that the hidden record is newer than the value that expired. In the same partition, compare their offsets. Across partitions, compare times. The
-    // expired value's time is unknown here, so use that of its tombstone, which is dated just after it.
+    // Check that the hidden record is newer than the value that expired. In the same partition, compare their offsets.
+    // Across partitions, compare times. The expired value's time is unknown here, so use that of its tombstone, which
+    // is dated just after it.
     const isNewer =
       ending.ended.partition === hidden.partition
         ? hidden.offset > ending.ended.offset
@@ -156,14 +164,15 @@ export class Restorer {
     for (const each of tombstones) if (!(await this.#hidesByMistake(each, record))) return;
     const mistaken = new Set(tombstones.map(({ copy }) => versionOf(copy)));
     const { records } = await runHere(this.#operation(overrun, home, { ...record, headers }, mistaken), home);
-    if (records.length > 0)
+    if (records.length > 0) {
       logger.info(`restored offset ${offset} of partition ${partition}, which an expiry had overwritten`);
+    }
   }
 
   /**
-   * Returns the operation that writes the overwritten record again. The operation skips the checks on clients' writes, so no node accepts it from a peer, and
-   * it must run at this node. `mistaken` has the versions of expiry tombstones that hide the record by mistake from under other spellings of the key. The
-   * restore may override those tombstones.
+   * Returns the operation that writes the overwritten record again. The operation skips the checks on clients' writes,
+   * so no node accepts it from a peer, and it must run at this node. `mistaken` has the versions of expiry tombstones
+   * that hide the record by mistake from under other spellings of the key. The restore may override those tombstones.
    */
   #operation(overrun: Overrun, home: number, record: WholeRecord, mistaken: Set<string>): Operation<undefined> {
     const { key, value, expiresAtMs, contentType, headers } = record;
@@ -175,18 +184,20 @@ export class Restorer {
       run: (transaction) => {
         const last = transaction.last(key);
         if (!this.#isWanted(overrun, home, last)) return;
-        // Before this restore was queued, the later tombstones under the key's other spellings were examined. All came from expiries that hid the overrun by
-        // mistake, and they are in `mistaken`. Fail if a further tombstone has arrived in the meantime, because it may be a valid deletion. The next attempt
-        // examines it.
-        if (this.#laterSpellings(overrun).some(({ copy }) => !mistaken.has(versionOf(copy))))
+        // Before this restore was queued, the later tombstones under the key's other spellings were examined. All came
+        // from expiries that hid the overrun by mistake, and they are in `mistaken`. Fail if a further tombstone has
+        // arrived in the meantime, because it may be a valid deletion. The next attempt examines it.
+        if (this.#laterSpellings(overrun).some(({ copy }) => !mistaken.has(versionOf(copy)))) {
           throw new BitacoraError('condition_failed', 'Another spelling of the key has just expired.');
-        // Among a key's copies in different partitions, the latest timestamp wins. If the record goes back into its original partition, keep its time, so that
-        // it beats no copy that it did not beat before. If it goes into another partition, date it late enough to beat the key's current copy.
+        }
+        // Among a key's copies in different partitions, the latest timestamp wins. If the record goes back into its
+        // original partition, keep its time, so that it beats no copy that it did not beat before. If it goes into
+        // another partition, date it late enough to beat the key's current copy.
         const toBeatMs = home === overrun.partition ? 0 : rankMs(last!.timestampMs) + 1;
         const restoredAsOfMs = Math.max(rankMs(record.timestampMs), toBeatMs);
-        // Another producer may write this key just before the restored value lands, and would then be overwritten in turn. Nodes detect such a loss only from
-        // the header `bitacora-ends` on the tombstone of an expiry, which says how far the owner had read. So write such a tombstone just before the value,
-        // although nothing has expired.
+        // Another producer may write this key just before the restored value lands, and would then be overwritten in
+        // turn. Nodes detect such a loss only from the header `bitacora-ends` on the tombstone of an expiry, which says
+        // how far the owner had read. So write such a tombstone just before the value, although nothing has expired.
         transaction.write({ key, value: null, expiresAtMs: transaction.nowMs, ends: last, restoredAsOfMs });
         transaction.write({ key, value, expiresAtMs, contentType, headers: kept, restoredAsOfMs });
       },
@@ -202,9 +213,11 @@ export class Restorer {
     const { partition, by } = overrun;
     if (last === undefined || !replica.overruns.isOpen(overrun)) return false;
     // Give up if the restore could override a later write. `last` is the key's winning copy.
-    // - If `last` is in the overrun's partition, give up if it came after the record that overwrote the overrun (at the offset `by`).
-    // - If `last` is in another partition, give up unless the restore goes back into the overrun's partition. There the record keeps its original time, and
-    // loses to a later write. In any other partition it would get a time that beats `last`.
+    // - If `last` is in the overrun's partition, give up if it came after the record that overwrote the overrun (at the
+    //   offset `by`).
+    // - If `last` is in another partition, give up unless the restore goes back into the overrun's partition. There the
+    //   record keeps its original time, and loses to a later write. In any other partition it would get a time that
+    //   beats `last`.
     if (last.partition === partition ? last.offset > by : home !== partition) return false;
     return this.#laterSpellings(overrun).every(
       ({ key, copy }) => copy.isTombstone && store.state(key, 0)?.gone === 'expired',
@@ -234,7 +247,10 @@ async function lacksKey(log: Log, key: Buffer, from: number, { partition, offset
   return !isFound;
 }
 
-/** Fetches one record from Kafka, and returns the result of `take` for it. Returns undefined if Kafka no longer has the record. */
+/**
+ * Fetches one record from Kafka, and returns the result of `take` for it. Returns undefined if Kafka no longer has the
+ * record.
+ */
 async function readAt<T>(
   log: Log,
   { partition, offset }: Version,

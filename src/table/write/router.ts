@@ -13,13 +13,14 @@ import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
 import { OwnedPartition } from './owned-partition.ts';
 
 /**
- * A node that takes over a partition announces that in a record. Once the record is this old, other nodes no longer prefer its writer as the owner. An owner
- * that is still in use takes the partition over again at its first write after this time, and so writes a new record.
+ * A node that takes over a partition announces that in a record. Once the record is this old, other nodes no longer
+ * prefer its writer as the owner. An owner that is still in use takes the partition over again at its first write after
+ * this time, and so writes a new record.
  */
 const ownerMsMax = 3_600_000;
 /**
- * How long a call is retried while no holder of its partition is known. In a rolling restart, one holder may stop before this node has heard that the
- * other is back.
+ * How long a call is retried while no holder of its partition is known. In a rolling restart, one holder may stop
+ * before this node has heard that the other is back.
  */
 const holderWaitMs = 1_000;
 /** The errors after which a node has written nothing, and another node may be able to make the write. */
@@ -59,15 +60,16 @@ export class Router {
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
   readonly isInCharge = (key: Buffer, partition: number): boolean => {
     const { replica, homes, holders } = this.#options;
-    // Only one node should delete an expired key or restore an overrun: the node that is first in line to own the key's home. With SHARD, use the partition
-    // that has the key's record instead of the home, because the nodes that keep the home may not see that record.
+    // Only one node should delete an expired key or restore an overrun: the node that is first in line to own the key's
+    // home. With SHARD, use the partition that has the key's record instead of the home, because the nodes that keep
+    // the home may not see that record.
     const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
     return replica.staleMs === undefined && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
   };
 
   /**
-   * Runs the call at the owner of its keys' partition. Calls for the same key take effect in order. Rejects as `Log.append` does, with the operation's
-   * own error, or with `condition_unconfirmed` or `partitions_differ`.
+   * Runs the call at the owner of its keys' partition. Calls for the same key take effect in order. Rejects as
+   * `Log.append` does, with the operation's own error, or with `condition_unconfirmed` or `partitions_differ`.
    */
   run(call: Call): Promise<Outcome> {
     const { homes, replica } = this.#options;
@@ -75,7 +77,10 @@ export class Router {
     return new Promise((resolve, reject) => this.begin(call, home, resolve, reject));
   }
 
-  /** Runs the call at the owner of its keys' partition, and passes the outcome to a callback. `home` is the home of the call's anchor. */
+  /**
+   * Runs the call at the owner of its keys' partition, and passes the outcome to a callback. `home` is the home of the
+   * call's anchor.
+   */
   begin(call: Call, home: number, resolve: Resolve, reject: Reject): void {
     getOrAdd(this.#lanes, home, this.#newLane).run(call, resolve, reject);
   }
@@ -93,8 +98,9 @@ export class Router {
   /** Runs a call that another node has forwarded to this one as the owner of the partition. */
   async runForwarded(call: Call, { partition, ticket }: Pick<OwnerCall, 'partition' | 'ticket'>): Promise<Outcome> {
     call.ticket = ticket;
-    if (this.isRetiring)
+    if (this.isRetiring) {
       throw new BitacoraError('shutting_down', 'The node is shutting down. Another one has to write.');
+    }
     try {
       await this.#agree(call);
       if (this.#homeOf(call) === partition && this.#keeps(partition)) return await this.#runHere(call, partition);
@@ -126,8 +132,8 @@ export class Router {
   #ownerIdOf(partition: number): string | undefined {
     const { agreement, peers, holders, clock } = this.#options;
     if (this.#partitions.get(partition)?.isOwned) return peers?.ownId;
-    // While owners write old records, a new owner announces itself in the partition that it has taken over. A node that does not keep this partition cannot
-    // read that record, so it relies on what the holders report.
+    // While owners write old records, a new owner announces itself in the partition that it has taken over. A node that
+    // does not keep this partition cannot read that record, so it relies on what the holders report.
     if (!this.#keeps(partition) && agreement.whyOldRecords !== undefined) return holders!.ownerOf(partition);
     const owner = agreement.ownerOf(partition);
     return owner !== undefined && Math.abs(clock.nowMs() - owner.timestampMs) < ownerMsMax ? owner.node : undefined;
@@ -154,15 +160,17 @@ export class Router {
     const nowMs = clock.monotonicMs();
     if (hasCode(error, 'owner_changed')) return nowMs < deadlineMs;
     if (peers?.recheck === undefined || !hasCode(error, 'partition_unavailable')) return false;
-    // With SHARD, only a holder can own the partition, and none is available now. Retry for up to `holderWaitMs`, in case one comes back. But stop
-    // `holderWaitMs` before the deadline, so that a holder that appears at the last moment still has time for the write.
+    // With SHARD, only a holder can own the partition, and none is available now. Retry for up to `holderWaitMs`, in
+    // case one comes back. But stop `holderWaitMs` before the deadline, so that a holder that appears at the last
+    // moment still has time for the write.
     return nowMs < Math.min(failingSinceMs + holderWaitMs, deadlineMs - holderWaitMs);
   }
 
   async #recover(call: Call, errors: readonly unknown[]): Promise<void> {
     if (errors.some((error) => hasCode(error, 'partition_unavailable'))) this.#options.peers?.recheck?.();
-    if (errors.some((error) => hasCode(error, 'owner_changed')))
+    if (errors.some((error) => hasCode(error, 'owner_changed'))) {
       await this.#withinDeadline(call, this.#learnOwner(call));
+    }
     await this.#agree(call);
   }
 
@@ -227,7 +235,8 @@ export class Router {
 
   async #runHere(call: Call, partition: number): Promise<Outcome> {
     const { agreement, holders, replica, store, keyIndex, clock } = this.#options;
-    // A node that has not caught up cannot run operations. Refuse here, so that it does not take the partition away from a node that can.
+    // A node that has not caught up cannot run operations. Refuse here, so that it does not take the partition away
+    // from a node that can.
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to write.');
     const { terms } = agreement;
     if (terms === undefined || this.#homeOf(call) !== partition) throw ownerChanged();
@@ -235,8 +244,8 @@ export class Router {
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
       const asked = holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
-      // With SHARD, each call first asks other nodes for its keys' copies (`asked`). The answers may arrive in any order, so each call also waits for the
-      // answers to earlier calls. This keeps the writes of one key in order.
+      // With SHARD, each call first asks other nodes for its keys' copies (`asked`). The answers may arrive in any
+      // order, so each call also waits for the answers to earlier calls. This keeps the writes of one key in order.
       const inTurn = Promise.allSettled([this.#asking.get(partition), asked]).then(() => {});
       this.#asking.set(partition, inTurn);
       elsewhere = await inTurn.then(() => asked);
@@ -259,8 +268,9 @@ export class Router {
     const { replica, homes } = this.#options;
     const partitions = replica.partitions ?? 1;
     const home = homes.of(anchor, partitions);
-    if (keys.length === 1 || rows?.anchor !== undefined || keys.every((key) => homes.of(key, partitions) === home))
+    if (keys.length === 1 || rows?.anchor !== undefined || keys.every((key) => homes.of(key, partitions) === home)) {
       return home;
+    }
     const all = [...new Set(keys.map((key) => homes.of(key, partitions)))].sort((a, b) => a - b);
     const advice =
       homes.agreed?.partitioner === 'murmur2-tag'

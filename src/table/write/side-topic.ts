@@ -20,15 +20,18 @@ export interface SideTopicOptions extends Pick<Basics, 'clock' | 'logger'> {
 }
 
 const lookEveryMs = 1_000;
-/** After a refusal, the node waits this long before it asks again, because brokers log each refusal and rights rarely change. */
+/**
+ * After a refusal, the node waits this long before it asks again, because brokers log each refusal and rights rarely
+ * change.
+ */
 const lookAfterRefusalMs = 60_000;
 
 /** Follows the topic in which the owners of a table keep their agreement, from the moment at which it exists. */
 export class SideTopic {
   records = new SideRecords();
   /**
-   * Set only if the side topic was deleted or lost records while this node ran. It has the state that was read before, so that the node can keep the same
-   * agreement.
+   * Set only if the side topic was deleted or lost records while this node ran. It has the state that was read before,
+   * so that the node can keep the same agreement.
    */
   former: SideRecords | undefined;
   /** Whether the topic has been read to its end, or found missing or closed to this user. */
@@ -46,7 +49,10 @@ export class SideTopic {
     this.#waits = new OffsetWaits(options.clock);
   }
 
-  /** Says why this node cannot use the side topic for the agreement, and how to fix that, as text for users. It is undefined if the node can use it. */
+  /**
+   * Says why this node cannot use the side topic for the agreement, and how to fix that, as text for users. It is
+   * undefined if the node can use it.
+   */
   get refusal(): string | undefined {
     const { hasForeign, isEmpty } = this.records;
     if (hasForeign && isEmpty) return `${this.#options.log.name} has records of another program. Rename that topic`;
@@ -67,14 +73,15 @@ export class SideTopic {
   }
 
   /**
-   * Waits until `records` has everything that the topic had at the time of the call. Resolves without reading if the topic is missing or may not be
-   * read. Rejects with `log_unavailable`.
+   * Waits until `records` has everything that the topic had at the time of the call. Resolves without reading if the
+   * topic is missing or may not be read. Rejects with `log_unavailable`.
    */
   async refresh(): Promise<void> {
     const { log, timeoutMs, clock } = this.#options;
     this.run();
     const read = async (): Promise<boolean> => {
-      // If a check for the topic's existence is under way, wait for it and then check again. It may have begun before the topic was created.
+      // If a check for the topic's existence is under way, wait for it and then check again. It may have begun before
+      // the topic was created.
       if (this.#finding.running !== undefined) await this.#finding.running;
       await this.#find();
       const follower = this.#follower;
@@ -92,8 +99,8 @@ export class SideTopic {
   }
 
   /**
-   * Appends the record, after creating the topic if necessary, and waits until the node has read it. If Kafka refuses, the promise still resolves, and
-   * `refusal` says why.
+   * Appends the record, after creating the topic if necessary, and waits until the node has read it. If Kafka refuses,
+   * the promise still resolves, and `refusal` says why.
    */
   async append({ key, value }: SideRecord): Promise<void> {
     const { log, clock } = this.#options;
@@ -115,11 +122,15 @@ export class SideTopic {
     await this.refresh();
   }
 
-  /** Writes a record without waiting, if the topic exists. Failures are ignored, because the record only saves other nodes time. */
+  /**
+   * Writes a record without waiting, if the topic exists. Failures are ignored, because the record only saves other
+   * nodes time.
+   */
   hint({ key, value }: SideRecord): void {
     const { log, clock } = this.#options;
-    if (this.#follower !== undefined)
+    if (this.#follower !== undefined) {
       log.append({ partition: 0, key, value, timestampMs: clock.nowMs() }).catch(() => {});
+    }
   }
 
   async #watch(): Promise<void> {
@@ -145,12 +156,14 @@ export class SideTopic {
       const topic = await log.describe();
       if (topic === undefined) return;
       if (unfit(topic) !== undefined) {
-        // Refuse the topic instead of turning compaction on: it may belong to a user, and compaction would destroy its records.
+        // Refuse the topic instead of turning compaction on: it may belong to a user, and compaction would destroy its
+        // records.
         const why = `${log.name} is not compacted. Rename that topic if another program uses it, or else delete it`;
         this.#refusal = { why, atMs: clock.monotonicMs() };
         return;
       }
-      // Make a test read, to find out whether this user may read the topic. Without that right, the `Follower` below would wait forever.
+      // Make a test read, to find out whether this user may read the topic. Without that right, the `Follower` below
+      // would wait forever.
       await log.headersAt(0, await log.highWatermark(0));
     } catch (error) {
       return this.#refusedBy(error);
@@ -180,8 +193,9 @@ export class SideTopic {
   #apply(records: RecordSlices): void {
     for (let i = 0; i < records.count && records.partition === 0; i += 1) {
       const { key, value, offset } = recordAt(records, i);
-      if (value !== null)
+      if (value !== null) {
         this.records.applied(key.toString('latin1'), value, { offset, timestampMs: records.timestampsMs[i]! });
+      }
     }
   }
 }

@@ -1,4 +1,4 @@
-import { ageMsOf, type Moment, momentNow } from '../../kafka/follow/lineage.ts';
+import { ageMsOf, type ClockReading, momentNow } from '../../kafka/follow/lineage.ts';
 import type { BatchSender, Epoch, KeyedRecord, SendOutcome, TopicDescription } from '../../kafka/log.ts';
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { isLaterEpoch, isSameEpoch, isStale, NewTicket } from '../protocol/tickets.ts';
@@ -13,8 +13,8 @@ export interface PartitionParts extends OwnerParts {
 /** Kafka forgets a producer id after a day without use, so an owner takes its partition over again every hour. */
 const renewAfterMs = 3_600_000;
 /**
- * A tenure (one period of owning a partition) that is older than this sends nothing, not even the retry of a batch in flight. A tenure is normally replaced at
- * half this age, but can get older if the machine sleeps.
+ * A tenure (one period of owning a partition) that is older than this sends nothing, not even the retry of a batch in
+ * flight. A tenure is normally replaced at half this age, but can get older if the machine sleeps.
  */
 const tenureMsMax = 2 * renewAfterMs;
 
@@ -28,7 +28,7 @@ export class Tenure implements BatchSender {
   /** True once Kafka has refused the epoch, because another node has taken over. */
   isFenced = false;
   readonly #options: PartitionParts;
-  readonly #since: Moment;
+  readonly #since: ClockReading;
   #epoch!: Epoch;
   #hasEnded = false;
 
@@ -78,8 +78,9 @@ export class Tenure implements BatchSender {
   }
 
   /**
-   * Whether operations can read their keys from the store. It is true if the node has applied this partition up to the last record that this owner knows of,
-   * and has caught up in all partitions. The latter matters because a key may have records in other partitions.
+   * Whether operations can read their keys from the store. It is true if the node has applied this partition up to the
+   * last record that this owner knows of, and has caught up in all partitions. The latter matters because a key may
+   * have records in other partitions.
    */
   get isRead(): boolean {
     const { partition, replica } = this.#options;
@@ -87,8 +88,9 @@ export class Tenure implements BatchSender {
   }
 
   /**
-   * Checks a forwarded call's ticket before the call is queued, and limits the call's deadline to that of the ticket. Returns a new ticket if the sender
-   * must send the call again, so that the call does not wait in the queue only to be refused.
+   * Checks a forwarded call's ticket before the call is queued, and limits the call's deadline to that of the ticket.
+   * Returns a new ticket if the sender must send the call again, so that the call does not wait in the queue only to be
+   * refused.
    */
   admit(call: Call): NewTicket | undefined {
     const { ticket } = call;
@@ -108,7 +110,10 @@ export class Tenure implements BatchSender {
     return isValid ? undefined : this.#newTicket();
   }
 
-  /** Makes sure that no other node has taken over, unless that was confirmed very recently. Rejects with `owner_changed`. */
+  /**
+   * Makes sure that no other node has taken over, unless that was confirmed very recently. Rejects with
+   * `owner_changed`.
+   */
   renew(): Promise<void> | undefined {
     return this.#epoch.renew?.()?.catch((error: unknown) => {
       this.isFenced ||= hasCode(error, 'owner_changed');
@@ -124,8 +129,8 @@ export class Tenure implements BatchSender {
   }
 
   /**
-   * Stops using this epoch after a batch was abandoned, so that the next write takes the partition over again. In the same epoch, Kafka could mistake the
-   * next batch for a retry of the abandoned one.
+   * Stops using this epoch after a batch was abandoned, so that the next write takes the partition over again. In the
+   * same epoch, Kafka could mistake the next batch for a retry of the abandoned one.
    */
   forget(): void {
     this.#hasEnded = true;

@@ -30,7 +30,9 @@ export function checkValueSize({ value }: KeyWrite, valueBytesMax: number): void
   throw new BitacoraError('value_too_large', detail);
 }
 
-/** Throws if a hash's value is not a JSON object, because Redis clients could read it neither as a hash nor as a string. */
+/**
+ * Throws if a hash's value is not a JSON object, because Redis clients could read it neither as a hash nor as a string.
+ */
 export function checkHash({ value, contentType }: KeyWrite): void {
   if (contentType !== hashType || value === null) return;
   const json = value.toString('latin1');
@@ -41,8 +43,9 @@ export function checkHash({ value, contentType }: KeyWrite): void {
 
 /** Throws if no client may make these writes together. */
 export function checkGroup(group: WriteGroup, rules: WriteRules): void {
-  // Compute the size of a write's headers. The owner may add a header with a timestamp (`asOf`), and only the owner knows whether it will, so always count that
-  // header. `ttlMsMax` is passed as its value only because it has as many digits as the longest timestamp.
+  // Compute the size of a write's headers. The owner may add a header with a timestamp (`asOf`), and only the owner
+  // knows whether it will, so always count that header. `ttlMsMax` is passed as its value only because it has as many
+  // digits as the longest timestamp.
   const bytesOf = (write: KeyWrite): number => bytesOfHeaders(headersOf(write, ttlMsMax));
   const isTooLarge =
     group.length > togetherMax ||
@@ -69,15 +72,21 @@ export function checkWrite(write: KeyWrite, rules: WriteRules): void {
   throw new BitacoraError('parameter_invalid', detail);
 }
 
-/** Returns the size of the headers in a record. Each header counts 4 extra bytes for its two lengths, which also leaves room for the number of headers. */
+/**
+ * Returns the size of the headers in a record. Each header counts 4 extra bytes for its two lengths, which also leaves
+ * room for the number of headers.
+ */
 export function bytesOfHeaders(headers: Iterable<HeaderList[number]> | undefined): number {
   let bytes = 0;
-  if (headers !== undefined)
+  if (headers !== undefined) {
     for (const [name, value] of headers) bytes += Buffer.byteLength(name) + (value?.length ?? 0) + 4;
+  }
   return bytes;
 }
 
-/** Returns the error for a write by a token with prefixes to a row whose value is stored under a spelling outside them. */
+/**
+ * Returns the error for a write by a token with prefixes to a row whose value is stored under a spelling outside them.
+ */
 export function outsidePrefixes(): BitacoraError {
   const detail =
     'The row of this key is stored under other bytes, which do not begin with a prefix of the token. Nothing was written. Have its producer write the fields of the prefix first, or use a token for all keys.';

@@ -47,15 +47,24 @@ export interface WritesOptions extends WriteParts {
   readonly format?: TableFormat;
   /** If true, all writes are refused. */
   readonly readOnly?: boolean;
-  /** If false, this process never owns a partition, because no node can reach it. It then writes like any other producer. */
+  /**
+   * If false, this process never owns a partition, because no node can reach it. It then writes like any other
+   * producer.
+   */
   readonly isOwner?: boolean;
   /** The operations that other nodes may forward, besides writes, patches and changes of the expiry. */
   readonly operations?: readonly Operation[] | undefined;
 }
 
-/** A status report on a table's agreement: how many partitions it covers, and whether owners store it as old records in the table's topic. */
+/**
+ * A status report on a table's agreement: how many partitions it covers, and whether owners store it as old records in
+ * the table's topic.
+ */
 export interface Ownership {
-  /** The number of partitions that keys are written to. It is undefined if the table has no owners; nodes then use all partitions. */
+  /**
+   * The number of partitions that keys are written to. It is undefined if the table has no owners; nodes then use all
+   * partitions.
+   */
   readonly partitions: number | undefined;
   /** The number of old records (which nodes write for each other) that this node has found in the table's topic. */
   readonly oldRecords: number;
@@ -78,9 +87,10 @@ interface Caller {
 }
 
 /**
- * The deadline, the current time and the free memory for a list of writes. The writes are all sent in one synchronous step, so these values are read only once.
+ * The deadline, the current time and the free memory for a list of writes. The writes are all sent in one synchronous
+ * step, so these values are read only once.
  */
-interface Moment {
+interface WriteLimits {
   readonly deadlineMs: number;
   readonly nowMs: number;
   readonly roomBytes: number | undefined;
@@ -93,7 +103,10 @@ const unwritten: ReadonlySet<ErrorCode> = new Set([
   'quota_exceeded',
 ]);
 
-/** Makes all writes of a table. Until the table's first operation, writes go straight to Kafka. From then on, they go through the owner of their partition. */
+/**
+ * Makes all writes of a table. Until the table's first operation, writes go straight to Kafka. From then on, they go
+ * through the owner of their partition.
+ */
 export class Writes {
   readonly #options: WritesOptions;
   readonly #operations: ReadonlyMap<string, Operation>;
@@ -105,9 +118,10 @@ export class Writes {
   readonly #expiry: Expiry;
   readonly #restorer: Restorer;
   /**
-   * Keeps the writes of a key in order while a table gets its first owners. A table has no owners until its first operation, such as a conditional write, and
-   * plain writes go straight to Kafka. This map counts, for each key, the unfinished operations and writes that were queued for an owner before the table had
-   * any. While a key is in the map, its plain writes join that queue, so that they cannot overtake it.
+   * Keeps the writes of a key in order while a table gets its first owners. A table has no owners until its first
+   * operation, such as a conditional write, and plain writes go straight to Kafka. This map counts, for each key, the
+   * unfinished operations and writes that were queued for an owner before the table had any. While a key is in the map,
+   * its plain writes join that queue, so that they cannot overtake it.
    */
   readonly #firstCalls = new Map<string, number>();
   #isRunning = false;
@@ -130,8 +144,9 @@ export class Writes {
   }
 
   /**
-   * Starts to follow the side topic, if this process needs the agreement. A process that may own partitions always needs it. Any other needs it only if the
-   * user has named a partitioner. Its look-ups then assume that each key is in its home, and only the agreement shows whether a rehome has made that false.
+   * Starts to follow the side topic, if this process needs the agreement. A process that may own partitions always
+   * needs it. Any other needs it only if the user has named a partitioner. Its look-ups then assume that each key is in
+   * its home, and only the agreement shows whether a rehome has made that false.
    */
   run(): void {
     this.#isRunning = true;
@@ -160,8 +175,8 @@ export class Writes {
   }
 
   /**
-   * Returns the last record that `bitacora load --topic` wrote to the side topic, which says whether that load has only started or has finished. Rejects with
-   * `log_unavailable`.
+   * Returns the last record that `bitacora load --topic` wrote to the side topic, which says whether that load has only
+   * started or has finished. Rejects with `log_unavailable`.
    */
   async lastLoad(): Promise<LoadMark | undefined> {
     await this.#side.refresh();
@@ -169,8 +184,8 @@ export class Writes {
   }
 
   /**
-   * Writes tombstones now for the expired values among `keys`, or in the whole table. Returns whether it found any. Returns false if this process may
-   * not own partitions.
+   * Writes tombstones now for the expired values among `keys`, or in the whole table. Returns whether it found any.
+   * Returns false if this process may not own partitions.
    */
   async removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
     return this.#mayOwn && this.#expiry.remove(keys);
@@ -197,8 +212,8 @@ export class Writes {
   }
 
   /**
-   * Performs independent writes with one shared deadline, and returns an outcome for each. An item of `writes` that is an error is returned as its own
-   * outcome. When a write ends, the callback at its index in `onEnded` is called.
+   * Performs independent writes with one shared deadline, and returns an outcome for each. An item of `writes` that is
+   * an error is returned as its own outcome. When a write ends, the callback at its index in `onEnded` is called.
    */
   writeEach(
     writes: readonly (OwnedWrite | BitacoraError)[],
@@ -225,14 +240,15 @@ export class Writes {
   }
 
   /**
-   * Checks the writes, sends them in their order, and reports each outcome to `caller`. Sending is put off while the node is checking for a swap, or has not
-   * yet read the side topic.
+   * Checks the writes, sends them in their order, and reports each outcome to `caller`. Sending is put off while the
+   * node is checking for a swap, or has not yet read the side topic.
    */
   #begin(given: readonly (OwnedWrite | BitacoraError)[], caller: Caller, notAfterMs?: number): void {
     let writes = given;
     const refuse = (error: unknown): void => {
-      for (const [place, write] of writes.entries())
+      for (const [place, write] of writes.entries()) {
         caller.reject(write instanceof BitacoraError ? write : error, place);
+      }
     };
     let deadlineMs: number;
     try {
@@ -275,10 +291,10 @@ export class Writes {
   }
 
   /**
-   * Sends a write through its partition's owner, or straight to Kafka if it needs no owner. The outcome goes to the callbacks of `caller`. No promise is
-   * returned, which saves allocating one for each write.
+   * Sends a write through its partition's owner, or straight to Kafka if it needs no owner. The outcome goes to the
+   * callbacks of `caller`. No promise is returned, which saves allocating one for each write.
    */
-  #send(write: OwnedWrite, moment: Moment, caller: Caller, place: number, mayFollow = true): void {
+  #send(write: OwnedWrite, moment: WriteLimits, caller: Caller, place: number, mayFollow = true): void {
     const { log, store, replica, homes } = this.#options;
     const { deadlineMs, nowMs, roomBytes } = moment;
     const home = this.admission.homeFor(write, roomBytes);
@@ -302,9 +318,10 @@ export class Writes {
     }
     const call = new Call(writeOperation, [write], deadlineMs, write);
     call.onlyFollows = !needsOwner;
-    // While a table has no owners yet, a plain write goes straight to Kafka, but normally waits for queued calls on the same key. It need not wait for the
-    // conditional tombstone of an expired value, because the write makes that condition false. Allow this only if this node will own the partition. Another
-    // owner might not have read the write yet, and its tombstone would delete the new value.
+    // While a table has no owners yet, a plain write goes straight to Kafka, but normally waits for queued calls on the
+    // same key. It need not wait for the conditional tombstone of an expired value, because the write makes that
+    // condition false. Allow this only if this node will own the partition. Another owner might not have read the write
+    // yet, and its tombstone would delete the new value.
     call.mayBeOvertaken = isExpiry(write) && write.onlyIf !== undefined && this.#router.candidates(home)[0] === 'self';
     const resolve = ({ records }: Outcome): void => this.#complete(records[0]!, start, caller, place);
     const reject = (error: unknown): void => {
@@ -321,9 +338,10 @@ export class Writes {
   }
 
   /**
-   * Whether a write that failed while it waited for an owner may now go straight to Kafka. A table has no owners until its first operation, and unconditional
-   * writes need none until then. Such a write waits for an owner only to stay behind that first operation on the same key. Returns true if the write still
-   * needs no owner, the error shows that nothing was written, and enough time is left.
+   * Whether a write that failed while it waited for an owner may now go straight to Kafka. A table has no owners until
+   * its first operation, and unconditional writes need none until then. Such a write waits for an owner only to stay
+   * behind that first operation on the same key. Returns true if the write still needs no owner, the error shows that
+   * nothing was written, and enough time is left.
    */
   #mayGoWithoutOwner(write: OwnedWrite, deadlineMs: number, error: unknown): boolean {
     const { writeTimeoutMs, clock } = this.#options;
@@ -344,7 +362,10 @@ export class Writes {
     } else caller.resolve(writtenOf(record, seen), place);
   }
 
-  /** Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong to one partition. */
+  /**
+   * Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong
+   * to one partition.
+   */
   async writeTogether(group: WriteGroup, wait: Wait): Promise<readonly Written[]> {
     this.admission.begin();
     checkGroup(group, this.#options);
@@ -354,8 +375,8 @@ export class Writes {
   }
 
   /**
-   * Runs the operation at the owner of its keys' partition. Throws or rejects with the operation's own error, with `partitions_differ`, or with
-   * `condition_unconfirmed` if another producer wrote one of the keys at the same moment.
+   * Runs the operation at the owner of its keys' partition. Throws or rejects with the operation's own error, with
+   * `partitions_differ`, or with `condition_unconfirmed` if another producer wrote one of the keys at the same moment.
    */
   execute<Args, Result>(
     operation: Operation<Args, Result>,
@@ -389,8 +410,9 @@ export class Writes {
     const held = this.admission.hold(deadlineMs);
     if (held !== undefined) return held.then(() => this.runForwarded(request, guard, deadlineMs));
     const topic = topicName(replica.topic!);
-    if (topic !== request.topic)
+    if (topic !== request.topic) {
       throw new BitacoraError('topic_unusable', `This node serves ${topic}, not ${request.topic}.`);
+    }
     const calls = request.calls.map(({ name, args, author, rows }) => {
       const operation = this.#operations.get(name);
       if (operation?.accepts(args)) return new Call(operation, args, deadlineMs, { author, rows });
@@ -401,7 +423,8 @@ export class Writes {
     if (schemas !== undefined) await withDeadline(schemas, readBackMsMax, clock);
     const run = (call: Call | BitacoraError): Promise<Outcome> => {
       if (call instanceof BitacoraError) throw call;
-      // Check a forwarded call like any client's write. The endpoint for forwarding is meant for nodes, but any client with the right to write can call it.
+      // Check a forwarded call like any client's write. The endpoint for forwarding is meant for nodes, but any client
+      // with the right to write can call it.
       for (const key of call.keys) checkWrittenKey(key, this.#options.format);
       if (call.operation === writeOperation) checkGroup(call.args, this.#options);
       return this.#router.runForwarded(call, request);
@@ -410,8 +433,8 @@ export class Writes {
   }
 
   /**
-   * Changes the agreement, so that all nodes choose homes by the topic's current number of partitions and the requested partitioner. Rejects with
-   * `rehome_refused` if old records are in the way.
+   * Changes the agreement, so that all nodes choose homes by the topic's current number of partitions and the requested
+   * partitioner. Rejects with `rehome_refused` if old records are in the way.
    */
   rehome(request: RehomeRequest): Promise<Rehomed> {
     return this.admission.admit(() => rehome(this.#ownerParts, request));
@@ -434,8 +457,8 @@ export class Writes {
   }
 
   /**
-   * Runs an operation at this node, which takes the partition over if it has to. It serves operations that cannot be forwarded to another owner, such as the
-   * restore of an overrun.
+   * Runs an operation at this node, which takes the partition over if it has to. It serves operations that cannot be
+   * forwarded to another owner, such as the restore of an overrun.
    */
   #runHere(operation: Operation<undefined>, partition: number): Promise<Outcome> {
     return this.admission.admit((deadlineMs) =>

@@ -168,7 +168,8 @@ describe(`the golden bytes of Avro's Java client, on ${kafkaName}`, () => {
       answers.push((await wire.answer()).toString('hex'));
     }
     wire.socket.destroy();
-    // Serial, one buffer and its length; no metadata, no error, and the response: a string of 8 bytes, null, and no string.
+    // Serial, one buffer and its length; no metadata, no error, and the response: a string of 8 bytes, null, and no
+    // string.
     expect(answers).to.deep.equal([
       '00000003000000010000000c 00 00 02 10 76616c6f7220c3b1'.replaceAll(' ', ''),
       '000000040000000100000002 00 00'.replaceAll(' ', ''),

@@ -14,8 +14,8 @@ const connections = 10_000;
 /** Of the program's own files and sockets beside them. */
 const otherFiles = 500;
 /**
- * What one connection that has nothing to do may take of the node's memory. Each has sent a call of more than that before: a node
- * that keeps what it has read is found out.
+ * What one connection that has nothing to do may take of the node's memory. Each has sent a call of more than that
+ * before: a node that keeps what it has read is found out.
  */
 const connectionBytesMax = 24 * 1024;
 const firstKeyBytes = 60_000;

@@ -10,7 +10,10 @@ import { checksLimits } from '../../support/judges/limits.ts';
 import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { createTopic } from '../../support/kafka/topics.ts';
 
-/** `TEST_RUNS=1000000` sends so many frames, `TEST_SEED=n` begins with another seed: each frame has a seed of its own, counted up. */
+/**
+ * `TEST_RUNS=1000000` sends so many frames, `TEST_SEED=n` begins with another seed: each frame has a seed of its own,
+ * counted up.
+ */
 const count = runCount(testCount(20_000));
 /** Some five times what a broker has that was asked sound things only. */
 const residentMibMax = 700;
@@ -61,10 +64,11 @@ describe('the embedded broker under mutated frames', function () {
     expect(metrics).to.match(/^bitacora_broker_cleaning_failures_total 0$/m);
   });
 
-  if (checksLimits)
+  if (checksLimits) {
     it('keeps its memory within bounds [limits]', () => {
       expect(result.residentMibMax).to.be.above(0).and.below(residentMibMax);
     });
+  }
 
   it('ends in order, and starts again on what it has taken', async () => {
     await broker.shutDown();

@@ -45,7 +45,10 @@ describe('the embedded broker, killed again and again under load', function () {
       ...[0, 1].map((partition) => load('compacted', partition, keys)),
     ];
     transacting = new TransactionalLoad({
-      ...{ broker, topics: ['from', 'to'], partitions, random },
+      broker,
+      topics: ['from', 'to'],
+      partitions,
+      random,
       transactionalId: 'mover',
       groupId: 'moved',
     });
@@ -55,7 +58,9 @@ describe('the embedded broker, killed again and again under load', function () {
   });
   after(() => broker?.stop());
 
-  /** Waits for some work to be acknowledged, kills in the middle of more, and breaks what a loss of power might break. */
+  /**
+   * Waits for some work to be acknowledged, kills in the middle of more, and breaks what a loss of power might break.
+   */
   async function killOnce(): Promise<void> {
     const before = counting.map(({ acknowledged }) => acknowledged);
     const committed = () => transacting.outcomes.filter((outcome) => outcome === 'committed').length;
@@ -73,7 +78,8 @@ describe('the embedded broker, killed again and again under load', function () {
     const printedBefore = broker.output.length;
     const tornNow: { folder: string; tear: Tear }[] = [];
     for (const { topic, partition, endOffset } of counting) {
-      const [folder, tear] = [join(broker.dataDir, 'log', `${topic}-${partition}`), random.pick(tears)];
+      const folder = join(broker.dataDir, 'log', `${topic}-${partition}`);
+      const tear = random.pick(tears);
       if (random.below(2) === 0 && (await tearTail(folder, tear, endOffset, random))) tornNow.push({ folder, tear });
     }
     await broker.start();

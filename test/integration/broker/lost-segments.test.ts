@@ -47,8 +47,9 @@ describe(`an embedded broker that has lost a part of its log, TEST_SEED=${testSe
   };
 
   it('does not start, or says what is lost; nodes keep their snapshots, from which everything comes back', async () => {
-    for (const key of keys)
+    for (const key of keys) {
       expect((await node.fetch(`/rpc?key=${key}`, { method: 'PUT', body: 'v'.repeat(500) })).status).to.equal(200);
+    }
     await node.until(async () => node.output.includes(`wrote a snapshot: ${keys.length} keys`));
     await broker.shutDown();
 

@@ -29,9 +29,16 @@ describe('a broker that asks for a client certificate and a password', function 
     access = new AccessFile({ ana: ['admin'], rita: ['read:prices'] });
     const port = await freePort();
     const flags = [
-      ...['--listeners', `SASL_SSL://127.0.0.1:${port}`, '--access-file', access.path],
-      ...['--tls-cert-file', files.path('broker.pem'), '--tls-key-file', files.path('broker.key')],
-      ...['--tls-client-ca-file', files.write('clients', files.text('old.pem'))],
+      '--listeners',
+      `SASL_SSL://127.0.0.1:${port}`,
+      '--access-file',
+      access.path,
+      '--tls-cert-file',
+      files.path('broker.pem'),
+      '--tls-key-file',
+      files.path('broker.key'),
+      '--tls-client-ca-file',
+      files.write('clients', files.text('old.pem')),
     ];
     broker = await EmbeddedBroker.launch({ port, flags });
     environment = {

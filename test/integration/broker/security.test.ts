@@ -42,8 +42,14 @@ describe('an embedded broker that asks for TLS and a login', () => {
     broker = await EmbeddedBroker.launch({
       port,
       flags: [
-        ...['--listeners', listeners.join(','), '--access-file', file.path],
-        ...['--tls-cert-file', own.cert, '--tls-key-file', own.key],
+        '--listeners',
+        listeners.join(','),
+        '--access-file',
+        file.path,
+        '--tls-cert-file',
+        own.cert,
+        '--tls-key-file',
+        own.key,
       ],
     });
   });
@@ -155,9 +161,18 @@ describe('an embedded broker that asks for TLS and a login', () => {
     const mutual = await EmbeddedBroker.launch({
       port,
       flags: [
-        ...['--listeners', `SSL://127.0.0.1:${port}`, '--access-file', certificates.path],
-        ...['--tls-cert-file', own.cert, '--tls-key-file', own.key, '--tls-client-ca-file', own.cert],
-        ...['--auto-create-topics', 'true'],
+        '--listeners',
+        `SSL://127.0.0.1:${port}`,
+        '--access-file',
+        certificates.path,
+        '--tls-cert-file',
+        own.cert,
+        '--tls-key-file',
+        own.key,
+        '--tls-client-ca-file',
+        own.cert,
+        '--auto-create-topics',
+        'true',
       ],
     });
     try {

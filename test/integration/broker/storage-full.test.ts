@@ -135,7 +135,9 @@ describe('the embedded broker on a disk that is full', () => {
     const refusal = await withAdmin((admin) => admin.createTopics({ topics: [{ topic: 'unmade' }] })).catch(String);
     expect(refusal).to.be.a('string');
     const offsets = {
-      ...{ groupId: 'group', generationIdOrMemberEpoch: -1, memberId: '' },
+      groupId: 'group',
+      generationIdOrMemberEpoch: -1,
+      memberId: '',
       topics: [{ name: 'before', partitions: [{ partitionIndex: 0, committedOffset: 1 }] }],
     };
     const commit = async () => {
@@ -225,8 +227,9 @@ describe('the embedded broker on a disk that is full', () => {
     await createTopic(broker, 'compacted', { config });
     const keys = 15;
     const numbers = Array.from({ length: 40 }, (_, number) => number);
-    for (const number of numbers)
+    for (const number of numbers) {
       expect(await append('compacted', batchOf(`${number}`, { key: number % keys }))).to.equal(0);
+    }
     await limit(20_000);
     await withAdmin((admin) =>
       admin.alterConfigs({

@@ -118,7 +118,8 @@ describe('the embedded broker with unruly clients', function () {
   it('lets go of all that connections had which were cut in the middle of a frame', async () => {
     const openFiles = async () => (await readdir(`/proc/${broker.pid}/fd`)).length;
     await isAnswered();
-    const [filesBefore, connectionsBefore] = [await openFiles(), await metric('connections')];
+    const filesBefore = await openFiles();
+    const connectionsBefore = await metric('connections');
     const frame = withLength(requestFrame(apiVersionsApi.request, {}, { version: 3 }));
     for (let round = 0; round < 20; round += 1) {
       const some = await Promise.all(Array.from({ length: 50 }, () => WireClient.dial(broker.port)));
@@ -159,7 +160,7 @@ describe('the embedded broker with unruly clients', function () {
     if (checksLimits) expect(most, 'MiB').to.be.below(64);
   });
 
-  if (checksLimits)
+  if (checksLimits) {
     it('leaves with the system what is sent while an earlier request waits [limits]', async () => {
       await createTopic(broker, 'quiet');
       const before = memory();
@@ -176,6 +177,7 @@ describe('the embedded broker with unruly clients', function () {
       }
       expect((await mostMemory(20)) - before, 'MiB').to.be.below(300);
     });
+  }
 
   it('wakes fetches that wait for many partitions, and lets appends through meanwhile', async () => {
     const partitions = 200;

@@ -18,8 +18,9 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
 
   before(async function () {
     kafka = await sharedKafka(this);
-    for (const each of [topic, numbers, ids])
+    for (const each of [topic, numbers, ids]) {
       await createTopic(kafka, each, { config: { 'cleanup.policy': 'compact' } });
+    }
     node = await startNode();
   });
 
@@ -153,7 +154,8 @@ describe(`bitacora get, set, delete, scan and watch with ${kafkaName}`, function
   });
 
   it('watch prints changes, and those that it missed while the node was away', async () => {
-    const [lines, json] = [start('watch', 'w:'), start('watch', 'w:', '--json')];
+    const lines = start('watch', 'w:');
+    const json = start('watch', 'w:', '--json');
     await json.shows('"synced"');
     // The other one has nothing to say until there is a change.
     await node.until(async () => {

@@ -144,8 +144,9 @@ describe('what commands say is wrong', function () {
   });
 
   it('puts wrong results before risks, and names the key', async () => {
-    for (const topic of ['a', 'b'])
+    for (const topic of ['a', 'b']) {
       await createTopic(broker, topic, { partitions: 3, config: { 'cleanup.policy': 'compact' } });
+    }
     const records = [0, 2].map((partition) => ({ key: 'sku\u001b-7', value: 'v', partition }));
     await produceRaw(broker, 'b', records);
     node = await InProcessNode.start({ BROKER_LIST: broker.brokerList, KAFKA_TOPIC: 'a,b', NODENAME: '127.0.0.1' });

@@ -87,7 +87,8 @@ describe(`bitacora dump with ${kafkaName}`, function () {
     const path = `/rpc?table=${other}&key=%ff`;
     await node.fetch(path, { method: 'PUT', body: '{"kind":"a"}' });
     const argv = ['dump', '--node', node.url, '--table', other, '--where'];
-    const [matched, passed] = [await runCli(kafka, [...argv, 'kind=a']), await runCli(kafka, [...argv, 'kind=b'])];
+    const matched = await runCli(kafka, [...argv, 'kind=a']);
+    const passed = await runCli(kafka, [...argv, 'kind=b']);
     await node.fetch(path, { method: 'DELETE' });
     expect(matched.stdout.toString() + passed.stdout.toString()).to.equal('');
     expect(matched.stderr).to.match(/the key .* is bytes/);

@@ -211,7 +211,8 @@ describe(`bitacora explore, on ${kafkaName}`, function () {
     expect(refusal).to.equal(`port ${taken} is in use: set --port to another one`);
     const explorer = await startHere({ defaultPort: taken });
     ends.push(() => explorer.stop());
-    const [link, once] = [new URL(explorer.link), new URL(explorer.linkForOnce)];
+    const link = new URL(explorer.link);
+    const once = new URL(explorer.linkForOnce);
     expect(Number(link.port)).not.to.equal(taken);
     const follow = async (path: string) => (await ask({ port: Number(link.port) }, 'GET', path)).headers.location;
     expect(await follow(`${once.pathname}?ticket=other`)).to.equal('/');
@@ -310,8 +311,9 @@ describe(`bitacora explore, on ${kafkaName}`, function () {
       ['secret', 'This login may not read the topic. Ask for the rights Read and Describe on it.', undefined],
       ['shown', undefined, undefined],
     ]);
-    for (const topic of ['secret', 'hidden'])
+    for (const topic of ['secret', 'hidden']) {
       expect((await explored.open(topic)).json().code).to.equal('topic_unreadable');
+    }
     expect(await explored.read('shown')).to.include({ ready: true });
     expect((await explored.ask('GET', '/explore/config')).text).not.to.contain(tokenOf('ana'));
   });

@@ -207,12 +207,14 @@ describe(`bitacora load with ${kafkaName}`, function () {
     });
 
     it('repeats a batch whose response is lost, and does not call it failed if it has to give up', async () => {
-      let [batches, refusesRepeats] = [0, false];
+      let batches = 0;
+      let refusesRepeats = false;
       const proxy = createServer(async (request, response) => {
         const body = request.method === 'POST' ? await text(request) : null;
         const isWrite = body?.startsWith('{"writes"') ?? false;
-        if (isWrite && ++batches === 2 && refusesRepeats)
+        if (isWrite && ++batches === 2 && refusesRepeats) {
           return void response.writeHead(403).end('{"code":"read_only","detail":"No writes."}');
+        }
         const headers = { 'content-type': 'application/json' };
         const answer = await node.fetch(request.url!, { method: request.method!, body, headers });
         if (isWrite && batches === 1) request.socket.destroy();
@@ -224,7 +226,8 @@ describe(`bitacora load with ${kafkaName}`, function () {
         const argv = ['--key', 'id', '--table', tables.flaky, '--node', url];
         expect((await load(lines(numbered(3)), argv)).code).to.equal(0);
         expect(batches).to.equal(2);
-        [batches, refusesRepeats] = [0, true];
+        batches = 0;
+        refusesRepeats = true;
         const { code, said } = await load(lines(numbered(3)), argv);
         expect(code).to.equal(1);
         expect(said).to.include('0 of 3 rows written; the outcome of 3 more writes is unknown');

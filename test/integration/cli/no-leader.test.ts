@@ -47,7 +47,8 @@ describe('the commands, while a partition in the cluster has no leader', functio
   });
 
   it('create and fill a new topic', async () => {
-    const [topic, file] = [freshTopicName('new'), join(folder!, 'rows.csv')];
+    const topic = freshTopicName('new');
+    const file = join(folder!, 'rows.csv');
     writeFileSync(file, 'id,name\n1,bike\n');
     await run(['topics', 'create', topic, '--replication-factor', '2', '--config', 'cleanup.policy=compact']);
     await run(['load', file, '--topic', topic, '--key', 'id']);

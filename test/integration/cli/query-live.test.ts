@@ -18,7 +18,8 @@ describe(`bitacora query --live with ${kafkaName}`, function () {
     kafka = await sharedKafka(this);
   });
   beforeEach(async () => {
-    [topic, stopping] = [freshTopicName('live'), new AbortController()];
+    topic = freshTopicName('live');
+    stopping = new AbortController();
     await start();
     await put('a', { kind: 'bike', price: 0.1 });
   });

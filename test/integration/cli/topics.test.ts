@@ -94,8 +94,17 @@ describe(`bitacora topics on ${kafkaName}`, function () {
   it('alter changes the configs it names and leaves the others as they are', async () => {
     const topic = await create('--config', 'cleanup.policy=compact', '--config', 'segment.ms=60000');
     await outputOf(kafka, [
-      ...['topics', 'alter', topic, '--partitions', '4', '--config', 'retention.ms=123456'],
-      ...['--config', 'segment.ms=70000', '--delete-config', 'cleanup.policy'],
+      'topics',
+      'alter',
+      topic,
+      '--partitions',
+      '4',
+      '--config',
+      'retention.ms=123456',
+      '--config',
+      'segment.ms=70000',
+      '--delete-config',
+      'cleanup.policy',
     ]);
     const { partitions, configs } = await describeTopic(topic);
     expect(partitions).to.have.length(4);

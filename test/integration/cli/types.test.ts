@@ -18,7 +18,8 @@ describe(`bitacora types with rights and views, on ${kafkaName}`, () => {
   before(async function () {
     const { brokerList } = await sharedKafka(this);
     file = new AccessFile({ root: ['admin'], viewer: ['read:ids'], ana: ['read:notes/ana:', 'write:orders'] });
-    const [CONFIG_FILE, schemaPath] = [`${file.path}.json`, `${file.path}.avsc`];
+    const CONFIG_FILE = `${file.path}.json`;
+    const schemaPath = `${file.path}.avsc`;
     writeFileSync(schemaPath, JSON.stringify({ type: 'record', name: 'Order', fields }));
     const tables = {
       orders: { topic: freshTopicName('orders'), valueFormat: 'avro/Order' },

@@ -263,7 +263,8 @@ describe(`the client of nodes on ${kafkaName}`, function () {
   it('goes on with a watch when its node is killed: no change of a key is lost, repeated or out of order', async () => {
     const [first, second] = await Promise.all([startProcess(), start()]);
     for (const node of [first, second]) await node.until(async () => (await node.fetch('/rpc/scan')).ok);
-    const [watcher, writer] = [await clientOf(first, second), await clientOf(second)];
+    const watcher = await clientOf(first, second);
+    const writer = await clientOf(second);
     const keys = names(8);
     const seen = new Map(keys.map((key) => [key, [] as string[]]));
     // A watcher that was away gets the latest value only, so each key is written when its last value has been seen.

@@ -71,8 +71,9 @@ describe(`a table that keeps only rows, at the Avro and Redis ports, with ${kafk
       db.expire(key, 1),
       db.putMany([{ key, value: null }], { atomic: true }),
     ];
-    for (const outcome of await Promise.allSettled(writes))
+    for (const outcome of await Promise.allSettled(writes)) {
       expect(outcome).to.nested.include({ 'reason.code': 'read_only' });
+    }
     const commands = [
       ['SET', key, '{}'],
       ['DEL', key],
@@ -80,8 +81,9 @@ describe(`a table that keeps only rows, at the Avro and Redis ports, with ${kafk
       ['INCR', 'n'],
       ['PEXPIRE', key, '1'],
     ] as const;
-    for (const [name, ...rest] of commands)
+    for (const [name, ...rest] of commands) {
       expect(await redis.call(name, ...rest).catch(String), name).to.include('READONLY');
+    }
     expect(parsed((await db.get(key, { consistency: 'linearizable' }))?.value)).to.deep.equal(row);
   });
 });

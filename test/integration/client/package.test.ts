@@ -102,8 +102,9 @@ describe('the package of the client', function () {
     const found = await typeCheck(
       Object.fromEntries(mistakes.map((mistake, index) => [`mistake-${index}.ts`, mistake])),
     );
-    for (const [index, mistake] of mistakes.entries())
+    for (const [index, mistake] of mistakes.entries()) {
       expect(found, mistake).to.match(new RegExp(`^mistake-${index}.*error TS`, 'm'));
+    }
   });
 
   it('has the web client as one module of less than 7 kB gzipped', async () => {

@@ -68,7 +68,8 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
   });
 
   it('is bitacora for a new cluster in any order, and doctor checks tables whose topics have other names', async () => {
-    const [c, d] = [{ topic: 'c-1' }, { topic: 'd-1' }];
+    const c = { topic: 'c-1' };
+    const d = { topic: 'd-1' };
     const group = [await withFile({ tables: { c, d } }), await withFile({ defaultTable: 'c', tables: { d, c } })];
     await meet(...group);
     expect(await clusterNames()).to.deep.equal(['bitacora', 'bitacora']);

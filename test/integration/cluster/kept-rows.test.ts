@@ -94,8 +94,9 @@ describe(`nodes that keep only rows, on ${kafkaName}`, function () {
     await until(
       async () => (await tableAt(other, 'items'))?.ready === true && !('keep' in (await tableAt(other, 'items'))!),
     );
-    for (const each of [node, other])
+    for (const each of [node, other]) {
       await until(async () => String((await query(each, sorted)).detail).includes('differ in KEEP'));
+    }
     for (const { id } of rows) expect(await (await node.fetch(`/rpc?key=${id}`)).text()).to.not.include('item 1');
   });
 });

@@ -107,7 +107,8 @@ describe('look-ups at other nodes', function () {
     const node = await startProcess(topic, ports[2]!, { PEERS, ...patient });
     await connected(node);
     for (const other of others) other.pause();
-    const [one, gone] = [read(node, 'one'), read(node, 'gone')];
+    const one = read(node, 'one');
+    const gone = read(node, 'gone');
     await node.until(async () => (await node.metric('bitacora_lookup_callers_total')) === 2);
     await release();
     expect(await one).to.include({ value: '1', source: 'log' });

@@ -33,7 +33,8 @@ describe('the snapshot of a topic that a swap has left', function () {
   after(() => broker?.stop());
 
   beforeEach(async () => {
-    [old, fresh] = [freshTopicName('old'), await filledTopic(broker, 'new', 1)];
+    old = freshTopicName('old');
+    fresh = await filledTopic(broker, 'new', 1);
     await createTopic(broker, old, { config });
     for (const key of keys) await produceRaw(broker, old, [{ key, value: 'v'.repeat(4_000) }]);
     nodes = new ConfiguredNodes(broker, InProcessNode);

@@ -37,7 +37,8 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     kafka = await sharedKafka(this);
     nodes = new ConfiguredNodes(kafka, InProcessNode);
     nodes.readTimeoutMs = swapTimeoutMs;
-    [old, fresh] = [await filledTopic(kafka, 'old', 10), await filledTopic(kafka, 'new', 10)];
+    old = await filledTopic(kafka, 'old', 10);
+    fresh = await filledTopic(kafka, 'new', 10);
   });
   afterEach(() => nodes?.stop());
 
@@ -169,10 +170,8 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
   });
 
   it('give up at a start the table that was added last, wherever it stands in the file', async () => {
-    const [served, added] = [
-      await filledTopic(kafka, 'x'.repeat(1_000), 3_000),
-      await filledTopic(kafka, 'x'.repeat(1_000), 1_500),
-    ];
+    const served = await filledTopic(kafka, 'x'.repeat(1_000), 3_000);
+    const added = await filledTopic(kafka, 'x'.repeat(1_000), 1_500);
     const environment = { MEMORY_MAX: String(4 * 2 ** 20) };
     const before = await (await nodes.start({ products: { topic: served } }, environment)).ready();
     await recorded();

@@ -17,7 +17,8 @@ import { type OwnZookeeper, ownZookeeper } from '../../support/zookeeper/zookeep
 const sessionTimeoutMs = 15_000;
 /** A node with this clock soon stops waiting for another session to end. No other wait is longer than a session. */
 const impatient = () => ({ clock: new HurriedClock(sessionTimeoutMs) });
-const [a, b] = ['a.test:8082', 'b.test:8082'];
+const a = 'a.test:8082';
+const b = 'b.test:8082';
 
 describe('ZooKeeper membership', () => {
   let zookeeper: OwnZookeeper;
@@ -62,8 +63,9 @@ describe('ZooKeeper membership', () => {
         },
         plant: async (entry) => {
           const path = `${chroot}/bitacora/servers/${entry}`;
-          for (let end = path.indexOf('/', 1); end > 0; end = path.indexOf('/', end + 1))
+          for (let end = path.indexOf('/', 1); end > 0; end = path.indexOf('/', end + 1)) {
             await raw.create(path.slice(0, end)).catch(() => undefined);
+          }
           await raw.create(path);
         },
         kill: async (membership) => {
@@ -136,14 +138,13 @@ describe('ZooKeeper membership', () => {
 
     it('finds with a secret only those that have it, and is not ended by an entry without it', async () => {
       const secret = 'a secret of all nodes';
-      for (const path of [...pathsDownTo(chroot), ...pathsDownTo('/bitacora/servers').map((path) => chroot + path)])
+      for (const path of [...pathsDownTo(chroot), ...pathsDownTo('/bitacora/servers').map((path) => chroot + path)]) {
         await raw.create(path).catch(() => undefined);
+      }
       for (const id of [a, 'evil.test:1']) await raw.create(serverOf(id), id);
-      const [held, first, second] = [
-        await join(a, { secret, ...impatient() }),
-        await join(b, { secret }),
-        await join('c.test:8082', { secret }),
-      ];
+      const held = await join(a, { secret, ...impatient() });
+      const first = await join(b, { secret });
+      const second = await join('c.test:8082', { secret });
       await first.sees('c.test:8082');
       await second.sees(b);
       await until(() => complaints().some((line) => line.includes('without CLUSTER_SECRET')));
@@ -159,7 +160,8 @@ describe('ZooKeeper membership', () => {
     });
 
     it('keeps the members while the server is gone, and is registered again when it is back', async () => {
-      const [first, second] = [await join(a), await join(b)];
+      const first = await join(a);
+      const second = await join(b);
       await first.sees(b);
       await second.sees(a);
       await raw.close();
@@ -196,7 +198,8 @@ describe('ZooKeeper membership', () => {
     });
 
     it('keeps its session over the loss of a connection', async () => {
-      const [first, second] = [await join(a, { hosts: [proxy.address] }), await join(b)];
+      const first = await join(a, { hosts: [proxy.address] });
+      const second = await join(b);
       await first.sees(b);
       await second.sees(a);
       const owner = await raw.owner(serverOf(a));
@@ -286,8 +289,9 @@ describe('ZooKeeper membership', () => {
     });
 
     it('never removes the node of another, and takes nothing persistent for a session that ends', async () => {
-      for (const path of [...pathsDownTo(chroot), ...pathsDownTo('/bitacora/servers').map((path) => chroot + path)])
+      for (const path of [...pathsDownTo(chroot), ...pathsDownTo('/bitacora/servers').map((path) => chroot + path)]) {
         await raw.create(path).catch(() => undefined);
+      }
       await raw.create(serverOf(a), 'planted');
       const member = await join(a, impatient());
       await join(b);
@@ -299,8 +303,9 @@ describe('ZooKeeper membership', () => {
     });
 
     it('says once that it may not register, and goes on trying', async () => {
-      for (const path of [...pathsDownTo(chroot), ...pathsDownTo('/bitacora/servers').map((path) => chroot + path)])
+      for (const path of [...pathsDownTo(chroot), ...pathsDownTo('/bitacora/servers').map((path) => chroot + path)]) {
         await raw.create(path).catch(() => undefined);
+      }
       await raw.allow(`${chroot}/bitacora/servers`, false);
       const member = await join(a);
       await join(b);

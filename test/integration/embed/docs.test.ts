@@ -34,7 +34,8 @@ describe('docs/EMBED.md', () => {
     it(`has a program that prints ${JSON.stringify(outputs[i])}`, async () => {
       const topic = freshTopicName('docs');
       if (i === 0) await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
-      const [orders, spent] = [freshTopicName('orders'), freshTopicName('spent')];
+      const orders = freshTopicName('orders');
+      const spent = freshTopicName('spent');
       if (code.includes('stream(')) {
         await createTopic(kafka, orders);
         await produceRaw(kafka, orders, [{ value: '{"customer":"ana","amount":12,"paid":true}' }]);

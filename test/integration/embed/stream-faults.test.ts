@@ -25,7 +25,8 @@ describe(`bitacora stream on ${kafkaName}, TEST_SEED=${seed}`, function () {
   afterEach(() => Promise.all(processes.splice(0).map(({ child }) => killServer(child))));
 
   it('counts each order exactly once while processes are killed, frozen, stopped and added', async () => {
-    const [orders, spent] = [freshTopicName('orders'), freshTopicName('spent')];
+    const orders = freshTopicName('orders');
+    const spent = freshTopicName('spent');
     await createTopic(kafka, orders, { partitions: 4 });
     const source = new Orders(kafka, { topic: orders, partitions: 4 }, seed);
     const start = (): void => {
@@ -63,7 +64,8 @@ describe(`bitacora stream on ${kafkaName}, TEST_SEED=${seed}`, function () {
   });
 
   it('starts again at once after it was killed alone', async () => {
-    const [orders, spent] = [freshTopicName('orders'), freshTopicName('spent')];
+    const orders = freshTopicName('orders');
+    const spent = freshTopicName('spent');
     await createTopic(kafka, orders, { partitions: 2 });
     const source = new Orders(kafka, { topic: orders, partitions: 2 }, seed);
     const start = async (): Promise<CliProcess> => {

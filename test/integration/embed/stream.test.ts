@@ -32,14 +32,16 @@ interface Order {
 describe(`stream on ${kafkaName}`, function () {
   this.timeout(60_000);
   let kafka: Kafka;
-  let [orders, target] = ['', ''];
+  let orders = '';
+  let target = '';
   const running: RunningStream[] = [];
 
   before(async function () {
     kafka = await sharedKafka(this);
   });
   beforeEach(async () => {
-    [orders, target] = [freshTopicName('orders'), freshTopicName('results')];
+    orders = freshTopicName('orders');
+    target = freshTopicName('results');
     await createTopic(kafka, orders, { partitions: 3, config: keepsOldRecords });
   });
   afterEach(() => Promise.all(running.splice(0).map((each) => each.close())));

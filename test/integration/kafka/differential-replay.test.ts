@@ -35,8 +35,8 @@ function linesOf(records: readonly ReadRecord[]): string[] {
 }
 
 /**
- * The same topics, read by three clients that share no code: the node's own, kafkajs, and the consumer of Kafka's console
- * tool. All three must have the same keys, values, headers, timestamps and offsets, in the same order.
+ * The same topics, read by three clients that share no code: the node's own, kafkajs, and the consumer of Kafka's
+ * console tool. All three must have the same keys, values, headers, timestamps and offsets, in the same order.
  */
 describe(`differential replay of ${kafkaName}`, () => {
   let kafka: Kafka;
@@ -85,24 +85,36 @@ describe(`differential replay of ${kafkaName}`, () => {
     records: number,
   ): Promise<string[]> {
     const properties = {
-      ...{
-        'print.partition': true,
-        'print.offset': true,
-        'print.timestamp': true,
-        'print.headers': true,
-        'print.key': true,
-      },
-      ...{ 'key.separator': fieldEnd, 'line.separator': recordEnd, 'null.literal': nullText },
+      'print.partition': true,
+      'print.offset': true,
+      'print.timestamp': true,
+      'print.headers': true,
+      'print.key': true,
+      'key.separator': fieldEnd,
+      'line.separator': recordEnd,
+      'null.literal': nullText,
     };
     const { stdout } = await tools.run('org.apache.kafka.tools.consumer.ConsoleConsumer', [
-      ...['--bootstrap-server', kafka.brokerList, '--topic', topic, '--from-beginning'],
-      ...['--isolation-level', isolation, '--max-messages', String(records), '--timeout-ms', '20000'],
+      '--bootstrap-server',
+      kafka.brokerList,
+      '--topic',
+      topic,
+      '--from-beginning',
+      '--isolation-level',
+      isolation,
+      '--max-messages',
+      String(records),
+      '--timeout-ms',
+      '20000',
       ...Object.entries(properties).flatMap(([name, value]) => ['--property', `${name}=${value}`]),
     ]);
     return linesOf(stdout.split(recordEnd).slice(0, -1).map(parseConsoleRecord));
   }
 
-  /** Batches of every codec in every partition: records with headers, tombstones, empty values and null keys, and transactions. */
+  /**
+   * Batches of every codec in every partition: records with headers, tombstones, empty values and null keys, and
+   * transactions.
+   */
   async function mixedTopic(options: TopicOptions = {}): Promise<string> {
     plugCodecsIn();
     const topic = freshTopicName('differential');
@@ -183,9 +195,18 @@ describe(`differential replay of ${kafkaName}`, () => {
         'org.apache.kafka.tools.ConsoleProducer',
         [
           // Not --sync, and with a linger: so that a batch holds many records.
-          ...['--bootstrap-server', kafka.brokerList, '--topic', topic, '--timeout', '50'],
-          ...['--compression-codec', codec.toLowerCase()],
-          ...['--property', 'parse.key=true', '--property', 'key.separator=='],
+          '--bootstrap-server',
+          kafka.brokerList,
+          '--topic',
+          topic,
+          '--timeout',
+          '50',
+          '--compression-codec',
+          codec.toLowerCase(),
+          '--property',
+          'parse.key=true',
+          '--property',
+          'key.separator==',
         ],
         lines.join(''),
       );

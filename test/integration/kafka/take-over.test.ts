@@ -21,7 +21,8 @@ describe(`taking a partition over on ${kafkaName}`, () => {
   beforeEach(async () => {
     topic = freshTopicName('take-over');
     await createTopic(kafka, topic);
-    [first, second] = [makeKafkaLog(kafka, topic), makeKafkaLog(kafka, topic)];
+    first = makeKafkaLog(kafka, topic);
+    second = makeKafkaLog(kafka, topic);
   });
 
   afterEach(() => Promise.all([first.stop(), second.stop()]));
@@ -72,7 +73,8 @@ describe('an owner whose transactional id Kafka has forgotten', () => {
     };
     const kafka = await ownKafka(this, { settings });
     await createTopic(kafka, 'forgotten');
-    const [first, second] = [makeKafkaLog(kafka, 'forgotten'), makeKafkaLog(kafka, 'forgotten')];
+    const first = makeKafkaLog(kafka, 'forgotten');
+    const second = makeKafkaLog(kafka, 'forgotten');
     try {
       const old = await until(() => first.takeOver(0).catch(() => undefined));
       await until(async () => (await knownIds(kafka)).length === 0);
@@ -98,7 +100,8 @@ describe('the first conditional write on a new Kafka', () => {
     onKafkaOnly(this);
     // Kafka's default, which takes a while to create.
     const kafka = await ownKafka(this, { settings: { 'transaction.state.log.num.partitions': '50' } });
-    // On a busy disk, that takes longer than a write may by default. A node that does not wait fails at once, whatever its limit.
+    // On a busy disk, that takes longer than a write may by default. A node that does not wait fails at once, whatever
+    // its limit.
     const node = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: 'first',

@@ -54,7 +54,8 @@ describe(`the wire client: ${kafkaName}`, () => {
   });
 
   it('learns a topic’s own id, its leaders and their epochs', async () => {
-    const [topic, another] = [freshTopicName('wire'), freshTopicName('wire')];
+    const topic = freshTopicName('wire');
+    const another = freshTopicName('wire');
     await createTopic(kafka, topic, { partitions: 3 });
     await createTopic(kafka, another);
     const metadata = await brokers.metadata(topic);
@@ -135,7 +136,9 @@ describe('the wire client: a broker that asks for TLS and a login', () => {
     const own = await orSkip(this, makeCertificate(folder, 'broker'));
     ca = await readFile(own.cert, 'utf8');
     file = new AccessFile({ alice: ['admin'] });
-    const [port, securePort, loginPort] = [await freePort(), await freePort(), await freePort()];
+    const port = await freePort();
+    const securePort = await freePort();
+    const loginPort = await freePort();
     const listeners = [
       `PLAINTEXT://127.0.0.1:${port}`,
       `SASL_SSL://127.0.0.1:${securePort}`,
@@ -144,11 +147,18 @@ describe('the wire client: a broker that asks for TLS and a login', () => {
     broker = await EmbeddedBroker.launch({
       port,
       flags: [
-        ...['--listeners', listeners.join(','), '--access-file', file.path],
-        ...['--tls-cert-file', own.cert, '--tls-key-file', own.key],
+        '--listeners',
+        listeners.join(','),
+        '--access-file',
+        file.path,
+        '--tls-cert-file',
+        own.cert,
+        '--tls-key-file',
+        own.key,
       ],
     });
-    [secure, loginOnly] = [`127.0.0.1:${securePort}`, `127.0.0.1:${loginPort}`];
+    secure = `127.0.0.1:${securePort}`;
+    loginOnly = `127.0.0.1:${loginPort}`;
   });
 
   after(async () => {

@@ -88,7 +88,8 @@ describe(`the partition writer: ${kafkaName}`, () => {
     // A producer of which a broker knows nothing may begin anywhere (KIP-360).
     const last = { producerId, producerEpoch, baseSequence: 2 ** 31 - 2 };
     const next = { ...last, baseSequence: sequenceAfter(last.baseSequence, 3) };
-    const [batch, following] = [[record('a'), record('b'), record('c')], [record('d')]];
+    const batch = [record('a'), record('b'), record('c')];
+    const following = [record('d')];
     expect(await produce(batch, last)).to.deep.equal(['NONE', 0]);
     expect(await produce(batch, last)).to.deep.equal(['NONE', 0]);
     expect(await produce(following, { ...next, baseSequence: next.baseSequence + 1 })).to.include(

@@ -15,7 +15,8 @@ describe('a node that cannot run SQL', function () {
       await node.ready().finally(() => node.stop());
       return node.output;
     };
-    const [off, port] = [{ BITACORA_SQL_PROCESSES_MAX: '0' }, { BITACORA_SQL_PORT: String(await freePort()) }];
+    const off = { BITACORA_SQL_PROCESSES_MAX: '0' };
+    const port = { BITACORA_SQL_PORT: String(await freePort()) };
     expect(await logOf({ ...off, ...port })).to.match(/sql_disabled.*Set BITACORA_SQL_PROCESSES_MAX/);
     for (const environment of [off, port]) expect(await logOf(environment)).not.to.include('sql_disabled');
   });

@@ -19,7 +19,8 @@ import { patiently, until } from '../../support/until.ts';
 
 describe('the guards of SQL', function () {
   this.timeout(120_000);
-  const [timeoutMs, idleMs] = [1_000, 600_000];
+  const timeoutMs = 1_000;
+  const idleMs = 600_000;
   const clock = new FakeClock();
   const { signal } = new AbortController();
   const endless = 'select sum(a.n + b.n + c.n + d.n + e.n) from t a, t b, t c, t d, t e';
@@ -31,8 +32,15 @@ describe('the guards of SQL', function () {
 
   const serviceWith = (options: Partial<SqlServiceOptions> = {}): SqlService =>
     new SqlService({
-      ...{ processesMax: 1, bytesMax: undefined, tablesBytesMax: 0, timeoutMs, idleMs },
-      ...{ clock, logger: silentLogger, metrics: new Metrics({ process: false }), ...options },
+      processesMax: 1,
+      bytesMax: undefined,
+      tablesBytesMax: 0,
+      timeoutMs,
+      idleMs,
+      clock,
+      logger: silentLogger,
+      metrics: new Metrics({ process: false }),
+      ...options,
     });
   const clientWith = (rights: () => string): SqlClient => ({
     rights,
@@ -58,7 +66,10 @@ describe('the guards of SQL', function () {
     const before = ticks();
     await until(() => ticks() > before + 20);
   }
-  /** Waits until the process works on the statement. Then it lets time pass until the statement fails, which leaves its grace period to come. */
+  /**
+   * Waits until the process works on the statement. Then it lets time pass until the statement fails, which leaves its
+   * grace period to come.
+   */
   async function outlast(work: Promise<unknown>): Promise<string> {
     let failed: string | undefined;
     void failure(work).then((text) => (failed = text));
@@ -254,8 +265,9 @@ describe('the guards of SQL', function () {
     const open = (): Promise<SqlResult> => sql.run(client, { text }, { signal: new AbortController().signal });
     const first = await open();
     // The SQL process has its own clock. Until the open results count as idle there, a statement may lack memory.
-    for (let opened = 0; opened < 12; opened += 1)
+    for (let opened = 0; opened < 12; opened += 1) {
       await until(async () => (await failure(open())) === 'no failure', patiently);
+    }
     const readAll = async (): Promise<void> => {
       while ((await first.next()) !== undefined);
     };

@@ -19,7 +19,9 @@ interface Reply {
 describe('SQL over HTTP', function () {
   this.timeout(120_000);
   const fresh = (name: string): string => freshTopicName(name).slice(0, -24);
-  const [orders, people, long] = [fresh('shop.Orders'), fresh('people'), fresh('x'.repeat(70))];
+  const orders = fresh('shop.Orders');
+  const people = fresh('people');
+  const long = fresh('x'.repeat(70));
   const rights = {
     ana: ['admin'],
     eu: ['sql', `read:${orders}/eu:`],
@@ -146,12 +148,10 @@ describe('SQL over HTTP', function () {
       `select query_to_xml('table "${people}"', true, true, '')`,
       `select * from ts_stat('select to_tsvector(name) from "${people}"')`,
       `select * from pg_class, "${people}"`,
-      ...[
-        "select set_config('role', 'none', false)",
-        'select lo_create(1)',
-        'select setseed(0)',
-        'table pg_prepared_statements',
-      ],
+      "select set_config('role', 'none', false)",
+      'select lo_create(1)',
+      'select setseed(0)',
+      'table pg_prepared_statements',
     ];
     for (const text of refused) expect(await ask(text), text).to.include({ sqlState: '0A000' });
     const sizes = `select pg_table_size(relid), pg_relation_size(relid), pg_database_size('bitacora'), n_live_tup from pg_stat_user_tables where relname = '${people}'`;
@@ -256,8 +256,9 @@ describe('SQL over HTTP', function () {
       `select to_json(s) from "${people}" s(U&"a\\000Ab")`,
       `with "a\nb" as (select 1), "a b" as (select 2) select * from "a\nb", "${people}"`,
       `select to_json(t) from "${long}" t`,
-    ])
+    ]) {
       expect((await ask(sql)).detail, sql).to.include('line break');
+    }
     expect(await rows(`select max("a\nb") from "${long}"`)).to.deep.equal([[1]]);
   });
 

@@ -55,8 +55,11 @@ describe('an open SQL result', function () {
     file = new AccessFile(rights);
     port = await freePort();
     node = await InProcessNode.start({
-      ...{ BROKER_LIST: brokerList, CLUSTER_NAME: freshTopicName('cluster'), BITACORA_SQL_PORT: `${port}` },
-      ...{ CONFIG_FILE: configure(views), ACCESS_FILE: file.path },
+      BROKER_LIST: brokerList,
+      CLUSTER_NAME: freshTopicName('cluster'),
+      BITACORA_SQL_PORT: `${port}`,
+      CONFIG_FILE: configure(views),
+      ACCESS_FILE: file.path,
     });
     node.token = tokenOf('ana');
     await node.ready();
@@ -107,7 +110,8 @@ describe('an open SQL result', function () {
   });
 
   it('ends when the rights of its client change', async () => {
-    const [own, other] = [await cursorOn('table staff', 'bo'), await cursorOn('table staff')];
+    const own = await cursorOn('table staff', 'bo');
+    const other = await cursorOn('table staff');
     file.write(linesOf({ ...rights, bo: ['read:staff/a', 'sql'] }));
     await node.until(async () => node.output.includes('loaded ACCESS_FILE again'));
     expect((await own()).filter((line) => /^[DE]/.test(line))).to.deep.equal(['E ERROR 42501']);

@@ -95,8 +95,9 @@ export class ClientProtocol {
     const shaken = afterHandshake ? { handshake: reader.handshake() } : {};
     const message = name === '' ? undefined : this.#service.message(name);
     const isError = reader.callHead();
-    if (!isError)
+    if (!isError) {
       return { ...shaken, value: message === undefined ? reader.nothing() : reader.value(message.responseType) };
+    }
     return { ...shaken, error: reader.value(message?.errorType ?? avsc.Type.forSchema(['string'])) };
   }
 }
@@ -133,8 +134,9 @@ class Reader {
 
   value(type: avsc.Type): unknown {
     const { value, offset } = type.decode(this.#bytes, this.#at);
-    if (offset !== this.#bytes.length)
+    if (offset !== this.#bytes.length) {
       throw new Error(`the answer ends at ${this.#bytes.length}, its value at ${offset}`);
+    }
     return plain(value);
   }
 

@@ -188,10 +188,12 @@ export class ConnectionRig {
 export function framesIn(bytes: Buffer): { serial: number; body: Buffer }[] {
   const frames: { serial: number; body: Buffer }[] = [];
   for (let at = 0; at < bytes.length; ) {
-    const [serial, length] = [bytes.readInt32BE(at), bytes.readInt32BE(at + 8)];
+    const serial = bytes.readInt32BE(at);
+    const length = bytes.readInt32BE(at + 8);
     const body = bytes.subarray(at + 12, at + 12 + length);
-    if (!bytes.subarray(at, at + 12 + length).equals(framed(serial, body)))
+    if (!bytes.subarray(at, at + 12 + length).equals(framed(serial, body))) {
       throw new Error('not a frame of one buffer');
+    }
     frames.push({ serial, body });
     at += 12 + length;
   }

@@ -12,7 +12,10 @@ export interface DocsExample {
   readonly output: string;
 }
 
-/** The example in one language, and its output. docs/CLIENT.md has the one in TypeScript, docs/contributors/AVRO.md the others. */
+/**
+ * The example in one language, and its output. docs/CLIENT.md has the one in TypeScript, docs/contributors/AVRO.md the
+ * others.
+ */
 export function docsExample(language: 'ts' | 'java' | 'python', avroPort: number): DocsExample {
   const text = readFileSync(language === 'ts' ? clientPage : avroPage, 'utf8');
   const block = new RegExp(`\`\`\`${language}\\n(.*?)\`\`\`\\n\\nIt prints:\\n\\n\`\`\`text\\n(.*?)\`\`\``, 's');

@@ -5,7 +5,10 @@ import { callMetadata, handshakeRequests, handshakeResponses, ownProtocol } from
 import { Walk } from '../../../src/formats/avro/bounds.ts';
 import { CheckedType } from '../../../src/formats/avro/checked-type.ts';
 
-/** A program, for `fork`: opens connections to a node's Avro socket, shakes hands on each and makes one call, then holds them. */
+/**
+ * A program, for `fork`: opens connections to a node's Avro socket, shakes hands on each and makes one call, then holds
+ * them.
+ */
 export interface HoldTask {
   readonly port: number;
   readonly connections: number;

@@ -35,7 +35,10 @@ export interface JavaRates {
   readonly concurrentPerSecond: number;
 }
 
-/** Calls a second of Avro's Java client: from one thread, and from `threads` over one connection; `seconds` and one more each. */
+/**
+ * Calls a second of Avro's Java client: from one thread, and from `threads` over one connection; `seconds` and one more
+ * each.
+ */
 export async function benchJavaClient(
   program: JavaProgram,
   { avroPort, seconds, threads }: { avroPort: number; seconds: number; threads: number },

@@ -30,8 +30,8 @@ export function goldenFrames(connection: GoldenConnection, url = goldenUrl): Buf
 }
 
 /**
- * Records the messages that Java sends now: a line for each, with its connection, its number there, and its bytes. The node must be
- * a new one, so that it asks for each protocol on the first connection, and not on the next.
+ * Records the messages that Java sends now: a line for each, with its connection, its number there, and its bytes. The
+ * node must be a new one, so that it asks for each protocol on the first connection, and not on the next.
  */
 export async function captureGolden(program: JavaProgram, avroPort: number): Promise<string> {
   const recorded = await recordConnections(avroPort, (port) => runJavaClient(program, 'capture', port));

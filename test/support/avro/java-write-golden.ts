@@ -6,8 +6,8 @@ import { captureGolden, goldenUrl } from './java-golden.ts';
 
 /**
  * Has Avro's Java client send test/fixtures/avro/java-frames.txt anew: `npm run build && npx tsx
- * test/support/avro/java-write-golden.ts`. It changes only with the protocols or the series of calls; a test compares it with
- * Java where there is one.
+ * test/support/avro/java-write-golden.ts`. It changes only with the protocols or the series of calls; a test compares
+ * it with Java where there is one.
  */
 const program = await javaAvro();
 const broker = await EmbeddedBroker.launch();

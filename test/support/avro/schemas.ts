@@ -6,7 +6,10 @@ const primitives = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes'
 /** By these no two branches of a union are alike. */
 const branches = ['null', 'boolean', 'long', 'bytes', 'string'];
 
-/** One depth for all: a random datum has up to ten elements at each, and a message is refused that has too many altogether. */
+/**
+ * One depth for all: a random datum has up to ten elements at each, and a message is refused that has too many
+ * altogether.
+ */
 const depth = { maxDepth: 4, depthIdentifier: fc.createDepthIdentifier() };
 
 const { schema } = fc.letrec<{ schema: SchemaJson; leaf: SchemaJson; node: SchemaJson; items: SchemaJson }>((tie) => ({

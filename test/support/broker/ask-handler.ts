@@ -14,7 +14,12 @@ const connection: ConnectionState = {
 export async function askHandler<T>(handler: Handler, version: number, body: object): Promise<T> {
   const sent = throughBytes(handler.request, body, version);
   const context = {
-    ...{ version, clientId: 'test', clientHost: '::1', requestBytes: 100, connection, access },
+    version,
+    clientId: 'test',
+    clientHost: '::1',
+    requestBytes: 100,
+    connection,
+    access,
     signal: new AbortController().signal,
   };
   let answer: unknown;

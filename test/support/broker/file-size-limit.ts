@@ -4,7 +4,10 @@ import type { Context } from 'mocha';
 
 const run = promisify(execFile);
 
-/** A limit to the size of files stands in for a full disk: writes beyond it fail (EFBIG). Skips the suite where there is no prlimit. */
+/**
+ * A limit to the size of files stands in for a full disk: writes beyond it fail (EFBIG). Skips the suite where there is
+ * no prlimit.
+ */
 export async function needsFileSizeLimits(context: Context): Promise<void> {
   try {
     await run('prlimit', ['--version']);

@@ -32,7 +32,10 @@ const attributesAt = 21;
 const batchLengthAt = 8;
 const lengthCountsFrom = 12;
 
-/** Of Kafka's own frames, of frames that name what is there, and of record batches that are mutated with a CRC that is right. */
+/**
+ * Of Kafka's own frames, of frames that name what is there, and of record batches that are mutated with a CRC that is
+ * right.
+ */
 export function fuzzSources(live: readonly LiveNames[]): FuzzSource[] {
   const golden = goldenFrames().filter(({ message }) => isRequest(message));
   const messages = [...new Set(golden.map(({ message }) => message))];

@@ -35,7 +35,10 @@ export interface FuzzResult {
 
 const connections = 12;
 const framesAtOnceMax = 3;
-/** A request counts as waiting once the broker has answered so many pings instead. On a busy machine, a time would tell nothing. */
+/**
+ * A request counts as waiting once the broker has answered so many pings instead. On a busy machine, a time would tell
+ * nothing.
+ */
 const patiencePings = 30;
 const lookEveryMs = 20;
 const pingPauseMs = 2;
@@ -51,8 +54,8 @@ const responses = new Map(
 const probe = requestFrame(apiVersionsApi.request, {}, { version: probeVersion, correlationId: probeId });
 
 /**
- * Sends mutated frames over several connections, a few at a time and a sound request behind them, and looks at every answer. Beside
- * them a connection that sends sound requests only sees how long the others hold it up.
+ * Sends mutated frames over several connections, a few at a time and a sound request behind them, and looks at every
+ * answer. Beside them a connection that sends sound requests only sees how long the others hold it up.
  */
 export async function fuzz(options: FuzzOptions): Promise<FuzzResult> {
   const run = new FuzzRun(options);
@@ -104,9 +107,11 @@ class FuzzRun {
     const client = await WireClient.dial(port);
     try {
       while (!this.#isOver) {
-        const [startMs, cpuBeforeMs] = [performance.now(), mainThreadCpuMs(pid)];
+        const startMs = performance.now();
+        const cpuBeforeMs = mainThreadCpuMs(pid);
         await client.ask(apiVersionsApi, {}, { version: probeVersion, patienceMs: pingPatienceMs });
-        const [wallMs, cpuMs] = [performance.now() - startMs, mainThreadCpuMs(pid) - cpuBeforeMs];
+        const wallMs = performance.now() - startMs;
+        const cpuMs = mainThreadCpuMs(pid) - cpuBeforeMs;
         if (cpuMs > this.#slowest.cpuMs) this.#slowest = { cpuMs, wallMs, seeds: [...this.#inFlight] };
         this.#pings += 1;
         if (this.#pings % 100 === 1) this.#residentMibMax = Math.max(this.#residentMibMax, residentMib(pid));
@@ -196,7 +201,8 @@ class FuzzRun {
 
   /** Only a Produce with acks=0 has no answer. */
   #checkSilence(seed: number, frame: Buffer): void {
-    const [apiKey, version] = [frame.readInt16BE(0), frame.readInt16BE(2)];
+    const apiKey = frame.readInt16BE(0);
+    const version = frame.readInt16BE(2);
     const request = requests.get(apiKey)!;
     if (request === produceApi.request && acksOf(frame, version) === 0) return;
     this.#complain(`seed ${seed}: ${request.name} ${version} has no answer: ${frame.toString('hex')}`);

@@ -12,7 +12,9 @@ export function residentMib(pid: number): number {
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)![1]) / 1024;
 }
 
-/** Processor time that the main thread has had: its event loop, without threads for the disk and for collecting garbage. */
+/**
+ * Processor time that the main thread has had: its event loop, without threads for the disk and for collecting garbage.
+ */
 export function mainThreadCpuMs(pid: number): number {
   const text = readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8');
   return Number(text.split(' ')[0]) / 1e6;

@@ -10,8 +10,8 @@ const crcAt = 17;
 export type Tear = 'noise' | 'zeroes' | 'half a batch' | 'a batch with another CRC' | 'the last batch cut';
 
 /**
- * Does to the end of a partition's log what `tear` says, as nobody was told that it is there: batches before `safeOffset` stay. Answers
- * whether it did: what is cut must be there.
+ * Does to the end of a partition's log what `tear` says, as nobody was told that it is there: batches before
+ * `safeOffset` stay. Answers whether it did: what is cut must be there.
  */
 export async function tearTail(folder: string, tear: Tear, safeOffset: number, random: Random): Promise<boolean> {
   const logs = (await readdir(folder)).filter((name) => name.endsWith('.log')).sort();

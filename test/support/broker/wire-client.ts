@@ -100,8 +100,9 @@ export class WireClient {
         `${request.name}: ${this.#isClosed ? 'the connection ended' : `nothing within ${patienceMs} ms`}`,
       );
     }
-    if (frame.readInt32BE(0) !== this.#correlationId)
+    if (frame.readInt32BE(0) !== this.#correlationId) {
       throw new Error(`${request.name}: the answer is to another request`);
+    }
     return readResponse(response, frame, version);
   }
 

@@ -6,7 +6,10 @@ export type Group = Readonly<Record<string, unknown>>;
 
 const pagesMax = 1_000;
 
-/** Reads all pages of a query with `group`, from each of the nodes in turn. `members` is its body without the braces. Numbers are `Exact`. */
+/**
+ * Reads all pages of a query with `group`, from each of the nodes in turn. `members` is its body without the braces.
+ * Numbers are `Exact`.
+ */
 export async function allGroups(
   nodes: readonly { readonly port: number }[],
   members: string,

@@ -4,7 +4,10 @@ import { type Browser, chromium } from 'playwright-core';
 import { Unavailable } from '../kafka/unavailable.ts';
 
 const names = ['chromium', 'chromium-browser', 'google-chrome'];
-/** The console rests nine times as long as a request took. In tests, the page counts calls instead of time, so that load makes no rest longer. */
+/**
+ * The console rests nine times as long as a request took. In tests, the page counts calls instead of time, so that load
+ * makes no rest longer.
+ */
 const countingNow = '{ let calls = 0; performance.now = () => ++calls / 1000; }';
 
 export interface BrowserOptions {

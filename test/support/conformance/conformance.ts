@@ -13,8 +13,9 @@ export interface Suite extends Reachable {
 
 /** Describes the suite once for each broker; `brokerList` is known from the first hook or test on. */
 export function conformance(client: string, define: (suite: Suite) => void): void {
-  for (const broker of brokersUnderTest)
+  for (const broker of brokersUnderTest) {
     describe(`${client} on ${broker.name}`, () => defineOver(client, broker, define));
+  }
 }
 
 function defineOver(client: string, broker: BrokerUnderTest, define: (suite: Suite) => void): void {

@@ -12,7 +12,10 @@ export interface Divergence {
   readonly why: string;
 }
 
-/** The rows of docs/contributors/DIVERGENCES.md: what the documentation owns up to and what the suites let pass are one list. */
+/**
+ * The rows of docs/contributors/DIVERGENCES.md: what the documentation owns up to and what the suites let pass are one
+ * list.
+ */
 export const divergences: readonly Divergence[] = parseDivergences(readFileSync(path, 'utf8'));
 
 export function parseDivergences(markdown: string): Divergence[] {

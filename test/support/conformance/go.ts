@@ -4,8 +4,8 @@ import { fillTimeoutMs, keptFolder } from './kept.ts';
 import { runWell } from './program.ts';
 
 /**
- * A folder with a Go program, built on first use; `Unavailable` where there is no Go, or nothing to get it from. `source` is what to download, as
- * arguments of `go get`, or the folder of a module.
+ * A folder with a Go program, built on first use; `Unavailable` where there is no Go, or nothing to get it from.
+ * `source` is what to download, as arguments of `go get`, or the folder of a module.
  */
 export function goFolder(name: string, source: readonly string[] | URL, build: readonly string[]): Promise<string> {
   return keptFolder(name, async (unfinished) => {

@@ -9,7 +9,10 @@ export const fillTimeoutMs = 900_000;
 /** Tells which test or hook is running. Mocha's set-up sets it. */
 export const mocha: { runner?: { readonly currentRunnable?: Runnable | undefined } } = {};
 
-/** A folder of that name in the cache, filled by `fill` on first use. Only a whole one gets its name. The running test gets more time for that. */
+/**
+ * A folder of that name in the cache, filled by `fill` on first use. Only a whole one gets its name. The running test
+ * gets more time for that.
+ */
 export async function keptFolder(
   name: string,
   fill: (folder: string) => Promise<void>,

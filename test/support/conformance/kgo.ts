@@ -13,7 +13,10 @@ export interface KgoResults {
   readonly output: string;
 }
 
-/** The test-suite of franz-go's client, compiled on first use; `Unavailable` where there is no Go, or nothing to get it from. */
+/**
+ * The test-suite of franz-go's client, compiled on first use; `Unavailable` where there is no Go, or nothing to get it
+ * from.
+ */
 export async function kgoTestProgram(): Promise<string> {
   const build = ['test', '-c', '-o', 'kgo.test', kgo];
   return join(await goFolder(`kgo-${version}`, ['-t', `${kgo}@${version}`], build), 'kgo.test');

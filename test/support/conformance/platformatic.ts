@@ -165,8 +165,9 @@ export async function platformaticKafka(): Promise<Platformatic> {
   const lock = await readFile(join(listed, 'package-lock.json'));
   const hash = createHash('sha256').update(lock).digest('hex').slice(0, 12);
   const folder = await keptFolder(`platformatic-kafka-${hash}`, async (unfinished) => {
-    for (const name of ['package.json', 'package-lock.json'])
+    for (const name of ['package.json', 'package-lock.json']) {
       await copyFile(join(listed, name), join(unfinished, name));
+    }
     // Two of its packages declare Node.js 22, which only their own tools need.
     const args = ['ci', '--no-engine-strict', '--no-audit', '--no-fund'];
     await runWell('npm', args, { cwd: unfinished, timeoutMs: fillTimeoutMs }).catch((error: Error) => {

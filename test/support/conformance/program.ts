@@ -18,7 +18,10 @@ export interface RunOptions {
   readonly timeoutMs?: number;
 }
 
-/** Runs a program to its end, whatever its exit code; rejects when it cannot be started, and kills one that takes too long. */
+/**
+ * Runs a program to its end, whatever its exit code; rejects when it cannot be started, and kills one that takes too
+ * long.
+ */
 export async function run(program: string, args: readonly string[], options: RunOptions = {}): Promise<Ended> {
   const { stdin = '', env, cwd } = options;
   const child = spawn(program, args, {

@@ -10,7 +10,10 @@ export const createTables = `
     made timestamp, seen timestamptz);
   CREATE TABLE stock (shop text, item integer, count integer, weight numeric(30,10), PRIMARY KEY (shop, item));`;
 
-/** Each row as a line of JSON. PostgreSQL itself puts the values into the form that FORMATS.md promises. Debezium drops the last zeros of `ratio`. */
+/**
+ * Each row as a line of JSON. PostgreSQL itself puts the values into the form that FORMATS.md promises. Debezium drops
+ * the last zeros of `ratio`.
+ */
 export const selects: Readonly<Record<TableName, string>> = {
   items: `SELECT to_jsonb(items) || jsonb_build_object(
     'price', price::text,
@@ -28,7 +31,10 @@ const keysPerTable = 4_000;
 const shops = ['north', 'south', 'A Coruña', '42'];
 const words = ['', 'lamp', "it's", '"op":"d"', 'null', 'back\\slash', 'two\nlines', 'ñandú', '東京', '🙂'];
 
-/** Writes random statements that change exactly one row each. It knows which keys exist, and leaves the values to PostgreSQL. */
+/**
+ * Writes random statements that change exactly one row each. It knows which keys exist, and leaves the values to
+ * PostgreSQL.
+ */
 export class Changes {
   /** All keys that have ever had a row, by their JSON. */
   readonly used: Readonly<Record<TableName, Set<string>>> = { items: new Set(), stock: new Set() };

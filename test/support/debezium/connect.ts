@@ -36,7 +36,10 @@ export class Connect {
     this.#logPath = logPath;
   }
 
-  /** Installs the plugin in `plugins` of the folder, and does what `connect-standalone.sh` does with these files of the folder. */
+  /**
+   * Installs the plugin in `plugins` of the folder, and does what `connect-standalone.sh` does with these files of the
+   * folder.
+   */
   static async start(folder: string, files: readonly string[], plugin = debeziumPlugin): Promise<Connect> {
     await mkdir(join(folder, 'plugins'));
     await symlink(await plugin(), join(folder, 'plugins', 'debezium'));
@@ -72,8 +75,9 @@ export class Connect {
   /** Throws if the worker or one of its tasks has ended. */
   async check(): Promise<void> {
     const log = await logExcerpt(this.#logPath);
-    if (this.#worker.exitCode !== null || log.includes('Task is being killed'))
+    if (this.#worker.exitCode !== null || log.includes('Task is being killed')) {
       throw new Error(`Connect failed:\n${log}`);
+    }
   }
 
   stop(): Promise<void> {

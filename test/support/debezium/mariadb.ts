@@ -29,7 +29,8 @@ export class MariaDb {
     await Promise.all([serverProgram, 'mariadb'].map((program) => run(program, ['--version']))).catch(() => {
       throw new Unavailable("Debian's packages mariadb-server-core and mariadb-client-core are not installed");
     });
-    const [port, folder] = [await freePort(), await mkdtemp(join(tmpdir(), 'bitacora-mariadb-'))];
+    const port = await freePort();
+    const folder = await mkdtemp(join(tmpdir(), 'bitacora-mariadb-'));
     const place = [
       '--no-defaults',
       `--datadir=${folder}`,

@@ -1,4 +1,5 @@
-// One member of a replicated state machine. Proposes commands until it is killed, and prints each result, which is the state then.
+// One member of a replicated state machine. Proposes commands until it is killed, and prints each result, which is the
+// state then.
 import { replicate } from '../../../dist/embed/embed.js';
 import { chain } from './chain.mjs';
 

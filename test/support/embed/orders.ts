@@ -62,7 +62,8 @@ export class Orders {
   #next() {
     this.#count += 1;
     const customer = `customer-${this.#random.below(customers)}`;
-    const [amount, paid] = [this.#random.below(1_000), this.#random.below(10) > 0];
+    const amount = this.#random.below(1_000);
+    const paid = this.#random.below(10) > 0;
     if (paid) this.spent[customer] = (this.spent[customer] ?? 0) + amount;
     return { customer, amount, paid };
   }

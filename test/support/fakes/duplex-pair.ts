@@ -36,6 +36,7 @@ class ConnectionEnd extends Duplex {
 /** Both ends of a connection. */
 export function duplexPair(): [Duplex, Duplex] {
   const ends = [new ConnectionEnd(), new ConnectionEnd()] as const;
-  [ends[0].other, ends[1].other] = [ends[1], ends[0]];
+  ends[0].other = ends[1];
+  ends[1].other = ends[0];
   return [...ends];
 }

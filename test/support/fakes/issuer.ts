@@ -67,7 +67,10 @@ export class TestIssuer {
     return `issuers: { ${name}: { url: "${this.url}", audience: ${this.audience} } }\n`;
   }
 
-  /** Returns the claims of a valid token of the user "ana" for an hour, with these changes. An undefined value removes a claim. */
+  /**
+   * Returns the claims of a valid token of the user "ana" for an hour, with these changes. An undefined value removes a
+   * claim.
+   */
   claims(changes: object = {}): object {
     const iat = Math.floor(this.nowMs() / 1_000);
     return { iss: this.url, aud: this.audience, sub: 'ana', iat, exp: iat + 3_600, ...changes };

@@ -238,8 +238,8 @@ export class MemoryLog implements Log {
   }
 
   /**
-   * Compacts each partition below the offset in `ends`: drops records that a later one of their key replaces, and tombstones from before
-   * `tombstonesSinceMs`.
+   * Compacts each partition below the offset in `ends`: drops records that a later one of their key replaces, and
+   * tombstones from before `tombstonesSinceMs`.
    */
   compact(ends: readonly number[], tombstonesSinceMs: number): void {
     for (const [partition, log] of this.#partitions.entries()) {

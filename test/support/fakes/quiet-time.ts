@@ -3,8 +3,9 @@ import type { Socket } from 'node:net';
 import { FakeClock, settled } from './fake-clock.ts';
 
 /**
- * Replaces the global timers and `performance.now` by a time that stands still while anything is under way on a socket. To the code
- * under test, the machine is infinitely fast. Sockets must have both ends in this process. Returns a function that restores real time.
+ * Replaces the global timers and `performance.now` by a time that stands still while anything is under way on a socket.
+ * To the code under test, the machine is infinitely fast. Sockets must have both ends in this process. Returns a
+ * function that restores real time.
  */
 export function useQuietTime(): () => void {
   const clock = new FakeClock();

@@ -13,7 +13,10 @@ import {
 
 const refused = (): KafkaError => new KafkaError('SASL_AUTHENTICATION_FAILED', 'wrong user or password');
 
-/** The server's side of one login by SCRAM (RFC 5802): it answers each message of the client, and refuses a wrong password. */
+/**
+ * The server's side of one login by SCRAM (RFC 5802): it answers each message of the client, and refuses a wrong
+ * password.
+ */
 export function scramServer(
   hash: ScramHash,
   passwords: ReadonlyMap<string, string>,

@@ -10,8 +10,8 @@ export interface PeerRequest {
 }
 
 /**
- * Something that listens where another node should be, and does on the raw connection what a test says: no HTTP server stands
- * between, so that an answer can be as wrong as a test wants it.
+ * Something that listens where another node should be, and does on the raw connection what a test says: no HTTP server
+ * stands between, so that an answer can be as wrong as a test wants it.
  */
 export class ScriptedPeer {
   /** Called for each connection. */

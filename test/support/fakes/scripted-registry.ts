@@ -6,7 +6,10 @@ type Script = object | ((response: ServerResponse) => void);
 
 export interface ScriptedRegistry {
   readonly url: string;
-  /** What it returns at each path: JSON, or whatever a test makes of the response. A path without a query also stands for those with one. 404 for the rest. */
+  /**
+   * What it returns at each path: JSON, or whatever a test makes of the response. A path without a query also stands
+   * for those with one. 404 for the rest.
+   */
   readonly answers: Record<string, Script>;
   /** The paths that were asked for. */
   readonly asked: string[];

@@ -24,8 +24,9 @@ export class ScriptedSender implements PlainSender {
     assert.equal(this.#answer, undefined, 'two batches in flight');
     assert.notEqual(batch.length, 0, 'an empty batch');
     const keys = batch.map(({ key }) => key.toString());
-    if (this.#doubtful !== undefined)
+    if (this.#doubtful !== undefined) {
       assert.deepEqual(keys, this.#doubtful, 'another batch in place of a doubtful one');
+    }
     this.transcript.push(`send ${keys.join(' ')}`);
     const attempt: Attempt = { keys, outcome: undefined };
     this.attempts.push(attempt);

@@ -4,8 +4,9 @@ import { countedWork } from './counted-work.ts';
 const tickMs = 2;
 
 /**
- * Real time that skips ahead while this process has nothing to do. It shortens pauses over sockets that have both ends in this process.
- * Time spent on work, or waiting for a processor, counts only once, so a busy machine misses no deadline that it meets with the system's clock.
+ * Real time that skips ahead while this process has nothing to do. It shortens pauses over sockets that have both ends
+ * in this process. Time spent on work, or waiting for a processor, counts only once, so a busy machine misses no
+ * deadline that it meets with the system's clock.
  */
 export class SkippingClock implements Clock {
   readonly workMs = countedWork();

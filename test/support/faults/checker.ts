@@ -203,7 +203,9 @@ function checkNode({ name, positions, entries }: NodeState, log: readonly LogRec
   }
 }
 
-/** Every version of every key that is known: from the log, and from what clients were told before compaction took it. */
+/**
+ * Every version of every key that is known: from the log, and from what clients were told before compaction took it.
+ */
 class Versions {
   /** By partition and key. */
   readonly #byKey = new Map<string, Version[]>();
@@ -214,8 +216,9 @@ class Versions {
     for (const record of log) {
       this.#log.set(`${record.partition}:${record.offset}`, record);
       this.#of(record.partition, record.key).push(record);
-      if (record.value === null)
+      if (record.value === null) {
         this.#tombstones.set(record.key, [...(this.#tombstones.get(record.key) ?? []), record]);
+      }
     }
   }
 

@@ -5,13 +5,16 @@ import type { Operation } from './history.ts';
 export type CounterKind = 'incr' | 'peek';
 
 /**
- * A peek runs at the owner like an increment, and sees its pending writes. It returns the count and writes nothing, except a 0 if there
- * is no counter yet.
+ * A peek runs at the owner like an increment, and sees its pending writes. It returns the count and writes nothing,
+ * except a 0 if there is no counter yet.
  */
 const commands = { incr: (key: string) => ['INCR', key], peek: (key: string) => ['SET', key, '0', 'NX', 'GET'] };
 const wholeReply = /^(?:-(?<error>.*)|:(?<sum>\d+)|\$-1|\$\d+\r\n(?<found>\d+))\r\n$/;
 
-/** Sends commands for counters to the Redis ports of nodes, one at a time on each connection. It repeats none, as libraries would. */
+/**
+ * Sends commands for counters to the Redis ports of nodes, one at a time on each connection. It repeats none, as
+ * libraries would.
+ */
 export class CounterClient {
   readonly #idle = new Map<number, Set<Socket>>();
 

@@ -52,7 +52,10 @@ export function isWrite({ kind }: Operation): boolean {
   return kind !== 'get' && kind !== 'peek';
 }
 
-/** The history without what may be lost by design: writes may have happened or not, and reads and false conditions say nothing. */
+/**
+ * The history without what may be lost by design: writes may have happened or not, and reads and false conditions say
+ * nothing.
+ */
 export function withoutGuarantees(history: readonly Operation[]): Operation[] {
   return history
     .filter((each) => isWrite(each) && !each.isRefused)
@@ -60,8 +63,8 @@ export function withoutGuarantees(history: readonly Operation[]): Operation[] {
 }
 
 /**
- * The history of a log that had lost records: without the reads that a node answered before it noticed. From then on it answers
- * linearizable reads and applies writes again.
+ * The history of a log that had lost records: without the reads that a node answered before it noticed. From then on it
+ * answers linearizable reads and applies writes again.
  */
 export function sinceNoticed(history: readonly Operation[]): Operation[] {
   const noticedUs = new Map<number, number>();
@@ -74,7 +77,9 @@ export function sinceNoticed(history: readonly Operation[]): Operation[] {
   return history.filter((operation) => !isOld(operation));
 }
 
-/** For how long a node did not take writes, or answer linearizable reads, of some partition: the longest time of all. */
+/**
+ * For how long a node did not take writes, or answer linearizable reads, of some partition: the longest time of all.
+ */
 export function longestPauses(history: readonly Operation[]): { readonly writesMs: number; readonly readsMs: number } {
   const lastUs = new Map<string, number>();
   const longestUs = { writes: 0, reads: 0 };

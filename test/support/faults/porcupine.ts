@@ -7,8 +7,8 @@ const checkTimeoutMs = 240_000;
 const neverUs = Number.MAX_SAFE_INTEGER;
 
 /**
- * The keys whose writes and linearizable reads have no order that explains them, as porcupine finds out. The checker is compiled
- * on first use; `Unavailable` where there is no Go, or nothing to get porcupine from.
+ * The keys whose writes and linearizable reads have no order that explains them, as porcupine finds out. The checker is
+ * compiled on first use; `Unavailable` where there is no Go, or nothing to get porcupine from.
  */
 export async function notLinearizable(history: readonly Operation[]): Promise<string[]> {
   const calls = [
@@ -36,8 +36,8 @@ function counterCalls(history: readonly Operation[]): object[] {
 }
 
 /**
- * Of the reads of each count, the first to return and the last to be called. A counter has each count only once, so the other reads fit
- * in between, and trying all their orders would take for ever.
+ * Of the reads of each count, the first to return and the last to be called. A counter has each count only once, so the
+ * other reads fit in between, and trying all their orders would take for ever.
  */
 function decisiveReads(history: readonly Operation[]): Set<Operation> {
   const byCount = new Map<string, [first: Operation, last: Operation]>();

@@ -80,8 +80,9 @@ class Client {
   }
 
   async #create(key: string, value: string): Promise<Result> {
-    if (this.#random.below(2) === 0)
+    if (this.#random.below(2) === 0) {
       return { value, isRefused: (await this.#doors.redis.set(key, value, 'NX')) === null };
+    }
     return this.#writeIf(key, value, { 'If-None-Match': '*' });
   }
 
@@ -137,8 +138,9 @@ export async function runSpelledLoad(load: SpelledLoad): Promise<SpelledHistory>
       const node = await build.start({ ...patientWithPeers, ...formats, ...place });
       nodes.push(node);
       await node.ready();
-      for (let i = 0; i < clientsPerNode; i += 1)
+      for (let i = 0; i < clientsPerNode; i += 1) {
         doors.push(new Doors({ http: node.port, avro: node.avroPort, redis }, undefined));
+      }
     }
     for (const node of nodes) {
       const peers = () => node.metric('bitacora_cluster_members', 'state="reachable"');

@@ -128,8 +128,8 @@ export class Stage {
   }
 
   /**
-   * Resolves when all nodes know the new partitions. A workload may only run meanwhile if the table has owners: other nodes do not
-   * change to the new homes at the same moment.
+   * Resolves when all nodes know the new partitions. A workload may only run meanwhile if the table has owners: other
+   * nodes do not change to the new homes at the same moment.
    */
   async addPartitions(count: number): Promise<void> {
     this.#partitions += count;
@@ -220,8 +220,16 @@ export class Stage {
 function lastReads(history: readonly Operation[], { entries }: NodeState): Operation[] {
   const calledUs = history.reduce((lastUs, { returnedUs }) => Math.max(lastUs, returnedUs), 0) + 1;
   return [...new Set(history.map(({ key }) => key))].map((key) => ({
-    ...{ kind: 'get', consistency: 'linearizable', client: 0, node: 0, key, value: entries.get(key)?.value },
-    ...{ calledUs, returnedUs: calledUs, outcome: 'ok', answer: undefined },
+    kind: 'get',
+    consistency: 'linearizable',
+    client: 0,
+    node: 0,
+    key,
+    value: entries.get(key)?.value,
+    calledUs,
+    returnedUs: calledUs,
+    outcome: 'ok',
+    answer: undefined,
   }));
 }
 

@@ -1,4 +1,5 @@
-// Not a bug: the node sends itself REHOME_SIGNAL, either after it has written a generation as pending, or before it writes it as active.
+// Not a bug: the node sends itself REHOME_SIGNAL, either after it has written a generation as pending, or before it
+// writes it as active.
 import { SideTopic } from '../../../src/table/write/side-topic.ts';
 
 const { append } = SideTopic.prototype;

@@ -43,7 +43,10 @@ interface Window {
 
 const accountsOf = (bank: string) => Array.from({ length: accountsEach }, (_, i) => `{${bank}}account-${i}`);
 
-/** Clients of the Redis ports of nodes that move amounts between accounts, by MULTI with WATCH and by a script, and use a rate limiter. */
+/**
+ * Clients of the Redis ports of nodes that move amounts between accounts, by MULTI with WATCH and by a script, and use
+ * a rate limiter.
+ */
 export class Transfers {
   readonly transfers: Transfer[] = [];
   readonly #ports: readonly number[];
@@ -144,7 +147,9 @@ export class Transfers {
     const random = this.#random;
     const accounts = accountsOf(bank);
     const from = accounts.splice(random.below(accountsEach), 1)[0]!;
-    const [to, amount, isScript] = [random.pick(accounts), 1 + random.below(99), random.below(2) === 0];
+    const to = random.pick(accounts);
+    const amount = 1 + random.below(99);
+    const isScript = random.below(2) === 0;
     const [have, has] = isScript ? [] : await client.watch(from, to).then(() => client.mget(from, to));
     const receipt = `{${bank}}receipt-${this.transfers.length}`;
     const transfer: Transfer = { from, to, amount, receipt, isScript, outcome: 'unknown' };

@@ -29,7 +29,10 @@ const clientCount = 48;
 /** Clients pause for up to so long between two requests: the machine is not to be the bottleneck. */
 const pauseMsMax = Number(process.env.FAULT_PAUSE_MS ?? 20);
 const pauseAfterFailureMs = 50;
-/** Keys that all clients use at the same time, replaced by others after so many steps: short histories are checked quickly. */
+/**
+ * Keys that all clients use at the same time, replaced by others after so many steps: short histories are checked
+ * quickly.
+ */
 const sharedKeys = 12;
 const sharedKeySteps = 25;
 
@@ -48,8 +51,8 @@ const kinds = [
 const consistencies = ['linearizable', 'linearizable', 'session', 'local'] as const;
 
 /**
- * Many clients that read and write through several nodes, each with a session of its own, and the history of it. What each client
- * asks for, and of which node, follows from the seed, until a write of it times out.
+ * Many clients that read and write through several nodes, each with a session of its own, and the history of it. What
+ * each client asks for, and of which node, follows from the seed, until a write of it times out.
  */
 export class Workload {
   readonly #options: WorkloadOptions;
@@ -77,8 +80,9 @@ export class Workload {
   }
 
   /**
-   * Resolves once each node has taken a write to each of the partitions, which its own reads see, and answered a linearizable read
-   * of it. Of all partitions by default. If clients count, each node must also have taken an increment.
+   * Resolves once each node has taken a write to each of the partitions, which its own reads see, and answered a
+   * linearizable read of it. Of all partitions by default. If clients count, each node must also have taken an
+   * increment.
    */
   async isServed(partitions = Array.from({ length: this.#options.partitions }, (_, i) => i)): Promise<void> {
     const wanted = partitions.flatMap((partition) => [`read ${partition}`, `write ${partition}`]);
@@ -157,15 +161,22 @@ export class Workload {
     return node;
   }
 
-  /** The put, if the key still has what some node has in memory now, which may know more or less than the one that is asked for the put. */
+  /**
+   * The put, if the key still has what some node has in memory now, which may know more or less than the one that is
+   * asked for the put.
+   */
   async #expect(plan: Plan, reader: number, agent: Agent): Promise<Plan> {
     const response = await ask(this.#options.nodes[reader]!, 'GET', `/rpc?key=${plan.key}`, { agent }).catch(() => {});
-    if (response?.status === 200)
+    if (response?.status === 200) {
       return { ...plan, expected: valueIn(response), etag: response.headers.etag as string };
+    }
     return response?.status === 404 ? { ...plan, expected: '' } : plan;
   }
 
-  /** Like any client, a session begins anew when the log has lost what it has seen. Where nothing may be lost, that is a fault. */
+  /**
+   * Like any client, a session begins anew when the log has lost what it has seen. Where nothing may be lost, that is a
+   * fault.
+   */
   #startsOver(response: HttpAnswer | NodeJS.ErrnoException, session: number[]): boolean {
     if (!this.#options.logIsCut || response instanceof Error || response.status !== 409) return false;
     session.fill(0);

@@ -16,8 +16,8 @@ export function fuzzCount(usual: number): number {
 export const fuzzTimeoutMs = 60_000 + runCount(0) * 2;
 
 /**
- * Runs `act` once for each seed. It may throw what `isRefusal` knows; any other error ends the test with the seed that repeats it.
- * With `checksLimits`, it also fails if some input takes too much processor time.
+ * Runs `act` once for each seed. It may throw what `isRefusal` knows; any other error ends the test with the seed that
+ * repeats it. With `checksLimits`, it also fails if some input takes too much processor time.
  */
 export async function eachSeed(
   count: number,

@@ -8,8 +8,9 @@ const delayMsMax = 100;
 const growthMibMax = 64;
 
 /**
- * Runs an attack on a server in this process. With `checksLimits`, it checks that no turn of the event loop takes 100 ms,
- * and that memory grows by less than 64 MiB. A turn counts with its processor time at most, so that other processes don't matter.
+ * Runs an attack on a server in this process. With `checksLimits`, it checks that no turn of the event loop takes 100
+ * ms, and that memory grows by less than 64 MiB. A turn counts with its processor time at most, so that other processes
+ * don't matter.
  */
 export async function withstands(attack: () => Promise<void>): Promise<void> {
   if (!checksLimits) return attack();
@@ -17,12 +18,16 @@ export async function withstands(attack: () => Promise<void>): Promise<void> {
   collectGarbage();
   const memoryBefore = process.memoryUsage.rss();
   const cost = { longestTurnMs: 0, memoryMax: memoryBefore };
-  let [lastMs, lastProcessorMs, running] = [performance.now(), processorMs(), true];
+  let lastMs = performance.now();
+  let lastProcessorMs = processorMs();
+  let running = true;
   const watch = (): void => {
-    const [nowMs, nowProcessorMs] = [performance.now(), processorMs()];
+    const nowMs = performance.now();
+    const nowProcessorMs = processorMs();
     cost.longestTurnMs = Math.max(cost.longestTurnMs, Math.min(nowMs - lastMs, nowProcessorMs - lastProcessorMs));
     cost.memoryMax = Math.max(cost.memoryMax, process.memoryUsage.rss());
-    [lastMs, lastProcessorMs] = [nowMs, nowProcessorMs];
+    lastMs = nowMs;
+    lastProcessorMs = nowProcessorMs;
     if (running) setImmediate(watch);
   };
   watch();
@@ -44,7 +49,10 @@ export interface AttackedProcess {
   readonly dataMib?: number;
 }
 
-/** Runs an attack on a server in another process, which must answer each ping meanwhile. With `checksLimits`, the limits of `withstands` hold too. */
+/**
+ * Runs an attack on a server in another process, which must answer each ping meanwhile. With `checksLimits`, the limits
+ * of `withstands` hold too.
+ */
 export async function processWithstands(
   { pid, ping, dataMib = 0 }: AttackedProcess,
   attack: () => Promise<void>,
@@ -55,7 +63,8 @@ export async function processWithstands(
   let isRunning = true;
   const watching = (async () => {
     while (isRunning) {
-      const [startMs, processorBeforeMs] = [performance.now(), mainThreadCpuMs(pid)];
+      const startMs = performance.now();
+      const processorBeforeMs = mainThreadCpuMs(pid);
       await ping();
       const waitMs = Math.min(performance.now() - startMs, mainThreadCpuMs(pid) - processorBeforeMs);
       cost.longestWaitMs = Math.max(cost.longestWaitMs, waitMs);

@@ -1,7 +1,7 @@
 import { type Client, connect, type Include, type Match, type QueryOptions } from '../../../src/client/client.ts';
 
-// The compiler checks this file in `npm run typecheck`, and again with the packed types in test/integration/client/package.test.ts.
-// It fails at each `@ts-expect-error` whose line compiles.
+// The compiler checks this file in `npm run typecheck`, and again with the packed types in
+// test/integration/client/package.test.ts. It fails at each `@ts-expect-error` whose line compiles.
 
 interface Order {
   id: number;

@@ -34,7 +34,10 @@ export function codeBlocks(
   return blocksOf(page, section).flatMap((block) => (block.language === language ? [block.text] : []));
 }
 
-/** The shell commands of a page, in its order. By convention, `sh` is for the reader's machine, and `bash` for a container. */
+/**
+ * The shell commands of a page, in its order. By convention, `sh` is for the reader's machine, and `bash` for a
+ * container.
+ */
 export function shellBlocks(page: string): readonly CodeBlock[] {
   return blocksOf(page).filter(({ language }) => language === 'sh' || language === 'bash');
 }

@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto';
 import type { Store } from '../../../src/store/store.ts';
 
 /**
- * A digest of every live value by `nowMs`: two stores agree when they hold the same keys with the same bytes at the same
- * versions, whatever the order they came in. The sum of the entries' SHA-256 hashes modulo 2^256, in hexadecimal.
+ * A digest of every live value by `nowMs`: two stores agree when they hold the same keys with the same bytes at the
+ * same versions, whatever the order they came in. The sum of the entries' SHA-256 hashes modulo 2^256, in hexadecimal.
  */
 export function storeDigest(store: Store, nowMs: number): string {
   const modulus = 1n << 256n;

@@ -152,7 +152,9 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
 
     if (abilities.notices) {
       it('tells the others that a node has left, and the node itself nothing more', async () => {
-        const [first, second, third] = [await join(a), await join(b), await join(c)];
+        const first = await join(a);
+        const second = await join(b);
+        const third = await join(c);
         await first.sees(b, c);
         await third.sees(a, b);
         await second.sees(a, c);
@@ -170,7 +172,8 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
 
     if (abilities.notices) {
       it('withdraws so that the others see it go, and keeps those that it knows', async () => {
-        const [first, second] = [await join(a), await join(b)];
+        const first = await join(a);
+        const second = await join(b);
         await first.sees(b);
         await second.sees(a);
         await until(() => first.membership.isRegistered);
@@ -184,7 +187,8 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
 
     if (abilities.refusesSecond) {
       it('refuses a second node of an id, and keeps the first', async () => {
-        const [first, other] = [await join(a), await join(b)];
+        const first = await join(a);
+        const other = await join(b);
         await other.sees(a);
         const second = await join(a, { isDoomed: true });
         await second.sees(b);
@@ -203,7 +207,8 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
 
     if (abilities.forgets) {
       it('forgets a node that was killed', async () => {
-        const [first, second] = [await join(a), await join(b, { isDoomed: true })];
+        const first = await join(a);
+        const second = await join(b, { isDoomed: true });
         await first.sees(b);
         await cluster.kill!(second.membership);
         await first.sees();
@@ -211,7 +216,8 @@ export function membershipContract(name: string, { abilities, prepare, makeClust
       });
 
       it('lets a node back in that was started again after it was killed', async () => {
-        const [other, first] = [await join(b), await join(a, { isDoomed: true })];
+        const other = await join(b);
+        const first = await join(a, { isDoomed: true });
         await other.sees(a);
         await cluster.kill!(first.membership);
         const second = await join(a);

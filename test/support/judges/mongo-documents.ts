@@ -80,7 +80,8 @@ export class MongoDocuments {
       else this.stored.set(key, json);
       if (document !== undefined) inserted.push(new Map([['_id', key], ...document]));
       for (const { table } of this.#nodes) {
-        const [bytes, options] = [Buffer.from(key), { wait: 'applied' } as const];
+        const bytes = Buffer.from(key);
+        const options = { wait: 'applied' } as const;
         writes.push(
           json === undefined ? deleteIn(table, bytes, options) : putIn(table, bytes, Buffer.from(json), options),
         );

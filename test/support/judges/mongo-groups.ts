@@ -17,7 +17,10 @@ interface Grouping {
   readonly sort: readonly string[];
 }
 
-/** MongoDB adds with 34 digits, so all sums within one of these lists are exact there. The default numbers are too far apart. */
+/**
+ * MongoDB adds with 34 digits, so all sums within one of these lists are exact there. The default numbers are too far
+ * apart.
+ */
 const summable = [
   '0 -0 1 1.0 10e-1 1.50 -2.5 0.1 0.2 0.3 0.30000000000000004 0.10000000000000000001 1e-25 19.99 1E2 -100',
   '1 -1 0.01 2.50 999999999999999 9007199254740991 9007199254740993 -9007199254740993 9223372036854775807 1e25',
@@ -29,8 +32,8 @@ const flatMapped = (input: unknown, each: Document): Document => ({
 });
 
 /**
- * An expression for the different values that a filter on the path sees. `$unwind` alone would count an item twice, and would not
- * follow a path through arrays. `GroupTrial` checks the expression against MongoDB's own filters.
+ * An expression for the different values that a filter on the path sees. `$unwind` alone would count an item twice, and
+ * would not follow a path through arrays. `GroupTrial` checks the expression against MongoDB's own filters.
  */
 function valuesSeen(path: string): Document {
   const parts = path.split('.');
@@ -51,7 +54,10 @@ function valuesSeen(path: string): Document {
   return { $setUnion: [flatMapped(reached, { $cond: [isA('$$this', 'array'), '$$this', ['$$this']] })] };
 }
 
-/** Each member of a result is `{ value }` under `m` and its place, because `$sort` would take an array for one of its items. */
+/**
+ * Each member of a result is `{ value }` under `m` and its place, because `$sort` would take an array for one of its
+ * items.
+ */
 function pipelineOf({ by, values, sort }: Grouping, filter: unknown): Document[] {
   const names = [...by, ...values.map(({ name }) => name)];
   const accumulators = values.map(({ operator, path }, i) => [
@@ -134,7 +140,8 @@ export class GroupTrial {
   }
 
   #grouping(): Grouping {
-    const [random, make] = [this.#random, this.#make];
+    const random = this.#random;
+    const make = this.#make;
     const by = random.below(6) === 0 ? [] : make.paths(random.pick([1, 1, 3]));
     // In `$group`, MongoDB does not take a number in a path for an item, as its filters do.
     const anyPath = (): string => make.paths(1)[0]!.replace(/\.\d/g, '');
@@ -159,7 +166,10 @@ export class GroupTrial {
     );
   }
 
-  /** A filter for the values of a group finds its rows. For an array, it would also find the rows that have it as a whole. */
+  /**
+   * A filter for the values of a group finds its rows. For an array, it would also find the rows that have it as a
+   * whole.
+   */
   async #filterBy({ filter, by }: Grouping, group: Document): Promise<void> {
     const conditions = by.map((path, i) => ({ [path]: { $eq: group[`m${i}`].value } }));
     // JavaScript has changed the order of an object's members, if their names are numbers.

@@ -33,7 +33,8 @@ export class Mongod {
     const { stdout } = await run(program, ['--version']).catch(() => {
       throw new Unavailable('there is no mongod on PATH, and MONGOD names none');
     });
-    const [port, folder] = [await freePort(), await mkdtemp(join(tmpdir(), 'bitacora-mongod-'))];
+    const port = await freePort();
+    const folder = await mkdtemp(join(tmpdir(), 'bitacora-mongod-'));
     const args = ['--dbpath', folder, '--bind_ip', '127.0.0.1', '--port', String(port), '--nounixsocket', ...flags];
     const server = spawn(program, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
     const guard = killWhenThisProcessDies(server.pid!, folder);

@@ -1,6 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 
-/** The warnings of unknown options that the work causes, each up to its first comma. A process gives each warning only once. */
+/**
+ * The warnings of unknown options that the work causes, each up to its first comma. A process gives each warning only
+ * once.
+ */
 export async function optionWarningsOf(work: () => Promise<void>): Promise<string[]> {
   const warnings: string[] = [];
   const listener = ({ code, message }: Error & { code?: string }): void => {

@@ -52,7 +52,8 @@ class User {
     await this.#request(node, 'PATCH', `?key=${changed}&ttlMs=3600000`);
     this.#note(changed, 'plain', 'matched', 'matched');
 
-    const [kept, deleted] = [newKey(), newKey()];
+    const kept = newKey();
+    const deleted = newKey();
     const body = JSON.stringify({ writes: [kept, deleted].map((key) => ({ key: `${key}`, value: 'atomic' })) });
     const headers = { 'Content-Type': 'application/json' };
     await this.#request(node, 'POST', '/batch?atomic=true', { headers, body });
@@ -113,7 +114,9 @@ class User {
   }
 }
 
-/** Kafka Streams and confluent-kafka read a topic while three nodes make every kind of write to it, and are restarted. */
+/**
+ * Kafka Streams and confluent-kafka read a topic while three nodes make every kind of write to it, and are restarted.
+ */
 export function describeConsumers(
   title: string,
   settingsOf: SettingsOf,
@@ -155,7 +158,10 @@ export function describeConsumers(
       followers = Promise.all(isolationLevels.map(readByPython));
       followers.catch(() => {});
       nodes = await ThreeNodes.start(InProcessNode, (node, peers) => ({
-        ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, KEY_FORMAT: 'long', VALUE_FORMAT: 'string' },
+        BROKER_LIST: kafka.brokerList,
+        KAFKA_TOPIC: topic,
+        KEY_FORMAT: 'long',
+        VALUE_FORMAT: 'string',
         ...settingsOf(node, peers),
       }));
       user = new User(nodes);

@@ -30,7 +30,10 @@ interface Running {
   output: string;
 }
 
-/** Does what a page says, as somebody who has only the page: one command after the other, and each server in a terminal of its own. */
+/**
+ * Does what a page says, as somebody who has only the page: one command after the other, and each server in a terminal
+ * of its own.
+ */
 export class Reader {
   readonly folder: string;
   readonly #ports = new Map<string, number>();

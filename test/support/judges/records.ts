@@ -8,7 +8,10 @@ export interface RecordEntry {
   value: any;
 }
 
-/** What a table of records with the format `auto` must show for a record whose value is a JSON object, text or a tombstone. */
+/**
+ * What a table of records with the format `auto` must show for a record whose value is a JSON object, text or a
+ * tombstone.
+ */
 export function entryOf({ partition, offset, key, value, headers, timestampMs }: RawRecord): RecordEntry {
   const $record = {
     key: key?.toString(isUtf8(key) ? 'utf8' : 'base64') ?? null,

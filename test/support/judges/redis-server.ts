@@ -56,8 +56,20 @@ export class Redis {
     const server = await PeerServer.start(
       programs.server,
       async ({ port, folder }) => [
-        ...['--port', String(port), '--bind', '127.0.0.1', '--dir', folder],
-        ...['--save', '', '--appendonly', isSynced ? 'yes' : 'no', '--appendfsync', 'always', '--maxmemory', '0'],
+        '--port',
+        String(port),
+        '--bind',
+        '127.0.0.1',
+        '--dir',
+        folder,
+        '--save',
+        '',
+        '--appendonly',
+        isSynced ? 'yes' : 'no',
+        '--appendfsync',
+        'always',
+        '--maxmemory',
+        '0',
       ],
       (port) => ask(port, 'PING'),
     );
@@ -145,10 +157,15 @@ const limiter =
   "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('pexpire', KEYS[1], ARGV[1]) end return n";
 
 function argumentsOf(command: RedisCommand, value: string): readonly string[] {
-  const [key, field] = [`${redisKeyPrefix}__rand_int__`, 'field__rand_int__'];
+  const key = `${redisKeyPrefix}__rand_int__`;
+  const field = 'field__rand_int__';
   const all = {
-    ...{ GET: [key], SET: [key, value], INCR: [redisCounter] },
-    ...{ HSET: ['hash', field, value], HGET: ['hash', field], EVAL: [limiter, '1', 'limit', '3600000'] },
+    GET: [key],
+    SET: [key, value],
+    INCR: [redisCounter],
+    HSET: ['hash', field, value],
+    HGET: ['hash', field],
+    EVAL: [limiter, '1', 'limit', '3600000'],
   };
   return all[command];
 }
@@ -162,7 +179,9 @@ export async function redisBenchmark(
 ): Promise<{ readonly perSecond: number; readonly processorUs: number }> {
   const args = [
     ...['-p', port, '-c', connections, '-n', requests, '-r', keys, '-P', pipeline].map(String),
-    ...['--csv', command, ...argumentsOf(command, 'v'.repeat(valueBytes))],
+    '--csv',
+    command,
+    ...argumentsOf(command, 'v'.repeat(valueBytes)),
   ];
   const { stdout, processorUs } = await runTimed(programs.benchmark, args, benchmarkTimeoutMs);
   // A line of titles, then: "GET key__rand_int__","123456.78","0.5",...

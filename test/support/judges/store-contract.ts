@@ -236,7 +236,8 @@ export function storeContract(makeBare: (tombstoneRetentionMs: number) => Store)
   });
 
   it('copies what it is given', () => {
-    const [key, value] = [bytes('key'), bytes('value')];
+    const key = bytes('key');
+    const value = bytes('value');
     store.put(key, value, meta(0));
     key.fill(0);
     value.fill(0);

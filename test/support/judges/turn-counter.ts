@@ -1,6 +1,8 @@
 import { turnMs } from '../../../src/runtime/turns.ts';
 
-/** Counts steps of work by the turn of the event loop. Until `stop`, each step moves `performance.now` on by `stepMs`. */
+/**
+ * Counts steps of work by the turn of the event loop. Until `stop`, each step moves `performance.now` on by `stepMs`.
+ */
 export class TurnCounter {
   /** The most steps in one turn. */
   most = 0;

@@ -85,9 +85,9 @@ function holdsFor([, holds]: Where, value: string): boolean {
 }
 
 /**
- * Watchers are killed and go on at other nodes while keys are written, deleted and expire, the topic is compacted, and nodes lag and restart.
- * Whenever a watcher has everything, it must know exactly what the log says at its position. Throws at the first difference. Everything random
- * comes from the seed, and time from a clock of its own.
+ * Watchers are killed and go on at other nodes while keys are written, deleted and expire, the topic is compacted, and
+ * nodes lag and restart. Whenever a watcher has everything, it must know exactly what the log says at its position.
+ * Throws at the first difference. Everything random comes from the seed, and time from a clock of its own.
  */
 export async function checkWatches(run: WatchRun): Promise<WatchTally> {
   const stage = await new Stage(run).start();
@@ -312,8 +312,9 @@ class Watcher {
     const stage = this.#stage;
     while (!stage.isOver) {
       // Some come back when nodes and Kafka have long forgotten what was deleted.
-      if (!stage.isEnding && this.#random.below(50) === 0)
+      if (!stage.isEnding && this.#random.below(50) === 0) {
         await this.#stayAway(this.#random.below(2 * deleteRetentionMs));
+      }
       const { table } = this.#random.pick(stage.nodes);
       stage.tally.resumes += 1;
       const connection = new AbortController();

@@ -8,8 +8,8 @@ import {
   type Where,
 } from '../../../src/web/web.ts';
 
-// The compiler checks this file in `npm run typecheck`, and again with the packed types in test/integration/client/package.test.ts.
-// It fails at each `@ts-expect-error` whose line compiles.
+// The compiler checks this file in `npm run typecheck`, and again with the packed types in
+// test/integration/client/package.test.ts. It fails at each `@ts-expect-error` whose line compiles.
 
 interface Movie {
   title: string;

@@ -29,7 +29,10 @@ export interface ClusterOptions {
 
 let shared: Promise<KafkaCluster> | undefined;
 
-/** The one cluster of this mocha run, whose brokers a test may kill and pause if it heals them afterwards. Elections take 3 s instead of 9. */
+/**
+ * The one cluster of this mocha run, whose brokers a test may kill and pause if it heals them afterwards. Elections
+ * take 3 s instead of 9.
+ */
 export function sharedCluster(context: Context): Promise<KafkaCluster> {
   context.timeout(launchTimeoutMs);
   const settings = { 'broker.session.timeout.ms': '3000', 'broker.heartbeat.interval.ms': '500' };
@@ -37,7 +40,10 @@ export function sharedCluster(context: Context): Promise<KafkaCluster> {
   return orSkip(context, shared);
 }
 
-/** The brokers of docker/cluster.yaml with the settings that they have there, each a process that tests may kill, pause and restart. */
+/**
+ * The brokers of docker/cluster.yaml with the settings that they have there, each a process that tests may kill, pause
+ * and restart.
+ */
 export class KafkaCluster {
   readonly how = 'maven';
   readonly #options: ClusterOptions;
@@ -87,7 +93,10 @@ export class KafkaCluster {
     return brokers.map(([, { brokerList }]) => brokerList).join();
   }
 
-  /** Has addresses of this machine in place of those of docker/cluster.yaml. Servers that do not run are left out of lists. */
+  /**
+   * Has addresses of this machine in place of those of docker/cluster.yaml. Servers that do not run are left out of
+   * lists.
+   */
   localize(text: string): string {
     return text
       .replaceAll(listedAddress, (item, address) => (this.#addresses.has(address) ? item : ''))
@@ -173,8 +182,14 @@ export class KafkaCluster {
   /** Has the controller elect a leader: the first replica, or any one that is alive, whatever it lacks. */
   async elect(topic: string, partition: number, type: 'preferred' | 'unclean'): Promise<void> {
     await runJava({ main: 'org.apache.kafka.tools.LeaderElectionCommand' }, [
-      ...['--bootstrap-server', this.reachable.brokerList, '--election-type', type],
-      ...['--topic', topic, '--partition', String(partition)],
+      '--bootstrap-server',
+      this.reachable.brokerList,
+      '--election-type',
+      type,
+      '--topic',
+      topic,
+      '--partition',
+      String(partition),
     ]);
   }
 

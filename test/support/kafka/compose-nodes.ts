@@ -11,7 +11,10 @@ import { freePort } from './ports.ts';
 
 const services = ['node1', 'node2', 'node3'] as const;
 
-/** The nodes of docker/cluster.yaml: with the environment that they have there, but addresses and folders of this machine. */
+/**
+ * The nodes of docker/cluster.yaml: with the environment that they have there, but addresses and folders of this
+ * machine.
+ */
 export class ComposeNodes {
   readonly nodes = new Map<string, NodeProcess>();
   readonly #environments = new Map<string, Record<string, string>>();
@@ -50,7 +53,8 @@ export class ComposeNodes {
       name,
       this.#cluster.localize(value).replace('/secrets', this.#folder).replace(service, '127.0.0.1'),
     ]);
-    const [apiPort, avroPort] = [await freePort(), await freePort()];
+    const apiPort = await freePort();
+    const avroPort = await freePort();
     const environment = {
       ...Object.fromEntries(asThere),
       API_PORT: String(apiPort),

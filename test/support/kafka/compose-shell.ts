@@ -20,8 +20,8 @@ const tools = {
 } as const;
 
 /**
- * Does to the servers of a test what `docker compose` commands do to the containers of docker/cluster.yaml. What runs in a container, runs in
- * a shell of this machine with the same words, but other addresses and folders.
+ * Does to the servers of a test what `docker compose` commands do to the containers of docker/cluster.yaml. What runs
+ * in a container, runs in a shell of this machine with the same words, but other addresses and folders.
  */
 export class ComposeShell {
   readonly #cluster: KafkaCluster;

@@ -29,8 +29,9 @@ export async function runJava(program: JavaMain, args: readonly string[] = [], s
 }
 
 /**
- * Runs a program with Kafka's jars, whatever its exit code. All runs of this process share one JVM, one after the other: starting
- * a JVM takes longer than most programs do. Rejects with `Unavailable` where there is no Java, or no way to get the jars.
+ * Runs a program with Kafka's jars, whatever its exit code. All runs of this process share one JVM, one after the
+ * other: starting a JVM takes longer than most programs do. Rejects with `Unavailable` where there is no Java, or no
+ * way to get the jars.
  */
 export function tryJava(program: JavaMain, args: readonly string[] = [], stdin = ''): Promise<Ended> {
   const run = last.then(() => runNow(program, args, stdin));
@@ -69,7 +70,8 @@ async function startHost(): Promise<Host> {
   process.stdin.on('error', () => undefined);
   // It ends when its input does, which is when this process ends; it keeps nobody waiting until then.
   process.unref();
-  for (const stream of [process.stdin, process.stdout, process.stderr])
+  for (const stream of [process.stdin, process.stdout, process.stderr]) {
     (stream as unknown as { unref(): void }).unref();
+  }
   return started;
 }

@@ -12,7 +12,9 @@ import { Unavailable } from './unavailable.ts';
 const OLDEST_JAVA = 17;
 const LOG_EXCERPT_CHARACTERS = 3_000;
 
-/** Without these flags, a JVM that lives for seconds spends most of its time on verifying and optimizing its classes. */
+/**
+ * Without these flags, a JVM that lives for seconds spends most of its time on verifying and optimizing its classes.
+ */
 export const briefJvmFlags = [
   '-XX:+UseSerialGC',
   '-XX:TieredStopAtLevel=1',

@@ -9,8 +9,8 @@ import { Unavailable } from './unavailable.ts';
 const FIRST_START_TIMEOUT_MS = 300_000;
 
 /**
- * A Kafka to test against: given by BROKER_LIST, in a container, or started here from the jars in Maven Central; or, where
- * TEST_BROKER says so, the embedded broker in its place.
+ * A Kafka to test against: given by BROKER_LIST, in a container, or started here from the jars in Maven Central; or,
+ * where TEST_BROKER says so, the embedded broker in its place.
  */
 export interface Kafka extends Reachable {
   readonly how: 'given' | 'container' | 'maven' | 'embedded';
@@ -24,7 +24,9 @@ export const onEmbeddedBroker = process.env.TEST_BROKER === 'embedded';
 /** What the suites run on, for their titles. */
 export const kafkaName = onEmbeddedBroker ? 'the embedded broker' : 'a real Kafka';
 
-/** For what only Kafka's own broker has, such as its settings by name: the suite has nothing to say of the embedded one. */
+/**
+ * For what only Kafka's own broker has, such as its settings by name: the suite has nothing to say of the embedded one.
+ */
 export function onKafkaOnly(context: Context): void {
   if (onEmbeddedBroker) context.skip();
 }
@@ -44,8 +46,9 @@ export function sharedKafka(context: Context): Promise<Kafka> {
 export function ownKafka(context: Context, { port, settings }: LocalBrokerOptions = {}): Promise<OwnKafka> {
   context.timeout(Math.max(context.timeout(), FIRST_START_TIMEOUT_MS));
   if (onEmbeddedBroker) {
-    if (settings !== undefined)
+    if (settings !== undefined) {
       throw new Error('the embedded broker has no settings by the names of Kafka: see onKafkaOnly()');
+    }
     return EmbeddedBroker.launch({ ...(port !== undefined && { port }) }).then(stoppedAtTeardown);
   }
   // A killed server may only come back once its former self is taken for dead: after 9 s by default.

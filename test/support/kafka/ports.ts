@@ -4,15 +4,16 @@ import { connect, createServer, type Server } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Below the ports that Linux, macOS and Windows hand out themselves, and above those that `fetch` refuses. */
-const [firstPort, endPort] = [11_000, 32_000];
+const firstPort = 11_000;
+const endPort = 32_000;
 const portsPerBlock = 50;
 const blockAttempts = 1_000;
 
 const ports = ownPorts();
 
 /**
- * A port that is free, and that no other test gets while this process runs. Asking the system for one is not enough: it may hand out the same one
- * again before a server has started on it, or while that server restarts.
+ * A port that is free, and that no other test gets while this process runs. Asking the system for one is not enough: it
+ * may hand out the same one again before a server has started on it, or while that server restarts.
  */
 export async function freePort(): Promise<number> {
   const { value } = await ports.next();

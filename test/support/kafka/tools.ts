@@ -77,8 +77,15 @@ export async function kafkaTools(context: Context): Promise<KafkaTools> {
         'null.literal': NULL,
       };
       const { stdout } = await run('org.apache.kafka.tools.consumer.ConsoleConsumer', [
-        ...['--bootstrap-server', brokerList, '--topic', topic, '--from-beginning'],
-        ...['--isolation-level', 'read_committed', '--timeout-ms', String(quietMs)],
+        '--bootstrap-server',
+        brokerList,
+        '--topic',
+        topic,
+        '--from-beginning',
+        '--isolation-level',
+        'read_committed',
+        '--timeout-ms',
+        String(quietMs),
         ...(maxRecords === undefined ? [] : ['--max-messages', String(maxRecords)]),
         ...asArguments(properties),
       ]);

@@ -24,7 +24,9 @@ export interface TopicOptions {
   config?: Record<string, string>;
 }
 
-/** For topics whose test writes old timestamps: by default a week is kept, and Kafka first looks 30 s after its start. */
+/**
+ * For topics whose test writes old timestamps: by default a week is kept, and Kafka first looks 30 s after its start.
+ */
 export const keepsOldRecords = { 'retention.ms': '-1' };
 
 /** A topic name, or group id, that no other test and no other run uses. */
@@ -197,7 +199,10 @@ export async function deleteTopic(kafka: Reachable, name: string): Promise<void>
   });
 }
 
-/** Questions are repeated while the broker is not ready: one that was paused or is starved may lose its partitions for a moment. */
+/**
+ * Questions are repeated while the broker is not ready: one that was paused or is starved may lose its partitions for a
+ * moment.
+ */
 export async function withAdmin<T>(kafka: Reachable, use: (admin: Admin) => Promise<T>): Promise<T> {
   const admin = kafkajsClient(kafka).admin();
   for (const [name, ask] of Object.entries(admin)) {

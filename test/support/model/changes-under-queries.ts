@@ -21,7 +21,10 @@ function latestOf({ model, anchor }: World, members: readonly { n: number; color
   return own.slice(0, listLimit).map(({ n }) => ({ n }));
 }
 
-/** Returns a function that reads an include at a node. Its results must follow `lists` in order. It returns whether the last has come. */
+/**
+ * Returns a function that reads an include at a node. Its results must follow `lists` in order. It returns whether the
+ * last has come.
+ */
 function includeReader(world: World, number: number, lists: readonly object[][]): () => Promise<boolean> {
   let reached = 0;
   return async () => {
@@ -39,7 +42,10 @@ function includeReader(world: World, number: number, lists: readonly object[][])
   };
 }
 
-/** A producer writes a key with its fields in another order, so that each node builds its index of keys again under running queries. */
+/**
+ * A producer writes a key with its fields in another order, so that each node builds its index of keys again under
+ * running queries.
+ */
 async function changeKeySchema(world: World, crowd: Crowd): Promise<void> {
   const { shard } = world.scenario;
   // The new row is the latest of no color, so includes stay the same.
@@ -73,7 +79,10 @@ async function changeKeySchema(world: World, crowd: Crowd): Promise<void> {
   for (const number of strainedNodes) for (const each of [countOfRed, groupsByColor]) await crowd.ask(number, each);
 }
 
-/** Writes a file in which the relation and the only index of `crowd` are on `field`, and reads includes until each node has switched. */
+/**
+ * Writes a file in which the relation and the only index of `crowd` are on `field`, and reads includes until each node
+ * has switched.
+ */
 async function changeRelation(world: World, table: object, field: string, lists: object[][], wait: WaitOptions) {
   world.moreTables = { crowd: { ...table, indexes: [[field, 'n']] } };
   world.moreRelations = relationOn(field);

@@ -54,8 +54,8 @@ function backdated<T>(make: (clock: Clock) => T): T {
 }
 
 /**
- * Nodes in this process that serve the same topics. They have the numbers 0, 1 and so on. Those from `size` on form a second cluster, which
- * does not know of the first.
+ * Nodes in this process that serve the same topics. They have the numbers 0, 1 and so on. Those from `size` on form a
+ * second cluster, which does not know of the first.
  */
 export class Cluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'bitacora-model-'));

@@ -42,7 +42,10 @@ export class Comparison {
     return hasShortText ? [...row.texts, row.shortText] : row.texts;
   }
 
-  /** The spellings whose place in a list of bytes is certain: the one that counts, or all of a row that was deleted for good. */
+  /**
+   * The spellings whose place in a list of bytes is certain: the one that counts, or all of a row that was deleted for
+   * good.
+   */
   spellingsOf(row: Row): readonly Buffer[] {
     const world = this.#world;
     const { value, mayReturn } = world.model.get(row);
@@ -55,7 +58,8 @@ export class Comparison {
   byText(row: Row, value: Value | undefined, expiresAt?: { readonly ms: number | undefined }): void {
     const { model, keys } = this.#world;
     const filledIn = keys.rows.find(({ name }) => name === row.filledIn);
-    // A node that still remembers the row's tombstone returns nothing, and others return the row that the schema fills in.
+    // A node that still remembers the row's tombstone returns nothing, and others return the row that the schema fills
+    // in.
     const mayBeOther = filledIn !== undefined && value !== undefined && this.#world.mayBeForgotten(row);
     const state = model.get(mayBeOther ? filledIn : row);
     this.#compare(row, value, state.value);

@@ -12,7 +12,10 @@ export function pairsIn(choices: Choices): string[] {
   return parts.flatMap((part, i) => parts.slice(i + 1).map((other) => `${part} ${other}`));
 }
 
-/** Returns few combinations that together have each pair of values, except the pairs in `refused`. The result is always the same. */
+/**
+ * Returns few combinations that together have each pair of values, except the pairs in `refused`. The result is always
+ * the same.
+ */
 export function pairwise<D extends Dimensions>(dimensions: D, refused: readonly string[]): Combination<D>[] {
   const choices = Object.entries(dimensions).flatMap(([name, values]) => values.map((value) => ({ name, value })));
   const combinationOf = (places: readonly number[]): Choices =>
@@ -46,7 +49,10 @@ export function pairwise<D extends Dimensions>(dimensions: D, refused: readonly 
   }
 }
 
-/** Returns few of the items, whose choices together have each value that any item has. Items with many features on come first. */
+/**
+ * Returns few of the items, whose choices together have each value that any item has. Items with many features on come
+ * first.
+ */
 export function withEachValue<Item>(items: readonly Item[], choicesOf: (item: Item) => object): Item[] {
   const valuesOf = (item: Item): string[] => Object.entries(choicesOf(item)).map((entry) => entry.join('='));
   const missing = new Set(items.flatMap(valuesOf));

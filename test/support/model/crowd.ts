@@ -6,7 +6,8 @@ import { enveloped, framed } from './schemas.ts';
 import type { Topic } from './topic.ts';
 import type { World } from './world.ts';
 
-// The table `crowd` has thousands of rows. They fill memory and make a query take many slices, which the few rows of the model's table cannot.
+// The table `crowd` has thousands of rows. They fill memory and make a query take many slices, which the few rows of
+// the model's table cannot.
 
 export interface Member {
   readonly item: number;
@@ -53,10 +54,12 @@ export type CrowdKeys = keyof typeof spellers;
 
 /** Returns the place at which two long results begin to differ. */
 function difference(found: unknown, expected: unknown): string {
-  const [one, other] = [JSON.stringify(found), JSON.stringify(expected)];
+  const one = JSON.stringify(found);
+  const other = JSON.stringify(expected);
   let at = 0;
   while (at < one.length && one[at] === other[at]) at += 1;
-  const [from, to] = [Math.max(0, at - 80), at + 80];
+  const from = Math.max(0, at - 80);
+  const to = at + 80;
   return `…${one.slice(from, to)}… instead of …${other.slice(from, to)}…`;
 }
 
@@ -116,8 +119,9 @@ export class Crowd {
       }),
     );
     return this.#change(writes, async () => {
-      for (let i = 0; i < messages.length; i += recordsPerBatch)
+      for (let i = 0; i < messages.length; i += recordsPerBatch) {
         await this.topic.produce(messages.slice(i, i + recordsPerBatch));
+      }
     });
   }
 
@@ -138,8 +142,9 @@ export class Crowd {
   }
 
   /**
-   * Checks that the result is that of a state between the request and its response. A write under way must have only one row. `since` is a
-   * `version` that the node is known to have. The query then begins at once, and may return any state from that one on.
+   * Checks that the result is that of a state between the request and its response. A write under way must have only
+   * one row. `since` is a `version` that the node is known to have. The query then begins at once, and may return any
+   * state from that one on.
    */
   async ask(number: number, question: Question, since?: number): Promise<void> {
     const { cluster, model } = this.#world;

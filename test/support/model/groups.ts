@@ -28,7 +28,8 @@ export const rowSearches = [
 export function groupsOf(values: readonly Value[]): object[] {
   const groups = [...new Set(values.map(({ color }) => color))].sort().map((color) => {
     const numbers = values.filter((value) => value.color === color).map(({ n }) => n);
-    const [rows, sum] = [numbers.length, numbers.reduce((total, n) => total + n)];
+    const rows = numbers.length;
+    const sum = numbers.reduce((total, n) => total + n);
     return { color, rows, sum, mean: sum / rows, min: Math.min(...numbers), max: Math.max(...numbers) };
   });
   return groups.sort((a, b) => b.rows - a.rows);

@@ -17,12 +17,15 @@ export const heavyQueries: Strain = async (world) => {
   // With SHARD and a partitioner, a node merges the groups of the others. Without one, it looks up each match.
   world.moreTables = { crowd: crowd.settings(scenario.indexes ? { partitioner: 'murmur2' } : {}) };
   cluster.set({ MEMORY_MAX: memoryMax });
-  const [spread, latest, page] = [groupsByLabel('label'), groupsByLabel('-sum'), firstByLabel(pageRows)];
+  const spread = groupsByLabel('label');
+  const latest = groupsByLabel('-sum');
+  const page = firstByLabel(pageRows);
   const questions = [spread, latest, page, spread, latest, page];
 
   return async ({ step }) => {
     const number = random.pick(strainedNodes);
-    const [quiet, changing] = [0, 1 + random.below(rows - 1)];
+    const quiet = 0;
+    const changing = 1 + random.below(rows - 1);
     let running = questions.length;
     const ask = questions.map((question) => crowd.ask(number, question).finally(() => running--));
     const lookUp = async (): Promise<void> => {

@@ -36,11 +36,13 @@ export async function compareHistories(world: World, number: number): Promise<vo
     const { value } = world.model.get(row);
     if (value === undefined) continue;
     const { versions } = await historyAt(doors, { key: row.texts[0], limit: 5 });
-    const [found, expected] = [placesOf(versions), placesOf(world.recordsOf(row).toReversed())];
+    const found = placesOf(versions);
+    const expected = placesOf(world.recordsOf(row).toReversed());
     if (found !== expected) world.model.disagree(row.name, 'history', `${found} instead of ${expected}`);
     const stray = versions.flatMap((version) => world.strayFieldsAt(number, version.value as object | undefined));
     if (stray.length > 0) world.model.disagree(row.name, 'history', `it has ${stray}, which is not in keepFields`);
-    if (!versions[0]?.current || (versions[0].value as typeof value | undefined)?.n !== value.n)
+    if (!versions[0]?.current || (versions[0].value as typeof value | undefined)?.n !== value.n) {
       world.model.disagree(row.name, 'history', `it begins with ${JSON.stringify(versions[0])}`);
+    }
   }
 }

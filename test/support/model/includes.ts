@@ -128,7 +128,8 @@ export const includeReaders: Readonly<Record<string, NodeReader>> = {
   },
   'include with a token for a prefix': async ({ world, compare, number }) => {
     if (!world.scenario.include || !world.scenario.tokens) return;
-    const [doors, { prefix }] = [world.cluster.doors(number, 'part'), world.keys];
+    const doors = world.cluster.doors(number, 'part');
+    const { prefix } = world.keys;
     await compareJoins(world, compare, doors, { prefix });
     const entries = await entriesOf(compare, doors, includingQueries(world.keys).ofLinks);
     // The short form of a key, and a key that a schema fills in, may name another row for this token.

@@ -70,7 +70,8 @@ function jsonKeys(): KeyKind {
     spellings: texts.map((text) => Buffer.from(text)),
   });
   const pairs = words.slice(0, 5).map((word) => {
-    const [shop, item] = [word.slice(0, -2), Number(word.at(-1))];
+    const shop = word.slice(0, -2);
+    const item = Number(word.at(-1));
     const text = JSON.stringify({ shop, item });
     return rowOf([text, JSON.stringify({ item, shop }), spaced(text), text.replace('}', '.0}')]);
   });
@@ -150,12 +151,16 @@ function autoKeys(versions: number): KeyKind {
   };
 }
 
-/** Returns keys that have the texts of `jsonRows`, and the bytes of another format. Each order of the fields has its own spellings. */
+/**
+ * Returns keys that have the texts of `jsonRows`, and the bytes of another format. Each order of the fields has its own
+ * spellings.
+ */
 function packedKeys(format: PackingName, jsonRows = jsonKeys().rows): KeyKind {
   const { spell, decode } = packings[format];
   const spellingsOf = ({ texts }: Row): Buffer[] => texts.slice(0, 2).flatMap((text) => spell(JSON.parse(text)));
   const rows = jsonRows.map((row) => ({ ...row, spellings: spellingsOf(row) }));
-  const [one, other] = [rows[0]!.spellings[0]!, rows[1]!.spellings[0]!];
+  const one = rows[0]!.spellings[0]!;
+  const other = rows[1]!.spellings[0]!;
   return {
     format,
     rows,
@@ -215,7 +220,8 @@ function realKeys(format: 'float' | 'double'): KeyKind {
 /** `fields` are those that follow the key, in the order of their bytes. */
 function windowKeys(format: Extract<Scenario['keys'], `${string}-window${string}`>, fields: string[]): KeyKind {
   const rowOf = (word: string): Row => {
-    const [key, item] = [word.slice(0, -2), Number(word.at(-1))];
+    const key = word.slice(0, -2);
+    const item = Number(word.at(-1));
     // Two windows of each key differ only in their end or their sequence, if the format has one.
     const start = Date.UTC(2026, 2, 1, fields.length > 1 ? item % 2 : item);
     const numbers: Record<string, number> = { start, end: start + item, sequence: item };

@@ -1,7 +1,8 @@
 import type { Message } from 'kafkajs';
 import type { KeyKind, Row } from './key-kinds.ts';
 
-// The table `links` has a row for each way to name a row of the model, and one for some colors. The model's rows name these by their color.
+// The table `links` has a row for each way to name a row of the model, and one for some colors. The model's rows name
+// these by their color.
 
 /** A row of `links` that names a row of the model. */
 export interface Link {

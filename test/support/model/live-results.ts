@@ -55,8 +55,9 @@ export class HttpLiveClient implements LiveClient {
       const live = this.stream.latest(name);
       all.push(...differenceOf(name, live && this.#contentOf(live), this.#contentOf(fresh)));
       const sent = this.stream.eventsOf(name).map(({ result }) => result && this.#contentOf(result));
-      if (sent.some((each, i) => each !== undefined && isDeepStrictEqual(each, sent[i - 1])))
+      if (sent.some((each, i) => each !== undefined && isDeepStrictEqual(each, sent[i - 1]))) {
         all.push(`"${name}" was sent again although it did not differ`);
+      }
     }
     return all;
   }

@@ -53,7 +53,10 @@ const loads: Readonly<Record<string, Load>> = {
   'load --topic --sync without KEY_FORMAT': { toTopic: true, sync: true, lacksKeyFormat: true },
 };
 
-/** Without the format, the command is like any other producer: it cannot date a row after another spelling from the future. */
+/**
+ * Without the format, the command is like any other producer: it cannot date a row after another spelling from the
+ * future.
+ */
 function hasFutureRecords(world: World): boolean {
   const isFuture = (row: Row): boolean => world.recordsOf(row).some((record) => timeOf(record) > Date.now());
   return world.topic.partitions > 1 && world.rows.some(isFuture);

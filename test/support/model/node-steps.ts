@@ -179,12 +179,14 @@ const mergePatch: Step = {
   appliesTo: ({ values }) => !values.isReadOnly,
   async run(world, row) {
     const { value: old, expires } = world.model.get(row);
-    const [key, { n }] = [world.random.pick(row.texts), world.newValue()];
+    const key = world.random.pick(row.texts);
+    const { n } = world.newValue();
     const headers = { 'Content-Type': 'application/merge-patch+json' };
     const answer = await world.anyNode().http('PATCH', '/rpc', { query: { key }, headers, body: { n } });
     expectStatus(`PATCH ${key}`, answer, old ? 200 : 404);
-    if (old)
+    if (old) {
       await acknowledged(world, `PATCH ${key}`, { row, value: { ...old, n }, ttlMs: expires ? longTtlMs : undefined });
+    }
   },
 };
 
@@ -193,7 +195,9 @@ const refusedWrites: Step = {
   name: 'writes that a read-only format refuses',
   appliesTo: ({ values, model }, row) => values.isReadOnly === true && model.get(row).value !== undefined,
   async run(world, row) {
-    const [key, value, doors] = [world.random.pick(row.texts), world.newValue(), world.anyNode()];
+    const key = world.random.pick(row.texts);
+    const value = world.newValue();
+    const doors = world.anyNode();
     const headers = { 'Content-Type': 'application/merge-patch+json' };
     const answers = [
       await doors.http('PUT', '/rpc', { query: { key }, body: value }),
@@ -234,6 +238,17 @@ export const expiringPut: Step = {
 export const plainSteps: readonly Step[] = singleWrites;
 
 export const nodeSteps: readonly Step[] = [
-  ...[...singleWrites, race, race, ...batches, avroBatch, ...redisBatches, redisSets],
-  ...[...conditions, ...redisConditions, mergePatch, refusedWrites, newExpiry, expiringPut],
+  ...singleWrites,
+  race,
+  race,
+  ...batches,
+  avroBatch,
+  ...redisBatches,
+  redisSets,
+  ...conditions,
+  ...redisConditions,
+  mergePatch,
+  refusedWrites,
+  newExpiry,
+  expiringPut,
 ];

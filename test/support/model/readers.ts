@@ -79,8 +79,9 @@ async function listed(doors: Doors, path: string, query: Query): Promise<[string
 }
 
 function compareEntry(compare: Comparison, row: Row, entry: EntryJson): void {
-  if (entry.code !== undefined && entry.code !== 'key_not_found')
+  if (entry.code !== undefined && entry.code !== 'key_not_found') {
     throw new Error(`${row.name}: ${JSON.stringify(entry)}`);
+  }
   compare.byText(row, entry.value, { ms: entry.expiresAt });
 }
 
@@ -109,8 +110,9 @@ function byBytes(read: (doors: Doors, keys: Buffer[]) => Promise<(Buffer | null 
     );
     const keys = asked.map(({ key }) => key);
     const values = await read(doors, keys);
-    for (const [i, { row }] of asked.entries())
+    for (const [i, { row }] of asked.entries()) {
       compare.byBytes(row, values[i] ? world.decodeAt(number, values[i]) : undefined);
+    }
   };
 }
 
@@ -144,7 +146,8 @@ export async function groupsAt(doors: Doors, query: Query): Promise<object[]> {
 
 /** Asks for rows, for their count and for their groups. `implied` is what the token limits them to. */
 async function queryInEachWay(compare: Comparison, doors: Doors, asked: Asked, implied: Selection = {}) {
-  const [query, selection] = [parametersOf(asked), { ...asked, ...implied }];
+  const query = parametersOf(asked);
+  const selection = { ...asked, ...implied };
   compare.rows(await listed(doors, '/rpc/query', { ...query, sort: '-n' }), selection);
   const { count } = await doors.ok<{ count: number }>('GET', '/rpc/query', { query: { ...query, count: true } });
   compare.count(count, selection);
@@ -183,7 +186,8 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   '/tables': async ({ compare, doors, number }) => compare.count((await tableAt(doors)).keys, { keptBy: number }),
   'token for a prefix': async ({ world, compare, number }) => {
     if (!world.scenario.tokens) return;
-    const [doors, { prefix }] = [world.cluster.doors(number, 'part'), world.keys];
+    const doors = world.cluster.doors(number, 'part');
+    const { prefix } = world.keys;
     compare.rows(await listed(doors, '/rpc/scan', { prefix }), { prefix });
     await queryInEachWay(compare, doors, { where: anyColor(world) }, { prefix });
     await queryInEachWay(compare, doors, anySearch(world), { prefix });
@@ -246,7 +250,10 @@ const libraryReaders: Readonly<Record<string, LibraryReader>> = {
   size: async ({ compare, library }) => compare.count(library.size),
 };
 
-/** Reads the table in every way, at the nodes with these numbers and in the library. A reader that fails does not stop the others. */
+/**
+ * Reads the table in every way, at the nodes with these numbers and in the library. A reader that fails does not stop
+ * the others.
+ */
 export async function readEverything(world: World, numbers: readonly number[]): Promise<void> {
   const { cluster, library, model } = world;
   const attempt = (name: string, read: (reading: Reading) => Promise<void>, number?: number): Promise<void> =>

@@ -11,7 +11,10 @@ interface Entry {
 const byCity = { city: 'city' };
 const person = { table: 'people', key: 'ref' };
 
-/** Hidden rows would fill the short lists, and would make the long ones cut. Each `next` is a link that only one table has. */
+/**
+ * Hidden rows would fill the short lists, and would make the long ones cut. Each `next` is a link that only one table
+ * has.
+ */
 export function includesOfLinks(hasIndexes: boolean): object {
   const neighbours = { table: 'people', on: byCity, sort: ['-age'] };
   return {
@@ -70,8 +73,12 @@ export function includes(keys: KeySpace, { shard, crowd }: RightsCase, isUnchang
   return [
     isUnchanged ? expecting(links, 'its own rows and no others', findsOwnRows) : links,
     expecting(people, 'only the cuts of its own links', cutsOnlyOwnLinks),
-    ...[lookUp(keys.own(1).text, 200), lookUp(keys.own(13).text, 404), lookUp(keys.foreign(1)[0]!.text, 403)],
-    ...[link('own/00', 200), link('own/06', 200), link('a/0', 403)],
+    lookUp(keys.own(1).text, 200),
+    lookUp(keys.own(13).text, 404),
+    lookUp(keys.foreign(1)[0]!.text, 403),
+    link('own/00', 200),
+    link('own/06', 200),
+    link('a/0', 403),
     ...doubtful.map((include) => paged('/rpc/query', inLinks({ include }))),
   ];
 }

@@ -20,7 +20,10 @@ const including = {
   links: { table: 'links', include: includesOfLinks(true) },
 };
 
-/** The live results of the token with prefixes, at both tables. A token with all rights has opened the same queries first, so that the nodes might share them. */
+/**
+ * The live results of the token with prefixes, at both tables. A token with all rights has opened the same queries
+ * first, so that the nodes might share them.
+ */
 export class TwinLiveResults {
   readonly #twins: readonly Twin[];
   readonly #own: HttpLiveClient[] = [];

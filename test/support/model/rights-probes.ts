@@ -78,7 +78,9 @@ function hinted(where: object, isExpected: boolean): Probe {
 /** Reads of one key each. */
 export function keyReads(keys: KeySpace): Probe[] {
   const get = (key: string, status?: number): Probe => http('GET', '/rpc', { query: { key } }, status);
-  const [own, taken, foreign] = [keys.own(1), keys.own(items.taken.at(-1)!), keys.foreign(1)[0]!];
+  const own = keys.own(1);
+  const taken = keys.own(items.taken.at(-1)!);
+  const foreign = keys.foreign(1)[0]!;
   const shorts = keys.collisions.slice(-1).map(({ short }) => short);
   return [
     get(own.text, 200),
@@ -99,7 +101,9 @@ export function keyReads(keys: KeySpace): Probe[] {
     ),
     http('GET', '/rpc/cluster', { query: { key: taken.text } }),
     ...[own, taken, foreign].flatMap(({ text, bytes }) => [
-      ...[redis('GET', bytes), redis('TYPE', bytes), redis('HGETALL', text)],
+      redis('GET', bytes),
+      redis('TYPE', bytes),
+      redis('HGETALL', text),
       avro(`get ${shownKey(bytes)}`, (client) => client.get(bytes)),
     ]),
     ...shorts.map((text) => redis('HGETALL', text)),
@@ -125,10 +129,14 @@ export function batchReads(keys: KeySpace): Probe[] {
   ];
 }
 
-/** Scans and queries. `rows` is how many rows the token has under its first prefix, if that is known. `keepFields` refuses what others hint at. */
+/**
+ * Scans and queries. `rows` is how many rows the token has under its first prefix, if that is known. `keepFields`
+ * refuses what others hint at.
+ */
 export function listings(random: Random, keys: KeySpace, rows?: number, keep = false): Probe[] {
   const prefix = keys.prefixes[0]!;
-  const [from, to] = [keys.own(2).text, keys.own(5).text];
+  const from = keys.own(2).text;
+  const to = keys.own(5).text;
   const queries = Array.from({ length: 6 }, () => ({ where: JSON.stringify(anyFilter(random)) }));
   const where = anyFilter(random) as { city: string };
   const pattern = Buffer.from(`${prefix.toString('latin1').replace(/[[\]*?\\]/g, '\\$&')}*`, 'latin1');
@@ -153,7 +161,9 @@ export function listings(random: Random, keys: KeySpace, rows?: number, keep = f
     avro('count', (client) => client.count()),
     { name: 'Redis SCAN', send: (doors) => redisPages(doors, 'COUNT', '2') },
     { name: 'Redis SCAN with MATCH', send: (doors) => redisPages(doors, 'MATCH', pattern, 'COUNT', '2') },
-    ...[redis('KEYS', '*'), redis('KEYS', pattern), redis('DBSIZE')],
+    redis('KEYS', '*'),
+    redis('KEYS', pattern),
+    redis('DBSIZE'),
     {
       name: 'whether Redis RANDOMKEY has a prefix of the token',
       async send({ redis }) {
@@ -200,7 +210,8 @@ export function groupings(random: Random, people?: number): Probe[] {
   return [
     ...ofAll.map((probe) => (people === undefined ? probe : expecting(probe, `groups of ${people} rows`, hasAll))),
     ...[anyFilter(random), ...mistakes].map((where) => grouped(['city'], { where: JSON.stringify(where) })),
-    ...[grouped(['salry']), grouped(undefined, { where: search('secret') })],
+    grouped(['salry']),
+    grouped(undefined, { where: search('secret') }),
     http('GET', '/rpc/query', { query: groupsByTags }, 200),
     expecting(
       avro('groups', (client) => collected(client.groups({ by: ['tags', 'city'], values }))),
@@ -244,8 +255,10 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
   const value = () => person(random, 'north.org');
   const put = (key: string, status?: number): Probe => http('PUT', '/rpc', { query: { key }, body: value() }, status);
   const remove = (key: string, status?: number): Probe => http('DELETE', '/rpc', { query: { key } }, status);
-  const [own, foreign] = [(item: number) => keys.own(item), (item: number) => keys.foreign(item)[0]!];
-  const [json, batch] = [JSON.stringify(value()), [own(22), foreign(3), own(3), foreign(4)]];
+  const own = (item: number) => keys.own(item);
+  const foreign = (item: number) => keys.foreign(item)[0]!;
+  const json = JSON.stringify(value());
+  const batch = [own(22), foreign(3), own(3), foreign(4)];
   const script = 'return redis.call("GET", KEYS[1])';
   return [
     ...[own(21), own(1)].map(({ text }) => put(text, 200)),
@@ -272,7 +285,8 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
         return (await doors.redis.pipeline(commands).exec())!.map(([error, reply]) => error?.message ?? reply);
       },
     },
-    ...[redis('SCRIPT', 'EXISTS', '0'.repeat(40)), redis('FLUSHDB')],
+    redis('SCRIPT', 'EXISTS', '0'.repeat(40)),
+    redis('FLUSHDB'),
   ];
 }
 
@@ -287,11 +301,16 @@ export function writesToTakenRow({ text, bytes }: ReturnType<KeySpace['own']>): 
     http('POST', '/rpc/batch', { body: { writes: [{ key: text, value: { age: 1 } }] } }),
     avro('put', (client) => client.put(bytes, '{}')),
     avro('delete', (client) => client.delete(bytes)),
-    ...[redis('SET', bytes, '{}'), redis('GETSET', bytes, '{}'), redis('DEL', bytes)],
+    redis('SET', bytes, '{}'),
+    redis('GETSET', bytes, '{}'),
+    redis('DEL', bytes),
   ];
 }
 
-/** Writes that depend on what is stored. They create no row, because the spelling that nodes agree on is outside the law. */
+/**
+ * Writes that depend on what is stored. They create no row, because the spelling that nodes agree on is outside the
+ * law.
+ */
 export function conditionalWrites(keys: KeySpace): Probe[] {
   const patch = { 'Content-Type': 'application/merge-patch+json' };
   const each = (key: string, ...statuses: number[]): Probe[] => [

@@ -2,8 +2,16 @@ import type { Doors, Query, Request } from './doors.ts';
 
 /** These members are positions or times, which the law leaves out. */
 const outsideTheLaw = new Set([
-  ...['partition', 'offset', 'position', 'id'],
-  ...['timestamp', 'timestampMs', 'expiresAt', 'expiresAtMs', 'lagMs', 'lastSeen'],
+  'partition',
+  'offset',
+  'position',
+  'id',
+  'timestamp',
+  'timestampMs',
+  'expiresAt',
+  'expiresAtMs',
+  'lagMs',
+  'lastSeen',
 ]);
 const pagesMax = 30;
 

@@ -135,16 +135,22 @@ class RightsRun {
     }
   }
 
-  /** An administrator gets the refusal that the token must not get. Only this table has columns of foreign fields afterwards. */
+  /**
+   * An administrator gets the refusal that the token must not get. Only this table has columns of foreign fields
+   * afterwards.
+   */
   async groupForeignRows(): Promise<void> {
     const doors = this.#twins[1]!.cluster.doors(0);
     const { text } = await doors.http('GET', '/rpc/query', { query: groupsByTags });
-    if (!text.includes('too_many_groups'))
+    if (!text.includes('too_many_groups')) {
       this.faults.push(`FAULT the groups by tags are not too many: ${text.slice(0, 500)}`);
+    }
     await doors.ok('GET', '/rpc/query', { query: { where: '{"bonus":{"$gt":0}}', count: true } });
   }
 
-  /** No right shows a field that is not kept. The history also has records that do not count, and some that are no JSON. */
+  /**
+   * No right shows a field that is not kept. The history also has records that do not count, and some that are no JSON.
+   */
   async readAsAdministrator(probes: readonly Probe[]): Promise<void> {
     const keys = this.#keys;
     const { cluster } = this.#twins[1]!;
@@ -222,8 +228,9 @@ class RightsRun {
     for (const { name, send } of taken.slice(0, 2).flatMap(writesToTakenRow)) {
       const doors = cluster.doors(this.#random.pick(cluster.numbers), 'part');
       const response = comparable(await send(doors).catch((error: unknown) => error), topic.name);
-      if (!response.includes('access_denied'))
+      if (!response.includes('access_denied')) {
         this.faults.push(`FAULT the token may write a row that it cannot see: ${name}\n  ${response.slice(0, 500)}`);
+      }
     }
   }
 
@@ -233,11 +240,15 @@ class RightsRun {
     const hash = (await redis.script('LOAD', 'return 1')) as string;
     await Promise.allSettled([cluster.doors(0, 'none').redis.script('FLUSH')]);
     const [isKept] = (await redis.script('EXISTS', hash)) as number[];
-    if (isKept !== 1)
+    if (isKept !== 1) {
       this.faults.push('FAULT SCRIPT FLUSH by a token without rights has dropped the scripts of others');
+    }
   }
 
-  /** Writes foreign rows to one table. One of the token's rows goes: by a tombstone in one table, and by another spelling in the other. */
+  /**
+   * Writes foreign rows to one table. One of the token's rows goes: by a tombstone in one table, and by another
+   * spelling in the other.
+   */
   async writeAsOthers(): Promise<void> {
     const keys = this.#keys;
     const [few, many] = this.#twins as [Twin, Twin];
@@ -272,8 +283,9 @@ class RightsRun {
       ...groupings(this.#random).slice(0, 4),
     ]);
     const avroScan = async ({ cluster }: Twin) => collected((await cluster.doors(0, 'part').avro()).scan({ prefix }));
-    if ((await avroScan(many)).some(({ value }) => value.includes('secret')))
+    if ((await avroScan(many)).some(({ value }) => value.includes('secret'))) {
       this.faults.push('FAULT Avro shows a secret');
+    }
   }
 
   async compareWatches(): Promise<void> {
@@ -305,8 +317,9 @@ class RightsRun {
   #search(place: string, text: string): void {
     if (!this.#keep) return;
     const decoded = (text.match(/[A-Za-z0-9+/]{8,}/g) ?? []).map((word) => Buffer.from(word, 'base64').toString());
-    if ([text, ...decoded].some((each) => each.includes(unkept)))
+    if ([text, ...decoded].some((each) => each.includes(unkept))) {
       this.faults.push(`FAULT ${place} has a field that is not in keepFields`);
+    }
   }
 
   async #catchUp(): Promise<void> {

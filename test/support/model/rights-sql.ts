@@ -27,8 +27,8 @@ const catalogue = [
 ];
 
 /**
- * Returns the requests of the token with prefixes. Each token takes a process at each table, so the short form has them only without SHARD.
- * `isAtStart` says that the token has not written yet.
+ * Returns the requests of the token with prefixes. Each token takes a process at each table, so the short form has them
+ * only without SHARD. `isAtStart` says that the token has not written yet.
  */
 export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boolean): Probe[] {
   if (shard) return isShortForm ? [] : [sql('SELECT _key FROM people', 400), ...catalogue];
@@ -59,7 +59,10 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
   ];
 }
 
-/** Returns the requests of the token that may read only links. It gets the same error for `people` as for a table that does not exist. */
+/**
+ * Returns the requests of the token that may read only links. It gets the same error for `people` as for a table that
+ * does not exist.
+ */
 export function statementsOnLinks(): Probe[] {
   const lacksPeople = (probe: Probe): Probe =>
     expecting(

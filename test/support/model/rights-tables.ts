@@ -43,7 +43,8 @@ export function person(
   domain: string,
 ): { email: string; city: string; age: number; seen: string; pin: string } {
   const email = `${random.pick([...'abcd'])}@${domain}`;
-  const [city, age] = [random.pick(cities), random.below(5)];
+  const city = random.pick(cities);
+  const age = random.below(5);
   return { email, city, age, seen: `2001-10-2${age}T23:30:00Z`, pin: unkept };
 }
 
@@ -56,7 +57,10 @@ function foreignPerson(random: Random): object {
 /** A row that is in more groups by `tags` than a query allows. */
 const crowdedRow = JSON.stringify({ city: cities[0], tags: Array.from({ length: 10_001 }, (_, i) => i) });
 
-/** The records of two tables that differ only outside the prefixes. The first has few foreign rows or none, and the second many. */
+/**
+ * The records of two tables that differ only outside the prefixes. The first has few foreign rows or none, and the
+ * second many.
+ */
 export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [Message[], Message[]] {
   // The last row is damaged JSON, so that `notJson` and SQL's notice have something to count.
   const own = items.stored.map((item) => ({
@@ -89,7 +93,10 @@ export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [
   ];
 }
 
-/** The foreign keys of the token's links: its own rows first, and then rows that at most one table has, outside the prefixes. */
+/**
+ * The foreign keys of the token's links: its own rows first, and then rows that at most one table has, outside the
+ * prefixes.
+ */
 export function linkedKeys(keys: KeySpace): (string | number)[] {
   return [
     ...[...items.stored, ...items.taken, items.unused[0]].map((item) => keys.own(item).text),
@@ -98,7 +105,10 @@ export function linkedKeys(keys: KeySpace): (string | number)[] {
   ];
 }
 
-/** The records of the table `links` beside each of the two tables. Only the second has foreign links, and these sort before the token's. */
+/**
+ * The records of the table `links` beside each of the two tables. Only the second has foreign links, and these sort
+ * before the token's.
+ */
 export function linksOfTwins(keys: KeySpace, crowd: number): [Message[], Message[]] {
   const refOf = (key: string | number): unknown => (String(key).startsWith('{') ? JSON.parse(String(key)) : key);
   const own = linkedKeys(keys).map((ref, i) => {
@@ -130,7 +140,10 @@ export class Twin {
     this.cluster = cluster;
   }
 
-  /** The token `part` has the prefixes, `links` may read only some links, `reader` lacks the right `sql`, and `none` has no rights. */
+  /**
+   * The token `part` has the prefixes, `links` may read only some links, `reader` lacks the right `sql`, and `none` has
+   * no rights.
+   */
   static async create(
     stage: Stage,
     name: string,
@@ -172,7 +185,10 @@ export class Twin {
     return new Twin(topic, links, cluster, values);
   }
 
-  /** Writes records to the table. With a format, JSON gets that format, and other text gets a byte that makes it undecodable. */
+  /**
+   * Writes records to the table. With a format, JSON gets that format, and other text gets a byte that makes it
+   * undecodable.
+   */
   produce(records: readonly Message[]): Promise<void> {
     const format = this.#values;
     const packed = ({ value }: Message): Message['value'] => {

@@ -113,14 +113,16 @@ class Run {
   /** Runs the strain, which may take some of the steps out of the list, and then closes its tables. */
   async endure(strain: Awaited<ReturnType<Strain>>, steps: Step[]): Promise<void> {
     const world = this.#world;
-    for (const number of strainedNodes)
+    for (const number of strainedNodes) {
       await until(() => hasIndexes(world.cluster.doors(number)), { what: 'the tables of the strain' });
+    }
     await strain({
       step: () => this.write(steps.splice(0, 1)),
       check: (moment) => this.check(moment, [world.random.pick(strainedNodes)]),
     });
     world.report(`under the strain of ${world.scenario.strain}`);
-    [world.moreTables, world.moreRelations] = [{}, undefined];
+    world.moreTables = {};
+    world.moreRelations = undefined;
     world.serveTopic();
   }
 
@@ -137,8 +139,9 @@ class Run {
     }
     const isBuried = (row: Row): boolean => model.get(row).value !== undefined || world.keptValuesOf(row).length === 0;
     const areBuried = async (): Promise<boolean> => (await world.topic.read()) && rows.every(isBuried);
-    if (world.scenario.expiry)
+    if (world.scenario.expiry) {
       await until(areBuried, { what: 'tombstones', timeoutMs: sweptWithinMs }).catch(ignoreTimeout);
+    }
   }
 
   /** Compares all watchers with the model, and all reads at the nodes with these numbers. */
@@ -146,8 +149,9 @@ class Run {
     const world = this.#world;
     await world.catchUp();
     // The crowd may have lost its index.
-    for (const number of numbers)
+    for (const number of numbers) {
       await until(() => hasIndexes(world.cluster.doors(number), 'crowd'), { what: 'the indexes' });
+    }
     await readEverything(world, numbers);
     await compareSql(world);
     const watched = [...this.#watchers].map(([at, all]) =>
@@ -197,7 +201,8 @@ class Run {
       const scans = cluster.numbers.map(async (number) => collected((await cluster.doors(number).avro()).scan()));
       const inLibrary = library === undefined ? [] : (await collected(library.entries())).map(([, entry]) => entry);
       const entries = [...(await Promise.all(scans)).flat(), ...inLibrary];
-      // With SHARD, no scan shows a value that a later one at another node hides, but its node counts it until it has dropped it.
+      // With SHARD, no scan shows a value that a later one at another node hides, but its node counts it until it has
+      // dropped it.
       let wrongCounts = 0;
       const compare = new Comparison(world, () => wrongCounts++);
       for (const keptBy of cluster.numbers) compare.count((await tableAt(cluster.doors(keptBy))).keys, { keptBy });
@@ -271,8 +276,9 @@ class Run {
     const keepsRows = (number: number): boolean => world.rowNodes.includes(number);
     const firsts = numbers.filter((number) => number === numbers.find((each) => keepsRows(each) === keepsRows(number)));
     // One node of each cluster tells of all changes, unless it keeps only a part.
-    for (const number of world.scenario.viewsOnly ? [] : world.scenario.shard ? numbers : firsts)
+    for (const number of world.scenario.viewsOnly ? [] : world.scenario.shard ? numbers : firsts) {
       this.#watchers.set(number, await watchNode(world, number));
+    }
     for (const number of firsts) this.#live.set(number, await liveAtNode(world, number));
   }
 

@@ -1,6 +1,8 @@
 import { type Combination, pairwise } from './covering.ts';
 
-/** To add a feature, add a dimension here, and use it in `World` for its settings or in `runScenario` for its events. */
+/**
+ * To add a feature, add a dimension here, and use it in `World` for its settings or in `runScenario` for its events.
+ */
 export const dimensions = {
   keys: ['plain', 'json', 'connect', 'registry', 'auto'],
   values: ['json', 'connect', 'registry'],
@@ -24,13 +26,19 @@ export const dimensions = {
   file: [false, true],
 } as const;
 
-/** A node does not start with the first pair. It refuses the includes of the second, which a reader checks in each scenario with SHARD. */
+/**
+ * A node does not start with the first pair. It refuses the includes of the second, which a reader checks in each
+ * scenario with SHARD.
+ */
 const refusedByNodes = ['shard=true threads=1', 'include=true shard=true'];
 const needingFile = ['include=true', 'swap=true', 'strain=memory', 'strain=queries', 'strain=changes'];
 
 export const refusedPairs = [...refusedByNodes, ...needingFile.map((choice) => `file=false ${choice}`)];
 
-/** In `dimensions`, these formats would multiply the runs. So each of their runs has two of them, a token for a prefix, and few features. */
+/**
+ * In `dimensions`, these formats would multiply the runs. So each of their runs has two of them, a token for a prefix,
+ * and few features.
+ */
 const moreFormats = [
   { keys: 'msgpack', values: 'cbor' },
   { keys: 'cbor', values: 'msgpack', partitions: 3, shard: true, indexes: true },
@@ -70,7 +78,9 @@ export const scenarios: readonly Scenario[] = [...pairs, ...gzipped, ...withMore
 /** These runs take fewer steps, and leave out what waits for timers or has no bearing on views. */
 export const viewScenarios: readonly Scenario[] = [...pairs, ...withMoreFormats].map((scenario, i) => ({
   ...scenario,
-  ...{ viewsOnly: true, file: true, tokens: true },
+  viewsOnly: true,
+  file: true,
+  tokens: true,
   ...({ shard: false, strain: false, retention: false, expiry: false } as const),
   // Threads and swaps take longer than all the rest of a run.
   threads: i % 3 === 0 ? scenario.threads : 0,

@@ -2,10 +2,8 @@ import avro from 'avsc';
 
 const record = (name: string, fields: object[], doc = ''): object => ({ type: 'record', name, doc, fields });
 const id = { name: 'id', type: 'int' };
-const [shop, item] = [
-  { name: 'shop', type: 'string' },
-  { name: 'item', type: 'int' },
-];
+const shop = { name: 'shop', type: 'string' };
+const item = { name: 'item', type: 'int' };
 const valueFields = [
   { name: 'n', type: 'int' },
   { name: 'color', type: 'string' },
@@ -44,7 +42,10 @@ export function unframed(bytes: Buffer): unknown {
   return types[bytes.readInt32BE(1) - 1]!.fromBuffer(bytes.subarray(frameBytes));
 }
 
-/** Encodes a record as Connect's `JsonConverter` does. `note` and a field that is null are optional strings, and `at` is a time. */
+/**
+ * Encodes a record as Connect's `JsonConverter` does. `note` and a field that is null are optional strings, and `at` is
+ * a time.
+ */
 export function enveloped(name: string, payload: object): string {
   const fields = Object.entries(payload).map(([field, value]) => ({
     type: typeof value === 'number' ? 'int32' : 'string',

@@ -21,10 +21,11 @@ function titleOf(scenario: object): string {
 }
 
 /**
- * Declares a test for each seed. TEST_SEED is the first seed and TEST_RUNS their number; by default, each scenario runs once. The
- * short form has only as many scenarios as it takes to give each setting each of its values.
+ * Declares a test for each seed. TEST_SEED is the first seed and TEST_RUNS their number; by default, each scenario runs
+ * once. The short form has only as many scenarios as it takes to give each setting each of its values.
  *
- * The seeds run one at a time. Their nodes share this thread, so the work of one run would use up the time limits of another's queries.
+ * The seeds run one at a time. Their nodes share this thread, so the work of one run would use up the time limits of
+ * another's queries.
  */
 export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }: SeededTests<S>): void {
   const first = seedOr(0);

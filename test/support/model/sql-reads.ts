@@ -24,8 +24,8 @@ async function rowsOf(doors: Doors, rest = '', ...parameters: string[]): Promise
 }
 
 /**
- * Compares SQL with the model. Each node and token takes a process of its own, so only the last node is asked, and the short form asks only
- * with one token, in the scenario that has nearly all features.
+ * Compares SQL with the model. Each node and token takes a process of its own, so only the last node is asked, and the
+ * short form asks only with one token, in the scenario that has nearly all features.
  */
 export async function compareSql(world: World): Promise<void> {
   const { cluster, scenario, keys, model } = world;
@@ -33,7 +33,8 @@ export async function compareSql(world: World): Promise<void> {
   if (isShortForm && (!scenario.swap || !scenario.tokens || world.isCompacted)) return;
   const number = cluster.numbers.at(-1)!;
   const reader = `SQL at ${number}`;
-  const [doors, compare] = [cluster.doors(number), Comparison.of(world, reader, number)];
+  const doors = cluster.doors(number);
+  const compare = Comparison.of(world, reader, number);
   try {
     const rows = await rowsOf(doors);
     if (scenario.shard) model.disagree('a read', reader, 'no refusal with SHARD');
@@ -44,8 +45,9 @@ export async function compareSql(world: World): Promise<void> {
       await rowsOf(doors, 'WHERE _key = $1', key),
       rows.filter(([each]) => each === key),
     );
-    if (scenario.tokens && !isShortForm)
+    if (scenario.tokens && !isShortForm) {
       compare.rows(await rowsOf(cluster.doors(number, 'part')), { prefix: keys.prefix });
+    }
   } catch (error) {
     if (!scenario.shard || !/got 4.*SHARD/s.test(`${error}`)) model.disagree('a read', reader, `${error}`);
   }

@@ -1,4 +1,5 @@
-// How long a run takes depends on the machine's load. So it has no limit as a whole, and fails only if it stops making progress.
+// How long a run takes depends on the machine's load. So it has no limit as a whole, and fails only if it stops making
+// progress.
 
 const stalledAfterMs = 240_000;
 const timers = new Set<NodeJS.Timeout>();

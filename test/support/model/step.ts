@@ -42,14 +42,18 @@ export async function outlive(writes: readonly Write[]): Promise<void> {
 /** Tells the model of acknowledged writes that take effect in their order. */
 export async function acknowledged(world: World, how: string, ...writes: readonly Write[]): Promise<void> {
   for (const write of writes) {
-    // Outside a transaction, DEL writes nothing for a row without a value, so the spellings that a foreign tombstone hides stay.
+    // Outside a transaction, DEL writes nothing for a row without a value, so the spellings that a foreign tombstone
+    // hides stay.
     const isIdle = /^Redis (?!multi)/.test(how) && write.value === undefined && world.model.get(write.row).mayReturn;
     world.model.set(write.row, isIdle ? world.model.get(write.row) : stateAfter(write), `${how}: ${described(write)}`);
   }
   await outlive(writes);
 }
 
-/** Tells the model of acknowledged writes to one row of which any may win. A read decides, and all later ones must agree. */
+/**
+ * Tells the model of acknowledged writes to one row of which any may win. A read decides, and all later ones must
+ * agree.
+ */
 export async function raced(world: World, how: string, writes: readonly Write[]): Promise<void> {
   const { row } = writes[0]!;
   await outlive(writes);
@@ -60,6 +64,7 @@ export async function raced(world: World, how: string, writes: readonly Write[])
   const isIdle = how.startsWith('Redis pipeline') && writes.every((each) => each.value === undefined);
   if (isIdle && value === undefined && world.model.get(row).mayReturn) return;
   world.model.set(row, winner ?? { value }, `${how}: ${writes.map(described).join(' | ')}`);
-  if (winner === undefined)
+  if (winner === undefined) {
     world.model.disagree(row.name, 'GET', `${shown(value)}, which is none of the racing writes`);
+  }
 }

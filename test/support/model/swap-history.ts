@@ -42,7 +42,9 @@ export class SwapHistory {
 
   async #write(number: number, node: NodeProcess): Promise<void> {
     this.#writes += 1;
-    const [key, sentMs, command] = [`w${this.#writes}`, performance.now(), this.#command];
+    const key = `w${this.#writes}`;
+    const sentMs = performance.now();
+    const command = this.#command;
     const hasLeft = command?.leftAtMs !== undefined;
     // Some go through the owner of the partition.
     const headers = this.#writes % 7 === 0 ? { 'If-None-Match': '*' } : {};
@@ -50,8 +52,9 @@ export class SwapHistory {
     if (status !== 200) return;
     if (this.written.get(topic!)?.push(key) === undefined) this.written.set(topic!, [key]);
     this.lastWrites.set(number, { topic: topic!, sentMs });
-    if (hasLeft && command === this.#command && topic !== command!.topic)
+    if (hasLeft && command === this.#command && topic !== command!.topic) {
       this.faults.add(`node ${number} has acknowledged a write to ${topic} after a node had left it`);
+    }
   }
 }
 

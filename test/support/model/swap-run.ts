@@ -31,7 +31,8 @@ const settleWithinMs = 60_000;
 export async function runSwap({ broker }: Stage, { peers }: SwapScenario, seed: number): Promise<readonly string[]> {
   const run = new SwapRun(broker, seed);
   const { history } = run;
-  const [old, fresh] = [`swap-${seed}-old`, `swap-${seed}-new`];
+  const old = `swap-${seed}-old`;
+  const fresh = `swap-${seed}-new`;
   const mark = (state: 'started' | 'finished') => produceRaw(broker, `${fresh}-members`, [loadRecord(state)]);
   const beginLoad = async (): Promise<void> => {
     await createTopic(broker, `${fresh}-members`, compacted);
@@ -74,7 +75,9 @@ class SwapRun {
   #probing: NodeJS.Timeout | undefined;
 
   constructor(kafka: Kafka, seed: number) {
-    [this.#kafka, this.#seed, this.#random] = [kafka, seed, new Random(seed)];
+    this.#kafka = kafka;
+    this.#seed = seed;
+    this.#random = new Random(seed);
   }
 
   async start(topic: string, hasList: boolean): Promise<void> {
@@ -125,7 +128,8 @@ class SwapRun {
     const choice = this.#seed + 4 * this.#steps;
     this.#steps += 1;
     noteProgress();
-    const [number, kind] = [choice % 3, kinds[Math.floor(choice / 3) % 3]!];
+    const number = choice % 3;
+    const kind = kinds[Math.floor(choice / 3) % 3]!;
     const node = this.#nodes[number]!;
     this.#note(`${kind} node ${number}`);
     if (kind === 'freeze') node.pause();

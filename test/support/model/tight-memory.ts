@@ -35,7 +35,9 @@ async function memoryAt(doors: Doors) {
 
 type Memory = Awaited<ReturnType<typeof memoryAt>>;
 
-/** The crowd grows until the nodes have taken back columns, old records, an index and tombstones. Its rows always fit. */
+/**
+ * The crowd grows until the nodes have taken back columns, old records, an index and tombstones. Its rows always fit.
+ */
 export const tightMemory: Strain = async (world) => {
   const { cluster, scenario, model, random } = world;
   const parts = scenario.shard ? strainedNodes.length : 1;
@@ -65,8 +67,9 @@ export const tightMemory: Strain = async (world) => {
     await until(hasSettled, { what: () => `old records to leave node ${number}: ${JSON.stringify(memory)}` });
     const { usedBytes, columnBytes, areReady } = memory;
     const limitBytes = columnBytes > 0 ? memoryMax * 0.9 : memoryMax + emptyTableBytes;
-    if (usedBytes + columnBytes > limitBytes || !areReady)
+    if (usedBytes + columnBytes > limitBytes || !areReady) {
       model.disagree('the memory', `node ${number}`, `${JSON.stringify(memory)} of ${memoryMax}`);
+    }
     return memory;
   };
 
@@ -78,7 +81,9 @@ export const tightMemory: Strain = async (world) => {
     return settledAt(number);
   };
 
-  /** Deletes a row, and then so many other keys that the nodes must forget its tombstone. The row has to stay deleted. */
+  /**
+   * Deletes a row, and then so many other keys that the nodes must forget its tombstone. The row has to stay deleted.
+   */
   const deleteMany = async (): Promise<void> => {
     const { item } = random.pick(crowd.members);
     await crowd.produce([item, ...Array.from({ length: deletedKeys }, (_, i) => 1_000_000 + i)]);
@@ -115,15 +120,17 @@ export const tightMemory: Strain = async (world) => {
     }
     for (const number of strainedNodes) {
       const seen = rounds.map((memories) => memories[number]!);
-      const [first, last] = [seen[0]!, seen.at(-1)!];
+      const first = seen[0]!;
+      const last = seen.at(-1)!;
       const claims = {
         'columns were taken back': first.hasColumn && seen.some(({ hasColumn }) => !hasColumn),
         'old records were taken back': scenario.shard || (first.events === events && last.events! < events),
         'an index was taken back': first.index === 'ready' && last.index === 'failed',
         'the index stayed beyond 90%': seen.some((each) => each.index === 'ready' && each.usedBytes > memoryMax * 0.9),
       };
-      for (const [claim, holds] of Object.entries(claims))
+      for (const [claim, holds] of Object.entries(claims)) {
         if (!holds) model.disagree('the memory', `node ${number}`, `it is not so that ${claim}`);
+      }
     }
   };
 };

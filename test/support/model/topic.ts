@@ -12,7 +12,10 @@ const { ConfigResourceTypes, Partitioners } = kafkajs;
 const entriesOf = (settings: Settings) => Object.entries(settings).map(([name, value]) => ({ name, value }));
 const compactAtOnce = { 'delete.retention.ms': '1', 'segment.ms': '50', 'min.cleanable.dirty.ratio': '0' };
 
-/** A topic as Kafka has it. The tests look at its records to learn where writes went, never to learn what a read must return. */
+/**
+ * A topic as Kafka has it. The tests look at its records to learn where writes went, never to learn what a read must
+ * return.
+ */
 export class Topic {
   readonly name: string;
   readonly partitions: number;

@@ -198,7 +198,8 @@ export function toolCalls(
     },
   });
   const fails = (probe: Probe, isExpected = true) => giving(probe, isExpected, ({ isError }: ToolResult) => isError);
-  const [{ key, order }, { body, answer }] = [random.pick(rows), anyQuestion(random)];
+  const { key, order } = random.pick(rows);
+  const { body, answer } = anyQuestion(random);
   return [
     giving(call('list_tables'), [table], ({ data }: ToolResult) => data.tables),
     fails(call('describe_table', { table }), false),

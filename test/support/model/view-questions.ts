@@ -31,12 +31,16 @@ export const fruitless: readonly Filter[] = [
     [path]: { $exists: true },
   })),
   ...['ecret', 'acme', 'rival', 'Ada', 'unavailable'].map(($search) => ({ $search })),
-  ...[{ 'tags.0': { $prefix: 'sec' } }, { status: 5 }, { total: { $contains: 'ecret' } }, { seen: { $gt: 'never' } }],
+  { 'tags.0': { $prefix: 'sec' } },
+  { status: 5 },
+  { total: { $contains: 'ecret' } },
+  { seen: { $gt: 'never' } },
 ].map((where) => [where, () => false]);
 
 function anyFilter(random: Random): Filter {
   const [status, tag, city, sku] = [statuses, tags, towns, skus].map((all) => random.pick(all));
-  const [total, time] = [random.pick(totals), random.pick(times)];
+  const total = random.pick(totals);
+  const time = random.pick(times);
   return random.pick<Filter>([
     everything,
     [{ status }, (order) => order.status === status],
@@ -57,7 +61,8 @@ function anyFilter(random: Random): Filter {
 }
 
 function anyJoinedFilter(random: Random): Filter {
-  const [one, other] = [anyFilter(random), random.below(4) === 0 ? random.pick(fruitless) : anyFilter(random)];
+  const one = anyFilter(random);
+  const other = random.below(4) === 0 ? random.pick(fruitless) : anyFilter(random);
   return random.pick<Filter>([
     one,
     [{ $and: [one[0], other[0]] }, (order) => one[1](order) && other[1](order)],
@@ -156,7 +161,8 @@ function anySort(random: Random): string | undefined {
 }
 
 export function anyQuestion(random: Random): Question {
-  const [filter, limit] = [anyJoinedFilter(random), random.pick([3, 5, 100])];
+  const filter = anyJoinedFilter(random);
+  const limit = random.pick([3, 5, 100]);
   const kind = random.below(6);
   if (kind === 0) return count(filter);
   if (kind < 3) return groups(filter, random.pick(['status', 'address.city', 'tags', 'seen', 'status.x']), limit);

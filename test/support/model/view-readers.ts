@@ -12,7 +12,8 @@ import type { World } from './world.ts';
 // Nodes have views of the model's table if they have a file and tokens, and keep the whole table.
 
 /** The colors that the claims of the token `viewer` name. */
-const [ownColor, ownColors] = ['red', ['green', 'blue']];
+const ownColor = 'red';
+const ownColors = ['green', 'blue'];
 
 export function hasViews({ file, tokens, shard }: Scenario): boolean {
   return file && tokens && !shard;

@@ -163,7 +163,10 @@ export function stored(random: Random, { order, buyer }: Omit<ShownRow, 'key' | 
   };
 }
 
-/** Returns a value outside the view. A text stands for bytes that cannot be decoded. Hints and types that rest on such rows would differ. */
+/**
+ * Returns a value outside the view. A text stands for bytes that cannot be decoded. Hints and types that rest on such
+ * rows would differ.
+ */
 export function foreignValue(random: Random, hiding: Hiding): object | string {
   const { outside } = hiding.condition;
   if (outside.length === 0 || random.below(6) === 0) return `${secret}, and no JSON`;

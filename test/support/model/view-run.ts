@@ -101,15 +101,17 @@ class ViewRun {
 
   /** Each seed sends only some of the requests, so that it takes little time. */
   async read(isFirst: boolean): Promise<void> {
-    const [random, rows] = [this.#random, this.#rows];
+    const random = this.#random;
+    const rows = this.#rows;
     const absent = this.#absent.map(({ text }) => text);
     const [token, view] = random.pick([
       ['user', ownView],
       ['role', roleView],
     ] as const);
     await this.#send('user', [...(isFirst ? [answered(ownView, rows)] : []), ...questions(random, ownView, rows, 3)]);
-    if (isFirst && this.#keys === keySpaces.json)
+    if (isFirst && this.#keys === keySpaces.json) {
       await this.#send('user', [http('GET', '/rpc', { query: { table: ownView, key: shadowed.short } }, 200)]);
+    }
     await this.#send('role', questions(random, roleView, rows, 1));
     const tools = shuffled(random, toolCalls(random, view, rows, absent)).slice(0, 3);
     await this.#send(
@@ -122,8 +124,9 @@ class ViewRun {
       ]),
     );
     // The other conditions give some rows to everybody.
-    if (!['none', 'either'].includes(this.#case.condition))
+    if (!['none', 'either'].includes(this.#case.condition)) {
       await this.#send('nobody', questions(random, ownView, [], 1));
+    }
     if (!this.#hasRecords) {
       const prefix = this.#keys.prefixes[0]!;
       const within = rows.filter(({ key }) => key.bytes.subarray(0, prefix.length).equals(prefix));
@@ -156,7 +159,8 @@ class ViewRun {
     const sent = asked.map((): Content[] => []);
     const hear = async (change: string): Promise<void> => {
       for (const [i, [name, question]] of asked.entries()) {
-        const [page, pages] = [firstPage(question, this.#rows), sent[i]!];
+        const page = firstPage(question, this.#rows);
+        const pages = sent[i]!;
         if (!isDeepStrictEqual(page, pages.at(-1))) pages.push(page);
         const what = `the live result of ${JSON.stringify(question.body)} after ${change}`;
         const eventsOf = ({ stream }: HttpLiveClient) => stream.eventsOf(name).slice(pages.length - 1);
@@ -182,7 +186,8 @@ class ViewRun {
       const absent = this.#absent.map(({ bytes }) => bytes);
       await this.#rich.changeHidden(some(random, this.#rows), absent);
       await this.#rich.catchUp();
-      // A new client gets its first results from a run that has seen these changes, so the others have had their chance too.
+      // A new client gets its first results from a run that has seen these changes, so the others have had their chance
+      // too.
       (await open(this.#rich, 'user')).stream.close();
       await this.#change(change);
       await hear(`hidden changes and "${change}"`);
@@ -191,8 +196,8 @@ class ViewRun {
   }
 
   /**
-   * Restarts the node of the rich table from a snapshot that lacks some writes. With SQL, both nodes restart, because a column stays as
-   * wide as the view's former rows have made it until its node stops.
+   * Restarts the node of the rich table from a snapshot that lacks some writes. With SQL, both nodes restart, because a
+   * column stays as wide as the view's former rows have made it until its node stops.
    */
   async restart(): Promise<void> {
     const twins = this.#case.sql ? this.#twins : [this.#rich];
@@ -217,7 +222,8 @@ class ViewRun {
         await twin.put(row);
       });
     } else if (change === 'leave') {
-      [this.#rows, this.#absent] = [others, [...this.#absent, old.key]];
+      this.#rows = others;
+      this.#absent = [...this.#absent, old.key];
       await this.#atBoth((twin) => twin.takeAway(old));
     } else if (change === 'change') {
       const row = { ...old, order: anyOrder(random, old.order.no) };
@@ -238,7 +244,8 @@ class ViewRun {
   }
 
   #newRow(): ShownRow {
-    const [random, no] = [this.#random, this.#orders++];
+    const random = this.#random;
+    const no = this.#orders++;
     const lines = some(random, skus).map((sku, position) => ({ position, sku }));
     return { key: this.#keyOf(no), order: anyOrder(random, no), buyer: random.pick([...buyers, undefined]), lines };
   }
@@ -249,10 +256,11 @@ class ViewRun {
       const responses = await this.#atBoth(({ cluster }) => send(cluster.doors(0, token)));
       const request = `token "${token}": ${name}`;
       const [text, other] = this.#compare(request, responses);
-      if (text === other && expected?.holds(responses[0] as never) === false)
+      if (text === other && expected?.holds(responses[0] as never) === false) {
         this.faults.push(
           `FAULT neither table gives ${expected.what.slice(0, 600)}: ${request}\n  ${text!.slice(0, 900)}`,
         );
+      }
     }
   }
 

@@ -36,12 +36,15 @@ export const unfitClaims = { missing: undefined, null: null, object: { $ne: null
 
 const crowdRows = 3_000;
 const indexes = [
-  ...['company', 'total', 'tags', 'address.city', 'status.x', 'labels'],
-  ...[
-    ['company', 'status'],
-    ['company', 'labels'],
-    ['status', 'labels'],
-  ],
+  'company',
+  'total',
+  'tags',
+  'address.city',
+  'status.x',
+  'labels',
+  ['company', 'status'],
+  ['company', 'labels'],
+  ['status', 'labels'],
 ];
 const relations = {
   buyer: { table: 'links', key: 'buyer', fields: ['name'] },
@@ -92,7 +95,8 @@ function loginsOf({ where }: Condition, { prefixes }: KeySpace): Record<string, 
     return claims;
   };
   const other = (text: string) => claimsWith((value) => (Array.isArray(value) ? [text] : text));
-  const [claims, rights] = [claimsWith((value) => value), [`read:${ownView}`]];
+  const claims = claimsWith((value) => value);
+  const rights = [`read:${ownView}`];
   const prefix = `${prefixes[0]}` === 'north/' ? '{shop}/' : encodeBytes(prefixes[0]!);
   const unfit = Object.entries(unfitClaims).map(([name, value]) => [name, { claims: claimsWith(() => value), rights }]);
   return {
@@ -104,7 +108,10 @@ function loginsOf({ where }: Condition, { prefixes }: KeySpace): Record<string, 
   };
 }
 
-/** One of two tables that a view shows alike, with its node. The poor one has little outside the view, and the rich one much. */
+/**
+ * One of two tables that a view shows alike, with its node. The poor one has little outside the view, and the rich one
+ * much.
+ */
 export class ViewTwin {
   readonly topic: Topic;
   readonly cluster: Cluster;
@@ -151,7 +158,9 @@ export class ViewTwin {
     return this.#kind.settings.rows === 'records';
   }
 
-  /** Writes the first records. `absent` has the keys that the poor table lacks, and the rich one has outside the view. */
+  /**
+   * Writes the first records. `absent` has the keys that the poor table lacks, and the rich one has outside the view.
+   */
   async fill(rows: readonly ShownRow[], absent: readonly Buffer[], foreignRows: number): Promise<void> {
     const random = this.#random;
     const products = skus.slice(0, -1).map((sku) => this.#link(sku, { name: sku.toUpperCase() }));

@@ -17,7 +17,10 @@ import { hasViews, viewer, viewRelations, viewsOf } from './view-readers.ts';
 
 export type Library = TopicTable<Value, unknown>;
 
-/** Two colors are times, so that groups by time and relative constants have something to find. They are of one day only in Madrid. */
+/**
+ * Two colors are times, so that groups by time and relative constants have something to find. They are of one day only
+ * in Madrid.
+ */
 export const colors = ['red', 'green', 'blue', '2001-10-27T22:30:00Z', '2001-10-28 23:30:00+01:00'];
 /** A value with this time to live has expired before the next step. */
 export const shortTtlMs = 20;
@@ -63,7 +66,10 @@ export class World {
   hasShortTtls = false;
   /** Whether Kafka has removed the tombstones. */
   isCompacted = false;
-  /** The tables that a strain adds to the first cluster, and the relations that it adds to the model's table. See `serveTopic`. */
+  /**
+   * The tables that a strain adds to the first cluster, and the relations that it adds to the model's table. See
+   * `serveTopic`.
+   */
   moreTables: Record<string, object> = {};
   moreRelations: object | undefined;
   readonly #name: string;
@@ -236,7 +242,10 @@ export class World {
     return this.model.get(row).value === undefined && this.recordsOf(row).every(isOld);
   }
 
-  /** Whether a node may refuse the row's texts. Connect's schemas are in the keys, so a node that starts knows only those of keys that it has. */
+  /**
+   * Whether a node may refuse the row's texts. Connect's schemas are in the keys, so a node that starts knows only
+   * those of keys that it has.
+   */
   mayLackSchemaOf(row: Row): boolean {
     if (this.keys.format !== 'connect') return false;
     const fieldsOf = ({ name }: Row): string => Object.keys(JSON.parse(name)).join();

@@ -35,7 +35,10 @@ export function batchWrite({ values }: World, key: string, { value, ttlMs }: Wri
   };
 }
 
-/** Sends a batch, and throws unless each write has succeeded. Returns false if the keys of an atomic one are in several partitions. */
+/**
+ * Sends a batch, and throws unless each write has succeeded. Returns false if the keys of an atomic one are in several
+ * partitions.
+ */
 export async function sendBatch(world: World, body: object, atomic: boolean): Promise<boolean> {
   const { status, text } = await world.anyNode().http('POST', '/rpc/batch', { query: { atomic }, body });
   if (atomic && world.scenario.partitions > 1 && text.includes('"partitions_differ"')) return false;

@@ -20,7 +20,10 @@ function environmentOf(kafka: { brokerList: string }, own: Record<string, string
   return { PATH, HOME, BROKER_LIST: kafka.brokerList, ...own };
 }
 
-/** The built command line as a process of its own, for tests of signals, pipes and the built program. Other tests call `runCli`. */
+/**
+ * The built command line as a process of its own, for tests of signals, pipes and the built program. Other tests call
+ * `runCli`.
+ */
 export class CliProcess {
   readonly child: ChildProcess;
   readonly #stdout: Buffer[] = [];
@@ -86,7 +89,9 @@ export type CliModules = readonly [
   typeof import('../../../src/cli/print/output.ts'),
 ];
 
-/** Runs a command to its end in this process, which takes a small part of the time that a new process needs to start. */
+/**
+ * Runs a command to its end in this process, which takes a small part of the time that a new process needs to start.
+ */
 export async function runCli(
   kafka: { brokerList: string },
   argv: readonly string[],

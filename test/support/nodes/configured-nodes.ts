@@ -148,7 +148,8 @@ export class Reader {
 export async function swapUnderReads(kafka: Kafka, keys: number, environments: Record<string, string>[]) {
   const nodes = new ConfiguredNodes(kafka, NodeProcess);
   nodes.readTimeoutMs = swapTimeoutMs;
-  const [old, fresh] = [await filledTopic(kafka, 'old', keys, 3), await filledTopic(kafka, 'new', keys, 3)];
+  const old = await filledTopic(kafka, 'old', keys, 3);
+  const fresh = await filledTopic(kafka, 'new', keys, 3);
   let readers: Reader[] = [];
   try {
     await nodes.startAll({ products: { topic: old } }, environments);

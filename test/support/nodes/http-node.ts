@@ -147,7 +147,9 @@ export interface TestNode {
 
 export const version = '0.0.0-test';
 
-/** Brings up the HTTP server over a memory log, at any free port; the topic is made by the node unless the log has it. */
+/**
+ * Brings up the HTTP server over a memory log, at any free port; the topic is made by the node unless the log has it.
+ */
 export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const { log = new HeldLog('test'), partitions = 1, valueBytesMax = 1024, orderedIndex = 'on' } = options;
   const { readTimeoutMs = 30_000, writeTimeoutMs = 30_000, peerTimeoutMs: timeoutMs = 30_000 } = options;

@@ -7,8 +7,8 @@ import { countingClock } from '../fakes/counted-work.ts';
 import { environmentOf, RunningNode } from './running-node.ts';
 
 /**
- * A node in the test's own process, on real ports. It starts in a tenth of the processor time of a `NodeProcess`, but nobody can kill or pause
- * it, and it needs `BROKER_LIST`.
+ * A node in the test's own process, on real ports. It starts in a tenth of the processor time of a `NodeProcess`, but
+ * nobody can kill or pause it, and it needs `BROKER_LIST`.
  */
 export class InProcessNode extends RunningNode {
   readonly clock = countingClock();

@@ -8,7 +8,10 @@ export { type ReadyStatus, type TableStatus, withoutTables } from './running-nod
 
 const built = [fileURLToPath(new URL('../../../dist/cli.js', import.meta.url))];
 
-/** The program from its sources, after a module of test/support/faults has changed them. The built program is a bundle, which none can change. */
+/**
+ * The program from its sources, after a module of test/support/faults has changed them. The built program is a bundle,
+ * which none can change.
+ */
 export function changedProgram(name: string): string[] {
   const [change, program] = [`../faults/${name}.ts`, '../../../src/cli.ts'].map(
     (path) => new URL(path, import.meta.url),
@@ -23,7 +26,9 @@ export interface ProcessOptions {
   readonly program?: readonly string[] | undefined;
 }
 
-/** The built program as a process of its own, as a user runs it. A test that needs no process starts an `InProcessNode`. */
+/**
+ * The built program as a process of its own, as a user runs it. A test that needs no process starts an `InProcessNode`.
+ */
 export class NodeProcess extends RunningNode {
   readonly #child: ChildProcess;
   readonly #exited: Promise<number | null>;

@@ -19,7 +19,9 @@ export async function createKey(node: RunningNode, key: string, table?: string):
   });
 }
 
-/** The keys of the records that nodes have written for each other into the topic and not deleted, without their prefix. */
+/**
+ * The keys of the records that nodes have written for each other into the topic and not deleted, without their prefix.
+ */
 export async function oldKeysOf(kafka: Parameters<typeof rawRecords>[0], topic: string): Promise<string[]> {
   const last = new Map((await rawRecords(kafka, topic)).map(({ key, value }) => [String(key), value]));
   return [...last].flatMap(([key, value]) => (key.startsWith(oldPrefix) && value ? [key.slice(oldPrefix.length)] : []));

@@ -82,8 +82,8 @@ export function released(context: Context, commit: string = releases[0]): Promis
 }
 
 /**
- * Builds the commit from git on first use. The build lies below this checkout's node_modules, so it finds the compiler and the packages there,
- * and `npm ci` removes it. A release that needs other versions of packages installs its own.
+ * Builds the commit from git on first use. The build lies below this checkout's node_modules, so it finds the compiler
+ * and the packages there, and `npm ci` removes it. A release that needs other versions of packages installs its own.
  */
 export async function buildOf(commit: string): Promise<Build> {
   const build = async (cwd: string): Promise<void> => {

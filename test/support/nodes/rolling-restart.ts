@@ -16,14 +16,15 @@ const requestsBetween = 5;
 type Request = () => Promise<void>;
 
 /**
- * Restarts three nodes in turn while clients write at all of them. Only requests to the node that is restarting may fail, and each increment
- * counts once.
+ * Restarts three nodes in turn while clients write at all of them. Only requests to the node that is restarting may
+ * fail, and each increment counts once.
  */
 export async function expectSmoothRestarts(kafka: Kafka, rounds: number, settingsOf?: SettingsOf): Promise<void> {
   const topic = freshTopicName('restarts');
   await createTopic(kafka, topic, { partitions, config: { 'cleanup.policy': 'compact' } });
   const nodes = await ThreeNodes.start(NodeProcess, (node, peers) => ({
-    ...{ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic },
+    BROKER_LIST: kafka.brokerList,
+    KAFKA_TOPIC: topic,
     ...settingsOf?.(node, peers),
   }));
   const load = new Load(nodes);

@@ -19,12 +19,16 @@ export interface TableStatus {
 }
 
 /**
- * With SHARD, a request fails while its holder counts as unreachable, which by default takes only two seconds of silence. These settings
- * do not suit a test in which a local read must fail, because the node first tries for twice the timeout.
+ * With SHARD, a request fails while its holder counts as unreachable, which by default takes only two seconds of
+ * silence. These settings do not suit a test in which a local read must fail, because the node first tries for twice
+ * the timeout.
  */
 export const patientWithPeers = { PEER_TIMEOUT_MS: '10000' };
 
-/** Returns the variables of a node in a test: free ports, then `own`. Of the caller's variables, it keeps only PATH and the like. */
+/**
+ * Returns the variables of a node in a test: free ports, then `own`. Of the caller's variables, it keeps only PATH and
+ * the like.
+ */
 export async function environmentOf(own: Record<string, string>): Promise<NodeJS.ProcessEnv> {
   const API_PORT = own.API_PORT ?? String(await freePort());
   const AVRO_PORT = own.AVRO_PORT ?? String(await freePort());

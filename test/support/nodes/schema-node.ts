@@ -36,8 +36,9 @@ export async function nodeOver(
 ): Promise<TestNode> {
   const log = new HeldLog('test');
   await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
-  for (const [key, value] of records)
+  for (const [key, value] of records) {
     log.appendForeign(0, Buffer.from(key), value === null ? null : Buffer.from(value), 1);
+  }
   const clock = isRegistryFast ? new SkippingClock(10) : systemClock;
   const registry = server && new SchemaRegistry({ url: server.url }, { clock, logger: silentLogger });
   const format = tableFormat({ topic: 'test', key, value, registry, keep });

@@ -57,12 +57,20 @@ export class TroubleStage {
     return createTopic(this.broker, name, { partitions, config: { 'cleanup.policy': 'compact' } });
   }
 
-  /** Returns the variables of a node. With PEERS it writes no heartbeats, so the commands of other stories do not find it. */
+  /**
+   * Returns the variables of a node. With PEERS it writes no heartbeats, so the commands of other stories do not find
+   * it.
+   */
   async variables(own: Variables = {}): Promise<Variables> {
     const { API_PORT = String(await freePort()) } = own;
     return {
-      ...{ BROKER_LIST: this.broker.brokerList, ...this.login, DATA_DIR: this.folder },
-      ...{ API_HOST: '127.0.0.1', API_PORT, PEERS: `127.0.0.1:${API_PORT}`, CLUSTER_NAME: `${this.topic}-cluster` },
+      BROKER_LIST: this.broker.brokerList,
+      ...this.login,
+      DATA_DIR: this.folder,
+      API_HOST: '127.0.0.1',
+      API_PORT,
+      PEERS: `127.0.0.1:${API_PORT}`,
+      CLUSTER_NAME: `${this.topic}-cluster`,
       ...(own.CONFIG_FILE === undefined && { KAFKA_TOPIC: this.topic }),
       ...own,
     };
@@ -82,7 +90,10 @@ export class TroubleStage {
     return node;
   }
 
-  /** Waits until the story's trouble is the node's only one, checks that every view of the list shows it, and returns it. */
+  /**
+   * Waits until the story's trouble is the node's only one, checks that every view of the list shows it, and returns
+   * it.
+   */
   async sees(node: RunningNode, table?: string): Promise<Trouble> {
     const code = this.#code;
     const [trouble] = (await this.#hasOnly(node, [code])) as [Trouble];

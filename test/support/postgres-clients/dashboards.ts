@@ -1,4 +1,5 @@
-// Has statements of the kinds that three programs send, which the tests do not run themselves. Each list is one session.
+// Has statements of the kinds that three programs send, which the tests do not run themselves. Each list is one
+// session.
 
 type Sent = string | readonly [text: string, ...values: string[]];
 

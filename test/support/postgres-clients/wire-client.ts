@@ -113,7 +113,8 @@ export class WireClient {
     }
     if (kind === 'T') {
       return fields.list(() => {
-        const [name, rest] = [fields.text(), fields.bytes(18)];
+        const name = fields.text();
+        const rest = fields.bytes(18);
         return `${name}:${rest.readInt32BE(6)}${rest[17] === 1 ? ':binary' : ''}`;
       });
     }

@@ -36,13 +36,19 @@ export interface JavaRecord {
   readonly headers: readonly (readonly [name: string, value: string | null])[];
 }
 
-/** Answers in the order of the questions, all by one Java. Rejects with what Kafka says of a question that it cannot answer. */
+/**
+ * Answers in the order of the questions, all by one Java. Rejects with what Kafka says of a question that it cannot
+ * answer.
+ */
 export type Oracle = <Q extends keyof Questions>(
   question: Q,
   asked: readonly Questions[Q]['ask'][],
 ) => Promise<Questions[Q]['answer'][]>;
 
-/** Kafka's own code to compare with. Skips the suite, or fails it under CI, where there is no Java or no way to get its jars. */
+/**
+ * Kafka's own code to compare with. Skips the suite, or fails it under CI, where there is no Java or no way to get its
+ * jars.
+ */
 export async function kafkaOracle(context: Context): Promise<Oracle> {
   // The jars may have to be downloaded.
   context.timeout(300_000);

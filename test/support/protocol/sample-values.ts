@@ -1,11 +1,17 @@
 import { noUuid } from '../../../src/kafka/protocol/schema.ts';
 import type { Shape } from './served.ts';
 
-/** How a sample message is filled: as little as can be, null where that may be, or everything, at its smallest or largest. */
+/**
+ * How a sample message is filled: as little as can be, null where that may be, or everything, at its smallest or
+ * largest.
+ */
 export const sampleKinds = ['empty', 'null', 'full', 'extreme'] as const;
 export type SampleKind = (typeof sampleKinds)[number];
 
-/** In the form that our own schemas decode. Only the fields' shapes and names decide it, so that it need not be kept anywhere. */
+/**
+ * In the form that our own schemas decode. Only the fields' shapes and names decide it, so that it need not be kept
+ * anywhere.
+ */
 export function sampleValue(shapes: readonly Shape[], kind: SampleKind, salt = 1): Record<string, unknown> {
   return Object.fromEntries(
     shapes.map((shape, index) => [shape.name, sampleField(shape, kind, (salt * 31 + index * 7 + 3) % 9973)]),
@@ -31,8 +37,9 @@ function samplePrimitive(type: string, kind: SampleKind, salt: number): unknown 
   const bits = Number(/^int(\d+)$/.exec(type)?.[1] ?? 0);
   // What a number holds exactly of the 64 bits.
   const exactBits = Math.min(bits, 54);
-  if (bits > 0 && kind === 'extreme')
+  if (bits > 0 && kind === 'extreme') {
     return isLow ? -(2 ** (exactBits - 1)) + (bits === 64 ? 1 : 0) : 2 ** (exactBits - 1) - 1;
+  }
   if (bits > 0) return ((salt * 7919) % 2 ** Math.min(bits - 1, 40)) - (kind === 'null' ? 5 : 0);
   const text = kind === 'extreme' ? `${'ñ'.repeat(64)}${salt}` : `name-${salt}`;
   switch (type) {

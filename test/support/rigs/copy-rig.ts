@@ -36,8 +36,15 @@ export class CopiedTopic {
     const workMs = (units: number): number => work(units * (isSlow ? 2_048 : 1));
     const formats: TableFormatOptions = { topic: name, key: 'auto', value: 'auto', registry: undefined, ...given };
     this.table = openTable({
-      ...{ topic: name, log: this.log, partitions: 2, partitioner: 'murmur2', ordered: true },
-      ...{ valueBytesMax: 20_000_000, readTimeoutMs: 1e9, writeTimeoutMs: 30_000, readyLagMaxMs: 30_000 },
+      topic: name,
+      log: this.log,
+      partitions: 2,
+      partitioner: 'murmur2',
+      ordered: true,
+      valueBytesMax: 20_000_000,
+      readTimeoutMs: 1e9,
+      writeTimeoutMs: 30_000,
+      readyLagMaxMs: 30_000,
       format: table?.records ? recordsFormat(formats) : tableFormat(formats),
       clock: { ...systemClock, workMs, nowMs: () => this.nowMs },
       logger: silentLogger,

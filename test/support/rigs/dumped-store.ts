@@ -22,7 +22,8 @@ export class DumpedStore {
     while (!dump.isDone) {
       for (const block of dump.step()) {
         const { count, tombstones, keyBytes, valueBytes } = block;
-        const [slots, entries] = [Buffer.from(block.slots), Buffer.from(block.entries)];
+        const slots = Buffer.from(block.slots);
+        const entries = Buffer.from(block.entries);
         blocks.push({ count, tombstones, keyBytes, valueBytes, slots, entries });
         dump.reuse(block);
       }

@@ -4,8 +4,9 @@ import { KeyFinder } from '../../../src/table/keys/key-finder.ts';
 const lookEveryMs = 10;
 
 /**
- * During `work`, a read that waits for the schema of a key runs out of time as soon as the registry has failed. Every other wait keeps
- * the node's `readTimeoutMs`, which can therefore be long enough for a busy machine. `clock` is the node's clock.
+ * During `work`, a read that waits for the schema of a key runs out of time as soon as the registry has failed. Every
+ * other wait keeps the node's `readTimeoutMs`, which can therefore be long enough for a busy machine. `clock` is the
+ * node's clock.
  */
 export async function withExpiringKeyWaits<T>(clock: Clock, readTimeoutMs: number, work: () => Promise<T>): Promise<T> {
   const { ready } = KeyFinder.prototype;

@@ -45,7 +45,9 @@ export class OwnerNode {
     const common = { log, store, homes, clock, metrics, logger: keepingLogger(this.lines) };
     this.replica = new Replica({
       ...common,
-      ...{ settings, readyLagMaxMs: 10_000, onFatal: () => {} },
+      settings,
+      readyLagMaxMs: 10_000,
+      onFatal: () => {},
     });
     const limits = { valueBytesMax: 1_000_000, readTimeoutMs: 10_000, writeTimeoutMs };
     this.table = new Table({

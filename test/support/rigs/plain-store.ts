@@ -11,8 +11,8 @@ export interface RecordMeta {
 }
 
 /**
- * A store with keys and values in buffers of their own, for tests. Each record is laid at another place in one buffer, which
- * the next record overwrites: a store that keeps a reference to it is found out.
+ * A store with keys and values in buffers of their own, for tests. Each record is laid at another place in one buffer,
+ * which the next record overwrites: a store that keeps a reference to it is found out.
  */
 export class PlainStore {
   readonly #store: Store;

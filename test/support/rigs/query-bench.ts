@@ -20,7 +20,10 @@ import { PlainStore } from './plain-store.ts';
 
 export const mebibyte = 1024 * 1024;
 
-/** Values that begin with `T` have a schema, as do those with `L`, which may be missing. In them, the text "10" stands for a time. */
+/**
+ * Values that begin with `T` have a schema, as do those with `L`, which may be missing. In them, the text "10" stands
+ * for a time.
+ */
 function formatWith(schema: { isHere: boolean }): Format {
   const lacksSchema = (latin1: string) => latin1[0] === 'L' && !schema.isHere;
   const comparable = (latin1: string) =>
@@ -103,7 +106,9 @@ export class QueryBench {
   }
 
   write(key: string, value: string | null, partition = 0, expiresAtMs?: number): void {
-    const [bytes, offset, timestampMs] = [Buffer.from(key), this.#ends[partition]!++, this.nowMs];
+    const bytes = Buffer.from(key);
+    const offset = this.#ends[partition]!++;
+    const timestampMs = this.nowMs;
     if (value === null) this.#plain.delete(bytes, partition, offset, this.nowMs, timestampMs);
     else this.#plain.put(bytes, Buffer.from(value), { partition, offset, timestampMs, expiresAtMs });
     this.store.listeners.endBatch();

@@ -43,8 +43,18 @@ export class ShardNode {
     this.log = new SteeredLog(topic);
     this.log.queues.clock = clock;
     this.table = openTable({
-      ...{ topic: 'topic', log: this.log, partitions: 1, partitioner, ordered: true, shard, clock, format },
-      ...{ valueBytesMax: 1_000_000, readTimeoutMs: 5_000, writeTimeoutMs: 10_000, readyLagMaxMs: 10_000 },
+      topic: 'topic',
+      log: this.log,
+      partitions: 1,
+      partitioner,
+      ordered: true,
+      shard,
+      clock,
+      format,
+      valueBytesMax: 1_000_000,
+      readTimeoutMs: 5_000,
+      writeTimeoutMs: 10_000,
+      readyLagMaxMs: 10_000,
       peers: this.#peers(nodes),
       logger: keepingLogger([]),
       metrics: new Metrics({ process: false }),

@@ -3,8 +3,8 @@ import type { RecordHeaders, RecordSlices } from '../../../src/kafka/log.ts';
 const capacityMax = 4096;
 
 /**
- * Fills the columns of `RecordSlices` from records that are already views into one memory block. The arrays are made once
- * and used for every batch.
+ * Fills the columns of `RecordSlices` from records that are already views into one memory block. The arrays are made
+ * once and used for every batch.
  */
 export class SliceBuilder {
   readonly #offsets = new Float64Array(capacityMax);

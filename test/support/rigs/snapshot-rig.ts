@@ -85,7 +85,10 @@ export class SnapshotRig {
     return this.filled(mark, disk).file.write(subject, reach, signal ?? new AbortController().signal);
   }
 
-  /** The mark of all values that a start from the snapshot finds; undefined: there is none. Rejects when it is not sound. */
+  /**
+   * The mark of all values that a start from the snapshot finds; undefined: there is none. Rejects when it is not
+   * sound.
+   */
   async restoredMark(): Promise<string | undefined> {
     const { store, file } = this.empty();
     const snapshot = await file.open();

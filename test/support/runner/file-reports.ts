@@ -43,7 +43,9 @@ export function reportFiles(runner: Runner, path: string): void {
       isLast: next === '',
     };
     appendFileSync(path, `${JSON.stringify(report)}\n`);
-    [file, since, counts] = [next, now, sumOf([])];
+    file = next;
+    since = now;
+    counts = sumOf([]);
   };
   runner.on('pass', () => counts.passed++);
   runner.on('fail', () => {

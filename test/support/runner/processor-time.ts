@@ -3,7 +3,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 /** Linux counts processor time in /proc in hundredths of a second. */
 const ticksPerSecond = 100;
 
-/** The processor time of this process and its descendants, running or ended. Without /proc, it is that of this process alone. */
+/**
+ * The processor time of this process and its descendants, running or ended. Without /proc, it is that of this process
+ * alone.
+ */
 export function processorSeconds(): number {
   if (process.platform !== 'linux') {
     const { user, system } = process.cpuUsage();

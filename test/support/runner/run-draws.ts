@@ -71,8 +71,8 @@ class Tally {
 
 /**
  * Draws from each generator in order, and then from the one that has had the least time. When the time is up, it cuts
- * off the draws that still run. Prints each draw, a table of the generators, the failures, and `N passed, N failed` as the
- * last line. Resolves to whether the run has passed.
+ * off the draws that still run. Prints each draw, a table of the generators, the failures, and `N passed, N failed` as
+ * the last line. Resolves to whether the run has passed.
  */
 export async function runDraws(
   generators: Readonly<Record<string, Generator>>,
@@ -142,8 +142,9 @@ function report(tallies: readonly Tally[], { signal, print }: Surroundings): boo
     print(row(tally.name, [...verdicts.map((verdict) => tally.count(verdict)), Math.round(tally.usedSeconds)]));
   }
   const untested = tallies.filter((tally) => tally.count('passed') + tally.count('failed') === 0);
-  if (untested.length > 0)
+  if (untested.length > 0) {
     print(`\nThese generators have tested nothing: ${untested.map(({ name }) => name).join(', ')}`);
+  }
 
   const finished = tallies.flatMap(({ draws }) => draws).filter(({ verdict }) => verdict !== 'cut off');
   for (const { verdict, outcome, replay, logPath } of finished) {

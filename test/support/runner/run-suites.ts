@@ -9,7 +9,10 @@ export interface RunOptions extends Surroundings {
   readonly showsCosts: boolean;
 }
 
-/** Prints the progress, then the failures, and `N passed, N failed` as the last line. Resolves to whether all have passed. */
+/**
+ * Prints the progress, then the failures, and `N passed, N failed` as the last line. Resolves to whether all have
+ * passed.
+ */
 export async function runSuites(suites: Readonly<Record<string, Suite>>, options: RunOptions): Promise<boolean> {
   const { suitesAtOnce, logFolder, environment, signal, print } = options;
   const runs = Object.entries(suites).map(([name, suite]) => new SuiteRun(name, suite, logFolder));

@@ -6,7 +6,9 @@ import type { Surroundings } from './suite-run.ts';
 export const lessGarbage = '--max-semi-space-size=8';
 export const nodeMajor = Number.parseInt(process.versions.node, 10);
 
-/** Prepares this process for running tests. They keep their temporary files in `temporary`, which is removed at the end. */
+/**
+ * Prepares this process for running tests. They keep their temporary files in `temporary`, which is removed at the end.
+ */
 export function surroundings(temporary: string | undefined): Surroundings {
   // Each suite chooses its own broker.
   const environment: NodeJS.ProcessEnv = { ...process.env, TEST_BROKER: undefined };

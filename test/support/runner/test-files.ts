@@ -11,8 +11,9 @@ export function named(folder: string, ...names: string[]): string[] {
   return names.flatMap((name) => {
     const pattern = new RegExp(`^test/${folder}/${name.replaceAll('*', '.*')}\\.test\\.ts$`);
     const files = allFiles.filter((file) => pattern.test(file));
-    if (files.length === 0)
+    if (files.length === 0) {
       throw new Error(`A suite or generator names "${name}", but test/${folder} has no such file`);
+    }
     return files;
   });
 }

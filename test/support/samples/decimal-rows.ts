@@ -107,8 +107,9 @@ function avroOf({ shop, numbers }: DecimalRow): Buffer {
 
 function connectType({ kind, scale }: Column): object {
   if (kind === 'long') return { type: 'int64' };
-  if (kind === 'decimal')
+  if (kind === 'decimal') {
     return { type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', parameters: { scale: String(scale) } };
+  }
   const fields = [
     { type: 'int32', optional: false, field: 'scale' },
     { type: 'bytes', optional: false, field: 'value' },

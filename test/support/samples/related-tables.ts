@@ -26,7 +26,10 @@ tables:
 /** A double cannot tell it from the id of the other customer. */
 export const adaId = '9007199254740993';
 
-/** Starts a node with related tables. Order 1 has Ada and 14 lines, order 2 has no customer, and that of order 3 is missing. */
+/**
+ * Starts a node with related tables. Order 1 has Ada and 14 lines, order 2 has no customer, and that of order 3 is
+ * missing.
+ */
 export async function startRelatedTables(brokerList: string): Promise<{ node: InProcessNode; stop(): Promise<void> }> {
   const folder = await mkdtemp(join(tmpdir(), 'bitacora-related-'));
   const CONFIG_FILE = join(folder, 'bitacora.yaml');

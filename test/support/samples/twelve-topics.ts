@@ -45,13 +45,21 @@ const log = { policy: 'delete', rows: 'records', key: '0:1' } as const;
 
 const samples = {
   text: {
-    ...{ ...log, keyKind: 'none', valueKind: 'text', field: '$record.value', value: 'Bruno logged in' },
+    ...log,
+    keyKind: 'none',
+    valueKind: 'text',
+    field: '$record.value',
+    value: 'Bruno logged in',
     fields: { '$record.value': 'Bruno logged in' },
   },
   json: { ...compacted, ...bruno, key: 'bruno', keyKind: 'text', valueKind: 'JSON' },
   'json-events': { ...log, ...bruno, keyKind: 'none', valueKind: 'JSON' },
   numbers: {
-    ...{ ...log, keyKind: 'int', valueKind: 'long', field: '$record.key', value: 2 },
+    ...log,
+    keyKind: 'int',
+    valueKind: 'long',
+    field: '$record.key',
+    value: 2,
     fields: { '$record.key': 2, '$record.value': 12_000 },
   },
   connect: { ...compacted, ...bruno, key: 'bruno', keyKind: 'Connect', valueKind: 'Connect' },
@@ -62,7 +70,11 @@ const samples = {
   protobuf: { ...log, ...bruno, keyKind: 'text', valueKind: 'Protobuf' },
   'json-schema': { ...compacted, ...bruno, key: 'bruno', keyKind: 'text', valueKind: 'JSON Schema' },
   binary: {
-    ...{ ...log, keyKind: 'text', valueKind: 'protobuf', field: '$record.key', value: 'bruno' },
+    ...log,
+    keyKind: 'text',
+    valueKind: 'protobuf',
+    field: '$record.key',
+    value: 'bruno',
     fields: { '$record.key': 'bruno', 1: 'Bruno', 2: 12 },
   },
 } as const;

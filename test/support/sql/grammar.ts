@@ -1,9 +1,11 @@
-// These forms follow the chapter "Functions and Operators" of PostgreSQL's manual. They leave out what has changed since version 15.
-// A semicolon ends a form. {kind} stands for an expression of that kind, {same} repeats the last one, and «a|b» is a choice.
+// These forms follow the chapter "Functions and Operators" of PostgreSQL's manual. They leave out what has changed
+// since version 15. A semicolon ends a form. {kind} stands for an expression of that kind, {same} repeats the last one,
+// and «a|b» is a choice.
 
 /**
- * `num` is an exact numeric. `approx` is a quotient or the like, of which 15 digits count, so it is never compared or subtracted. `small` is an
- * integer for lengths and positions, `big` one that would overflow, and `doc` a JSON object of the shape in `samples`.
+ * `num` is an exact numeric. `approx` is a quotient or the like, of which 15 digits count, so it is never compared or
+ * subtracted. `small` is an integer for lengths and positions, `big` one that would overflow, and `doc` a JSON object
+ * of the shape in `samples`.
  */
 export type Kind = keyof typeof forms;
 
@@ -18,7 +20,8 @@ export const samples = {
   text: [
     ...list(`; a; A; ab; abc; Abc; lamp; red lamp; o'neil mc-Coy; 50%; a_b; back\\slash; a,b,,c; 42; x1y22; "q"; NULL`),
     ...list('ñandú; Émile; ÉCOLE; straße; İz; 東京; 🙂 ok; ana@example.org; /shop/a.b?c=1'),
-    ...['  padded ', 'two\nlines'],
+    '  padded ',
+    'two\nlines',
   ],
   bool: list('true; false'),
   date: list(`2024-02-29; 2024-01-31; 2024-03-31; 2024-03-10; 2024-10-27; 2023-12-31; 2023-01-01; 2021-01-03; 2000-01-01;

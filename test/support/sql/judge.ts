@@ -38,11 +38,14 @@ interface PgClient {
 }
 
 const pg: { Client: new (options: object) => PgClient } = createRequire(import.meta.url)('pg');
-const [boolOid, timestamptzOid] = [16, 1184];
+const boolOid = 16;
+const timestamptzOid = 1184;
 const numberOids = [20, 21, 23, 700, 701, 1700];
 const jsonOids = [114, 3802];
 const timeOids = [1114, timestamptzOid];
-/** These SQLSTATEs refuse a statement or its values. Any other error, such as a crash or a timeout, is a wrong result. */
+/**
+ * These SQLSTATEs refuse a statement or its values. Any other error, such as a crash or a timeout, is a wrong result.
+ */
 const refusal = /^(0A000|2[12]\w{3}) /;
 /** A statement that PostgreSQL rejects may also have a fault of syntax, names or types. */
 const faultOfStatement = /^(0A000|(2[12]|42)\w{3}) /;
@@ -58,13 +61,14 @@ function asJson(text: string | null, oid: number): unknown {
 function isSame(ours: unknown, theirs: unknown, oid: number, isInexact: boolean): boolean {
   if (JSON.stringify(ours) === JSON.stringify(theirs)) return true;
   if (ours === null || theirs === null) return false;
-  if (oid === timestamptzOid)
+  if (oid === timestamptzOid) {
     return (
       ours ===
       String(theirs)
         .replace(/\+00$/, 'Z')
         .replace(/[+-]\d\d$/, '$&:00')
     );
+  }
   const [a, b] = [ours, theirs].map((value) => Number((value as Exact).$number)) as [number, number];
   return isInexact && Math.abs(a - b) <= 10 ** (Math.floor(Math.log10(Math.abs(b))) - 14);
 }
@@ -170,10 +174,12 @@ export class Judge {
     const [ours, theirs] = (await Promise.all(
       [this.ours(question), this.theirs(sql, parameters)].map((each) => each.catch((error: Error) => error)),
     )) as [string | Error, Awaited<ReturnType<PgClient['query']>> | Error];
-    if (ours instanceof Error && !(theirs instanceof Error ? faultOfStatement : refusal).test(ours.message))
+    if (ours instanceof Error && !(theirs instanceof Error ? faultOfStatement : refusal).test(ours.message)) {
       return { outcome: 'wrong', reason: ours.message };
-    if (theirs instanceof Error)
+    }
+    if (theirs instanceof Error) {
       return { outcome: ours instanceof Error ? 'both fail' : 'only PostgreSQL fails', reason: theirs.message };
+    }
     if (ours instanceof Error) return { outcome: 'refused', reason: ours.message };
     const wrong = (what: string, found: unknown, expected: unknown): Verdict => {
       const reason = `${what}: ${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`;

@@ -32,7 +32,8 @@ export class Shop {
   readonly #random: Random;
 
   constructor(judge: Judge, random: Random) {
-    [this.#judge, this.#random] = [judge, random];
+    this.#judge = judge;
+    this.#random = random;
   }
 
   /** Returns the columns of each table. */
@@ -46,7 +47,8 @@ export class Shop {
 
   /** Inserts, updates and deletes some rows of each table. */
   async change(): Promise<void> {
-    const [judge, random] = [this.#judge, this.#random];
+    const judge = this.#judge;
+    const random = this.#random;
     for (const [table, rows] of this.#rows) {
       const isFirst = rows.size === 0;
       const changes = Array.from({ length: isFirst ? 2 * ids : random.below(6) }, (_, i) => {
@@ -62,8 +64,9 @@ export class Shop {
       const columns = await judge.columnsOf(table);
       for (const [name, kind] of Object.entries(table.columns)) {
         const type = columns.find((column) => column.name === name)?.type;
-        if (!(fittingTypes[kind as Kind] ?? new RegExp(`^${kind}`)).test(`${type}`))
+        if (!(fittingTypes[kind as Kind] ?? new RegExp(`^${kind}`)).test(`${type}`)) {
           throw new Error(`${table.name}.${name} has the type ${type}`);
+        }
       }
       await judge.theirs(
         `DROP TABLE IF EXISTS ${table.name}; CREATE TABLE ${table.name} (${columns.map(({ name, type }) => `${name} ${type}`)})`,

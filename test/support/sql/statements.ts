@@ -1,4 +1,5 @@
-// The shapes of statements follow the chapter "Queries" of PostgreSQL's manual. Each statement has exactly one right result.
+// The shapes of statements follow the chapter "Queries" of PostgreSQL's manual. Each statement has exactly one right
+// result.
 import { literal } from '../debezium/changes.ts';
 import { shuffled } from '../model/seeds.ts';
 import type { Random } from '../protocol/mutations.ts';
@@ -61,7 +62,8 @@ export class Statements {
   #aliases = 0;
 
   constructor(random: Random, tables: Readonly<Record<string, readonly Term[]>>) {
-    [this.#random, this.#tables] = [random, tables];
+    this.#random = random;
+    this.#tables = tables;
   }
 
   draw(): Question {
@@ -84,7 +86,8 @@ export class Statements {
 
   /** Turns constants that have a cast, or whose type follows from a comparison, into parameters. */
   #withParameters(text: string): { sql: string; parameters: string[] } {
-    const [parameters, replaced] = [[] as string[], new Map<string, string>()];
+    const parameters = [] as string[];
+    const replaced = new Map<string, string>();
     if (!this.#oneIn(3)) return { sql: text, parameters };
     const replace = (all: string, before = '', value: string, cast = ''): string => {
       if (!before && !cast) return all;
@@ -171,8 +174,9 @@ export class Statements {
     if (!isInner && this.#oneIn(4)) return this.#derived();
     const first = this.#table();
     let source: Source = first;
-    for (let joins = this.#random.pick([0, 0, 0, 1, 1, 2]); joins > 0; joins -= 1)
+    for (let joins = this.#random.pick([0, 0, 0, 1, 1, 2]); joins > 0; joins -= 1) {
       source = this.#join(source, first.alias);
+    }
     return source;
   }
 
@@ -251,17 +255,22 @@ export class Statements {
     const over = (rest: string): string =>
       ` OVER (${this.#oneIn(2) ? `PARTITION BY ${key()} ` : ''}${this.#fill(rest, source, 0)})`;
     const rows = `ORDER BY {order} ROWS BETWEEN «UNBOUNDED|2|1» PRECEDING AND «CURRENT ROW|1 FOLLOWING|UNBOUNDED FOLLOWING»`;
-    const [peers, value] = [`ORDER BY ${this.#directed([key()])}`, this.#term(source, sortedKinds, 1)];
+    const peers = `ORDER BY ${this.#directed([key()])}`;
+    const value = this.#term(source, sortedKinds, 1);
     const call = (form: string, kind: Kind, rest: string): Term => ({
       sql: this.#fill(form, source, 0, kind) + over(rest),
       kind,
     });
     const frames = [
-      ...['', '', peers, 'ORDER BY {order}', rows, `${rows}«| EXCLUDE CURRENT ROW»`, `${peers} GROUPS 1 PRECEDING`],
-      ...[
-        'ORDER BY {int} + 0 RANGE BETWEEN 2 PRECEDING AND 1 FOLLOWING',
-        "ORDER BY «{date}|{tstz}» RANGE '1 day' PRECEDING",
-      ],
+      '',
+      '',
+      peers,
+      'ORDER BY {order}',
+      rows,
+      `${rows}«| EXCLUDE CURRENT ROW»`,
+      `${peers} GROUPS 1 PRECEDING`,
+      'ORDER BY {int} + 0 RANGE BETWEEN 2 PRECEDING AND 1 FOLLOWING',
+      "ORDER BY «{date}|{tstz}» RANGE '1 day' PRECEDING",
     ];
     const aggregate = (): Term => {
       const { sql, kind } = this.#aggregate(source, grammar.aggregates);
@@ -305,7 +314,8 @@ export class Statements {
       select('', [...terms(source, plainKinds, 1), ...this.#some(2, () => this.#window(source))], clause),
     );
     const groups = from((source, clause) => {
-      const [keys, values] = [terms(source, plainKinds, 2), aggregates(source)];
+      const keys = terms(source, plainKinds, 2);
+      const values = aggregates(source);
       const results = { sql: '', keys: [], columns: values.map(settled) };
       const having = this.#oneIn(4)
         ? ` HAVING ${this.#oneIn(2) ? 'count(*) > 1' : this.#term(results, ['bool'], 1).sql}`
@@ -343,7 +353,8 @@ export class Statements {
         return { sql: `SELECT * FROM (${sql}) AS firsts`, kinds };
       }),
       from((source, clause) => {
-        const [inner, own] = [this.#table(), this.#fill('{int}', source, 0)];
+        const inner = this.#table();
+        const own = this.#fill('{int}', source, 0);
         const isFirst = this.#oneIn(3);
         const { sql, kind } = isFirst ? this.#term(inner, sortedKinds, 1) : this.#aggregate(inner);
         const rest = `WHERE ${inner.alias}.ref ${random.pick(['=', '=', '<'])} ${own}${isFirst ? ` ORDER BY ${inner.keys} LIMIT 1` : ''}`;

@@ -13,7 +13,10 @@ interface Encoding {
   readonly avro?: unknown;
   /** Connect's type, the name of its logical type, and the parameters of that. */
   readonly connect: readonly [type: string, name?: string, parameters?: object];
-  /** Returns the value for Avro and Connect. Without this function, JSON has the text without quotes, and so with all its digits. */
+  /**
+   * Returns the value for Avro and Connect. Without this function, JSON has the text without quotes, and so with all
+   * its digits.
+   */
   encode?(text: string): unknown;
 }
 
@@ -87,10 +90,8 @@ export function encoderOf(table: Table, schemaId: number): (row: Row) => string 
     ...(encodings[kind] as Encoding),
   }));
   if (table.format === 'registry') {
-    const [type, frame] = [
-      avro.Type.forSchema(avroSchemaOf(table) as avro.Schema),
-      Buffer.from([0, 0, 0, 0, schemaId]),
-    ];
+    const type = avro.Type.forSchema(avroSchemaOf(table) as avro.Schema);
+    const frame = Buffer.from([0, 0, 0, 0, schemaId]);
     return (row) => {
       const values = columns.map(({ name, encode }) => [name, row[name] === null ? null : encode!(row[name]!)]);
       return Buffer.concat([frame, type.toBuffer(Object.fromEntries(values))]);
@@ -98,8 +99,9 @@ export function encoderOf(table: Table, schemaId: number): (row: Row) => string 
   }
   const jsonOf = (row: Row, write: (column: (typeof columns)[number], text: string) => string): string =>
     `{${columns.map((column) => `"${column.name}":${row[column.name] === null ? null : write(column, row[column.name]!)}`)}}`;
-  if (table.format === 'json')
+  if (table.format === 'json') {
     return (row) => jsonOf(row, ({ kind }, text) => (/text|date|t.?s|time/.test(kind) ? JSON.stringify(text) : text));
+  }
   const fields = columns.map(({ name: field, connect: [type, name, parameters] }) => ({
     field,
     type,

@@ -1,8 +1,8 @@
 import type { RecordView } from '../../../src/store/store.ts';
 
 /*
- * Keys come in pairs. Both keys of a pair always get the same version together. A value has its key's number, its version, filler that
- * follows from both, and their sum, so a reader can tell whether it is whole.
+ * Keys come in pairs. Both keys of a pair always get the same version together. A value has its key's number, its
+ * version, filler that follows from both, and their sum, so a reader can tell whether it is whole.
  */
 
 export const keyBytes = 12;
@@ -21,8 +21,9 @@ export const phaseAt = 32;
 export const stopAt = 48;
 
 export function writeKey(key: Buffer, number: number): void {
-  for (let at = keyBytes - 1, rest = number; at >= 0; at -= 1, rest = Math.floor(rest / 10))
+  for (let at = keyBytes - 1, rest = number; at >= 0; at -= 1, rest = Math.floor(rest / 10)) {
     key[at] = 0x30 + (rest % 10);
+  }
 }
 
 export function writeValue(value: DataView, number: number, version: number): number {

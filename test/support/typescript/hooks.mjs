@@ -16,7 +16,10 @@ const options = {
 };
 const salt = JSON.stringify([options, require('esbuild/package.json').version]);
 
-/** Node.js calls this hook for each module. It removes the types of a `.ts` file, and keeps the result for other processes. */
+/**
+ * Node.js calls this hook for each module. It removes the types of a `.ts` file, and keeps the result for other
+ * processes.
+ */
 export async function load(url, context, nextLoad) {
   if (!url.startsWith('file:') || !new URL(url).pathname.endsWith('.ts')) return nextLoad(url, context);
   const path = fileURLToPath(url);

@@ -1,5 +1,5 @@
-// `node --import` this file to run the project's TypeScript. It does less than tsx, which costs the tests a fifth of their processor time:
-// tsx turns modules into CommonJS, and names each function anew whenever the code creates it.
+// `node --import` this file to run the project's TypeScript. It does less than tsx, which costs the tests a fifth of
+// their processor time: tsx turns modules into CommonJS, and names each function anew whenever the code creates it.
 import { createRequire, register } from 'node:module';
 import { pathToFileURL } from 'node:url';
 

@@ -38,8 +38,9 @@ const commandApis = [alterConfigsApi, createPartitionsApi, deleteTopicsApi];
 const apiByKey = new Map<number, Api>([...Object.values(apis), ...commandApis].map((api) => [api.request.apiKey, api]));
 
 /**
- * Something that listens where a broker should be, and answers what a test says, in Kafka's protocol or not. By itself it only tells
- * which versions it serves: all that this node knows. A request that no script is there for is never answered.
+ * Something that listens where a broker should be, and answers what a test says, in Kafka's protocol or not. By itself
+ * it only tells which versions it serves: all that this node knows. A request that no script is there for is never
+ * answered.
  */
 export class ScriptedBroker {
   /** What ApiVersions tells; a test may take some away. */
@@ -103,7 +104,10 @@ export class ScriptedBroker {
     return this.requests.filter(({ api }) => api.request === request).map(({ body }) => body as MessageValue<Q>);
   }
 
-  /** As SIGSTOP does: connections are accepted and requests taken in, but nothing is answered until the returned function is called. */
+  /**
+   * As SIGSTOP does: connections are accepted and requests taken in, but nothing is answered until the returned
+   * function is called.
+   */
   freeze(): () => void {
     let thaw: () => void = () => {};
     this.#thawed = new Promise((resolve) => {

@@ -96,7 +96,10 @@ export class ScriptedCluster {
   selectsReplicas = false;
   /** Configs of the topic, as DescribeConfigs tells them. */
   configs: Record<string, string> = { 'cleanup.policy': 'compact' };
-  /** Whether brokers grant fetch sessions. Within one, they respond only for partitions that the request names and that have records. */
+  /**
+   * Whether brokers grant fetch sessions. Within one, they respond only for partitions that the request names and that
+   * have records.
+   */
   grantsSessions = false;
   /** Most fetches that were ever under way at one broker. */
   fetchesAtOnceMax = 0;
@@ -220,8 +223,9 @@ export class ScriptedCluster {
         }),
       }));
       const sessionId = Number(this.grantsSessions && body.sessionEpoch >= 0);
-      if (sessionId > 0 && body.sessionEpoch > 0)
+      if (sessionId > 0 && body.sessionEpoch > 0) {
         for (const each of responses) each.partitions = each.partitions.filter(({ records }) => records?.length);
+      }
       if (isUrgent || performance.now() >= deadlineMs) return { responses, sessionId };
       await sleep(5);
     }

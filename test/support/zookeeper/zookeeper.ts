@@ -33,7 +33,10 @@ const JVM_FLAGS = [
 
 let found: Promise<JavaProgram> | undefined;
 
-/** A ZooKeeper of the caller's own, to kill, pause and start again. Skips the suite, or fails it under CI, where none can be. */
+/**
+ * A ZooKeeper of the caller's own, to kill, pause and start again. Skips the suite, or fails it under CI, where none
+ * can be.
+ */
 export function ownZookeeper(context: Context): Promise<OwnZookeeper> {
   context.timeout(FIRST_START_TIMEOUT_MS);
   return orSkip(

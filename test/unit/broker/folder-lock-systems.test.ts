@@ -33,7 +33,8 @@ describe('the lock of a data folder on imitated systems', () => {
 
   /** Leaves a lock with the id of a process that runs. */
   async function leaveLock(untouchedMs: number, started = ''): Promise<void> {
-    const [path, touched] = [join(folder, '.lock'), new Date(Date.now() - untouchedMs)];
+    const path = join(folder, '.lock');
+    const touched = new Date(Date.now() - untouchedMs);
     await writeFile(path, JSON.stringify({ pid: process.ppid, started, host: hostname(), token: 'other' }));
     await utimes(path, touched, touched);
   }

@@ -73,10 +73,11 @@ describe('the command line', () => {
     it(`lists every command for ${word}`, async () => {
       const { code, stdout } = await run([word]);
       expect(code).to.equal(0);
-      for (const { path, summary } of commands)
+      for (const { path, summary } of commands) {
         expect(stdout)
           .to.include(`  ${path.join(' ')}`)
           .and.include(summary);
+      }
     });
   }
 
@@ -176,8 +177,9 @@ describe('how a command reaches Kafka', () => {
   it('comes from the flag before the environment', async () => {
     const environment = { BROKER_LIST: 'a:1,b:2' };
     expect(await connectionOf([], environment)).to.deep.include({ brokers: ['a:1', 'b:2'] });
-    for (const flag of ['--broker-list', '--bootstrap-server'])
+    for (const flag of ['--broker-list', '--bootstrap-server']) {
       expect(await connectionOf([flag, 'c:3'], environment)).to.deep.include({ brokers: ['c:3'] });
+    }
   });
 
   it('knows TLS and a login as the node does', async () => {

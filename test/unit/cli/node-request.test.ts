@@ -72,8 +72,9 @@ describe('a request of the command line', () => {
       if (lines.length > 0) response = later.shift();
       return { query: {} };
     };
-    for await (const line of new NodeStream(flags, new AbortController().signal, { lost: () => {} }).lines(request))
+    for await (const line of new NodeStream(flags, new AbortController().signal, { lost: () => {} }).lines(request)) {
       if (lines.push(line) === 2) break;
+    }
     expect(lines).to.deep.equal(['{"n":1}', '{"n":2}']);
   });
 

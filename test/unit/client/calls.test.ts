@@ -16,7 +16,8 @@ describe('pending calls of a connection', () => {
           if (step === 'ping') expect(model.has(calls.nextSerial())).to.equal(false);
           else if (step === 'add') {
             if (model.size === pendingCallsMax) continue;
-            const [serial, call] = [calls.nextSerial(), new Call(question, undefined)];
+            const serial = calls.nextSerial();
+            const call = new Call(question, undefined);
             expect(model.has(serial)).to.equal(false);
             calls.add(serial, call);
             model.set(serial, call);
@@ -28,7 +29,8 @@ describe('pending calls of a connection', () => {
           }
           expect(calls.size).to.equal(model.size);
         }
-        const [found, expected] = [calls.calls, [...model.values()]];
+        const found = calls.calls;
+        const expected = [...model.values()];
         expect(found.length).to.equal(expected.length);
         expect(found.every((call, i) => call === expected[i])).to.equal(true);
       }),
@@ -37,7 +39,8 @@ describe('pending calls of a connection', () => {
 
   it('keep their serials and their order while newer calls come and go', () => {
     const calls = new PendingCalls();
-    const [serial, call] = [calls.nextSerial(), new Call(question, undefined)];
+    const serial = calls.nextSerial();
+    const call = new Call(question, undefined);
     calls.add(serial, call);
     const answered = (count: number): void => {
       for (let i = 0; i < count; i += 1) {

@@ -252,11 +252,13 @@ describe('the client', () => {
 
     it('includes the positions of multi-key calls', async () => {
       node.onCall = (call) => {
-        if (call.message === 'multiPut')
+        if (call.message === 'multiPut') {
           call.answer([{ 'bitacora.rpc.Written': { partition: 5, offset: 1, timestampMs: 1, applied: false } }]);
-        else if (call.message === 'multiGet')
+        } else if (call.message === 'multiGet') {
           call.answer([{ 'bitacora.rpc.Reading': { found: null, source: 'LOG', partition: 6, position: 3 } }]);
-        else call.reading(null);
+        } else {
+          call.reading(null);
+        }
       };
       await client.putMany([{ key: 'a', value: 'v' }]);
       await client.getMany(['b']);

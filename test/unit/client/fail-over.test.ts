@@ -43,7 +43,8 @@ describe('a client whose nodes fail', () => {
 
   describe('when a connection ends', () => {
     it('retries reads at the next node, and reports the outcome of writes as unknown', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       second.onCall = read('of the second');
       const outcomes = Promise.allSettled([
@@ -65,7 +66,8 @@ describe('a client whose nodes fail', () => {
     });
 
     it('sends waiting calls to the next node in their order, writes included', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       second.onCall = (call) => call.written();
       const writes = Array.from({ length: 1_500 }, (_, i) => client.put('k', String(i)));
@@ -98,7 +100,8 @@ describe('a client whose nodes fail', () => {
 
   describe('when a node refuses', () => {
     it('sends reads and writes to the next one, and stays there', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       first.onCall = refuse('not_caught_up');
       second.onCall = (call) => (call.message === 'get' ? call.reading('caught up') : call.written());
@@ -125,7 +128,8 @@ describe('a client whose nodes fail', () => {
     });
 
     it('does not retry other errors', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       for (const [code, status] of [
         ['key_empty', 400],
@@ -140,7 +144,8 @@ describe('a client whose nodes fail', () => {
     });
 
     it('does not retry a write after a later write of the same key', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       second.onCall = (call) => (call.message === 'multiPut' ? call.answer([]) : call.written());
       const older = client.put('k', 'older');
@@ -163,7 +168,8 @@ describe('a client whose nodes fail', () => {
     });
 
     it('delays a write while the node it has left may still carry out an earlier one of the same key', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       second.onCall = (call) => (call.message === 'get' ? call.reading('second') : call.written(2));
       const older = client.put('k', 'older');
@@ -183,7 +189,8 @@ describe('a client whose nodes fail', () => {
     });
 
     it('leaves a node that shuts down, but still takes its responses to earlier calls', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       second.onCall = (call) => (call.message === 'get' ? call.reading('second') : call.written(2));
       const early = client.put('early', '1');
@@ -212,7 +219,8 @@ describe('a client whose nodes fail', () => {
   describe('when nodes do not answer', () => {
     it('reports in time why no node could be reached', async () => {
       restoreTime = useQuietTime();
-      const [gone, other] = [await freePort(), await freePort()];
+      const gone = await freePort();
+      const other = await freePort();
       const error = await faultOf(connect({ nodes: [`127.0.0.1:${gone}`, `127.0.0.1:${other}`], timeoutMs: 200 }));
       expect(error).to.include({ code: 'unavailable', status: 0 });
       expect(error.detail)
@@ -229,7 +237,8 @@ describe('a client whose nodes fail', () => {
 
     it('skips a node that accepts connections and stays silent', async () => {
       restoreTime = useQuietTime();
-      const [silent, node] = [await start(), await start()];
+      const silent = await start();
+      const node = await start();
       silent.onConnection = () => false;
       node.onCall = read('answered');
       const client = await connected(2_000, silent, node);
@@ -239,11 +248,13 @@ describe('a client whose nodes fail', () => {
 
     it('retries reads when a node hangs, still waits for its responses to writes, and never sends a write twice', async () => {
       restoreTime = useQuietTime();
-      const [hung, node] = [await start(), await start()];
+      const hung = await start();
+      const node = await start();
       const client = await connected(3_000, hung, node);
       node.onCall = (call) => (call.message === 'get' ? call.reading('elsewhere') : call.written());
       hung.answersPings = false;
-      const [late, never] = [client.put('late', '1'), client.put('never', '1')];
+      const late = client.put('late', '1');
+      const never = client.put('never', '1');
       expect(await value(client.get('a'))).to.equal('elsewhere');
       await client.put('next', '1');
       hung.calls.find(({ key }) => key === 'late')!.written(5);
@@ -254,7 +265,8 @@ describe('a client whose nodes fail', () => {
 
     it('stays with a node that takes long for a call but answers pings', async () => {
       restoreTime = useQuietTime();
-      const [slow, node] = [await start(), await start()];
+      const slow = await start();
+      const node = await start();
       const client = await connected(4_000, slow, node);
       const reading = client.get('a');
       await until(() => slow.pings >= 3);
@@ -267,7 +279,8 @@ describe('a client whose nodes fail', () => {
       restoreTime = useQuietTime();
       const node = await start();
       const client = await connected(300, node);
-      const [reading, write] = [client.get('a'), client.put('b', '1')];
+      const reading = client.get('a');
+      const write = client.put('b', '1');
       expect(await faultOf(reading)).to.include({ code: 'timeout' });
       expect(await faultOf(write)).to.include({ code: 'write_outcome_unknown' });
       for (const call of node.calls.slice()) {
@@ -362,7 +375,8 @@ describe('a client whose nodes fail', () => {
     });
 
     it('still retries a call in progress at another node', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       const client = await connected(patientMs, first, second);
       second.onCall = read('second');
       const reading = client.get('a');

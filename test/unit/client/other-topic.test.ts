@@ -14,8 +14,15 @@ import { faultOf } from './fault.ts';
 async function startServer(name: string) {
   const node = await startReadyNode({ name });
   const server = new AvroServer({
-    ...{ tables: new Tables([node.table]), tls: undefined, access: undefined, host: '127.0.0.1', port: 0 },
-    ...{ http: node, clock: node.clock, logger: keepingLogger([]), metrics: new Metrics({ process: false }) },
+    tables: new Tables([node.table]),
+    tls: undefined,
+    access: undefined,
+    host: '127.0.0.1',
+    port: 0,
+    http: node,
+    clock: node.clock,
+    logger: keepingLogger([]),
+    metrics: new Metrics({ process: false }),
   });
   await server.run();
   return { node, server, address: `127.0.0.1:${server.port}` };

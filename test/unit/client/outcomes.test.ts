@@ -69,16 +69,18 @@ describe('whatever nodes do, the client', () => {
         let made = 0;
         for (const step of plan) {
           const key = keys[made % keys.length]!;
-          if (step === 'turn') await new Promise((resolve) => setImmediate(resolve));
-          else if (step === 'pause') await new Promise((resolve) => setTimeout(resolve, 2));
-          else if (step === 'get')
+          if (step === 'turn') {
+            await new Promise((resolve) => setImmediate(resolve));
+          } else if (step === 'pause') {
+            await new Promise((resolve) => setTimeout(resolve, 2));
+          } else if (step === 'get') {
             outcomes.push(
               client
                 .get(key)
                 .then(() => {}, codeOf)
                 .then(),
             );
-          else {
+          } else {
             const value = made;
             made += 1;
             const put = client.put(key, String(value)).then(() => 'done', codeOf);
@@ -92,9 +94,11 @@ describe('whatever nodes do, the client', () => {
         }
         const written = new Set([...log.values()].flat());
         for (const [value, outcome] of told) {
-          if (outcome === 'done') expect(written.has(value), `${value} was acknowledged`).to.equal(true);
-          else if (outcome !== 'write_outcome_unknown')
+          if (outcome === 'done') {
+            expect(written.has(value), `${value} was acknowledged`).to.equal(true);
+          } else if (outcome !== 'write_outcome_unknown') {
             expect(written.has(value), `${value}: ${outcome}`).to.equal(false);
+          }
         }
       },
     );

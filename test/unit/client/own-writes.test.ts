@@ -61,8 +61,14 @@ for (const { what, name, writtenAs } of cases) {
 
     async function clientOf(node: TestNode, table: string | undefined): Promise<Client> {
       const server = new AvroServer({
-        ...{ tables: new Tables([node.table, orders.table]), tls: undefined, access: undefined, host: '127.0.0.1' },
-        ...{ port: 0, http: node, clock: node.clock, logger: keepingLogger([]) },
+        tables: new Tables([node.table, orders.table]),
+        tls: undefined,
+        access: undefined,
+        host: '127.0.0.1',
+        port: 0,
+        http: node,
+        clock: node.clock,
+        logger: keepingLogger([]),
         metrics: new Metrics({ process: false }),
       });
       await server.run();
@@ -103,7 +109,8 @@ for (const { what, name, writtenAs } of cases) {
 
     it("includes the write in the web client's views and included rows", async () => {
       const { db, levels } = webClient();
-      const [writer, view] = [db.table(writtenAs), db.table('all')];
+      const writer = db.table(writtenAs);
+      const view = db.table('all');
       await writer.put('k', { n: 1 });
       expect(await view.get('k', { consistency: 'local' })).to.equal(undefined);
       expect((await view.get('k'))?.value).to.deep.equal({ n: 1 });
@@ -135,7 +142,8 @@ describe('the check for missing writes', () => {
   const at = (position: number) => [{ topic: 'orders', positions: [position] }];
 
   it('repeats only one read for writes that turn out to be in another topic', () => {
-    const [writes, check] = [new OwnWrites(), new WriteCheck()];
+    const writes = new OwnWrites();
+    const check = new WriteCheck();
     writes.add('people', 0, 90, writes.count);
     expect(check.misses(writes.now(), at(5))).to.equal(false);
     writes.add(undefined, 0, 90, writes.count);
@@ -146,7 +154,8 @@ describe('the check for missing writes', () => {
   });
 
   it('keeps the higher of two concurrent writes, and follows a topic that begins again', () => {
-    const [writes, check] = [new OwnWrites(), new WriteCheck()];
+    const writes = new OwnWrites();
+    const check = new WriteCheck();
     for (const position of [90, 89]) writes.add('orders', 0, position, 0);
     expect(check.misses(writes.now(), at(89))).to.equal(true);
     check.learn(writes.now(), at(0));

@@ -146,7 +146,8 @@ describe('a client that scans', () => {
   });
 
   it('continues at another node, with the positions that it has seen', async () => {
-    const [first, second] = [await start(), await start()];
+    const first = await start();
+    const second = await start();
     const client = await connected(first, second);
     first.onCall = (call) => {
       if (call.parameters.after === null) answerPage(call, ['a', 'b'], 'b', 42);
@@ -160,7 +161,8 @@ describe('a client that scans', () => {
   });
 
   it('goes on to the next node when one cannot scan yet', async () => {
-    const [first, second] = [await start(), await start()];
+    const first = await start();
+    const second = await start();
     const client = await connected(first, second);
     first.onCall = (call) => call.fail('scan_not_ready', 503);
     second.onCall = holding('a');

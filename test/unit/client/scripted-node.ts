@@ -199,8 +199,9 @@ export class ScriptedNode {
         const message = text.read(walk);
         if (message === '') {
           if (head.length === 0) this.pings += 1;
-          if (head.length > 0 || this.answersPings)
+          if (head.length > 0 || this.answersPings) {
             socket.write(framed(serial, Buffer.concat([head, Buffer.from([0, 0])])));
+          }
           continue;
         }
         const ours = this.protocol.messages.get(message)!;

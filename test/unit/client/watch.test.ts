@@ -77,7 +77,11 @@ describe('a client that watches', () => {
         type: 'put',
         key: Buffer.from('d'),
         value: Buffer.from('5'),
-        ...{ partition: 1, offset: 7, timestampMs: 5, expiresAtMs: undefined, contentType: undefined },
+        partition: 1,
+        offset: 7,
+        timestampMs: 5,
+        expiresAtMs: undefined,
+        contentType: undefined,
       },
     });
     expect(node.calls.map(({ parameters: { position, waitMs } }) => [position, waitMs > 0])).to.deep.equal([
@@ -100,7 +104,8 @@ describe('a client that watches', () => {
   });
 
   it('goes on at another node from where it was, without a word to its user', async () => {
-    const [first, second] = [await start(), await start()];
+    const first = await start();
+    const second = await start();
     const client = await connected(first, second);
     first.onCall = (call) => {
       if (call.parameters.position === null) answerPage(call, '1', ['a=1']);
@@ -154,7 +159,8 @@ describe('a client that watches', () => {
     for await (const each of client.watch()) if (each.type === 'put') break;
     expect(node.calls.length).to.equal(1);
 
-    const [returned, closed] = [client.watch(), client.watch()];
+    const returned = client.watch();
+    const closed = client.watch();
     await Promise.all([take(returned, 3), take(closed, 3)]);
     const waits = [returned.next(), closed.next()];
     await node.called(5);

@@ -5,7 +5,11 @@ import type { HolderAnswer, HolderQuestion } from '../../../src/table/peers.ts';
 
 const key = Buffer.from([0, 0xff, 0x0a]);
 const question: HolderQuestion = {
-  ...{ topic: 'c/t', partitions: [1, 4], keys: [key, Buffer.from('b')], withValues: true, timeoutMs: 700 },
+  topic: 'c/t',
+  partitions: [1, 4],
+  keys: [key, Buffer.from('b')],
+  withValues: true,
+  timeoutMs: 700,
   consistency: { level: 'session', positions: new Map([[4, 7]]) },
   range: { prefix: key, limit: 500 },
 };
@@ -20,7 +24,11 @@ const stored = {
 };
 const copy = { ...version, isTombstone: false, isLive: true };
 const answer: HolderAnswer = {
-  ...{ partitions: 6, positions: [3, 7], owners: [undefined, 'node1:8082'], keys: [key], after: key },
+  partitions: 6,
+  positions: [3, 7],
+  owners: [undefined, 'node1:8082'],
+  keys: [key],
+  after: key,
   copies: [
     [
       { ...copy, found: stored },
@@ -72,8 +80,9 @@ describe('what nodes ask each other about keys', () => {
       range: [null, {}, { limit: 0 }, { limit: 501 }, { limit: 1, prefix: 1 }],
     };
     for (const [name, values] of Object.entries(bad)) {
-      for (const each of values)
+      for (const each of values) {
         expect(parseQuestion({ ...good, [name]: each }), `${name} ${JSON.stringify(each)}`).to.equal(undefined);
+      }
     }
   });
 
@@ -110,14 +119,16 @@ describe('what nodes ask each other about keys', () => {
       after: [1, {}],
     };
     for (const [name, values] of Object.entries(bad)) {
-      for (const each of values)
+      for (const each of values) {
         expect(parse({ ...good, [name]: each }), `${name} ${JSON.stringify(each).slice(0, 99)}`).to.equal(undefined);
+      }
     }
     expect(parse(good, bytes.subarray(end, -1))).to.equal(undefined);
     expect(parse(good, Buffer.concat([bytes.subarray(end), key]))).to.equal(undefined);
     for (const body of ['', 'null', '\n', '[]\n', '<html>']) {
-      for (const status of [200, 503, 401, 302])
+      for (const status of [200, 503, 401, 302]) {
         expect(parseHeld({ status, headers, body: Buffer.from(body) }, question)).to.equal(undefined);
+      }
     }
   });
 

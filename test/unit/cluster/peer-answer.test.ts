@@ -163,8 +163,9 @@ describe('a peer’s answer', () => {
     for (const name of ['bitacora-partition', 'bitacora-offset', 'bitacora-timestamp']) {
       it(`with a value and no ${name}, or two of them`, () => {
         const value = String(hitHeaders[name]);
-        for (const changed of [undefined, '', [value, value]])
+        for (const changed of [undefined, '', [value, value]]) {
           expect(parse(hit({ [name]: changed }))).to.equal('malformed');
+        }
       });
     }
 

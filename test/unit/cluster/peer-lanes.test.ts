@@ -12,13 +12,21 @@ import { until } from '../../support/until.ts';
 
 const connections = 32;
 const lookup: SentQuestion = {
-  ...{ topic: 'c/t', partitions: [0], keys: [Buffer.from('k')], withValues: true, timeoutMs: 5_000 },
+  topic: 'c/t',
+  partitions: [0],
+  keys: [Buffer.from('k')],
+  withValues: true,
+  timeoutMs: 5_000,
   consistency: { level: 'local' },
 };
 const query: SentQuestion = { ...lookup, keys: [], query: { where: '{}', prefixes: [] } };
 const held = encodeHeld({
-  ...{ partitions: 1, positions: [0], owners: [undefined] },
-  ...{ copies: [[]], keys: [], after: undefined },
+  partitions: 1,
+  positions: [0],
+  owners: [undefined],
+  copies: [[]],
+  keys: [],
+  after: undefined,
 });
 
 describe('a peer whose connections are all taken by slow requests', () => {
@@ -30,7 +38,9 @@ describe('a peer whose connections are all taken by slow requests', () => {
   let slow: { readonly timeoutMs: number; readonly response: ServerResponse }[];
 
   beforeEach(async () => {
-    [clock, slow, writes] = [new FakeClock(), [], 0];
+    clock = new FakeClock();
+    slow = [];
+    writes = 0;
     server = createServer(async (request, response) => {
       const body = JSON.parse((await text(request)) || '{}');
       if (request.url === '/health/ready') {
@@ -44,7 +54,11 @@ describe('a peer whose connections are all taken by slow requests', () => {
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
     peer = new Peer(`127.0.0.1:${(server.address() as AddressInfo).port}`, {
-      ...{ timeoutMs: 60_000, valueBytesMax: 1_000, tls: false, secret: undefined, clock },
+      timeoutMs: 60_000,
+      valueBytesMax: 1_000,
+      tls: false,
+      secret: undefined,
+      clock,
       onOutcome: () => {},
       onReachChange: () => {},
     });

@@ -24,9 +24,15 @@ describe('the health checks of a peer', () => {
 
   /** Returns when the peer has answered one check and got a second one. `checked` resolves when that has ended. */
   async function secondCheck(timeoutMs: number): Promise<{ readonly checked: Promise<void> }> {
-    [clock, other, troubles] = [new FakeClock(), await ScriptedPeer.start(), []];
+    clock = new FakeClock();
+    other = await ScriptedPeer.start();
+    troubles = [];
     peer = new Peer(other.id, {
-      ...{ timeoutMs, valueBytesMax: 1_000, tls: false, secret: undefined, clock },
+      timeoutMs,
+      valueBytesMax: 1_000,
+      tls: false,
+      secret: undefined,
+      clock,
       onOutcome: () => {},
       onReachChange: (trouble) => troubles.push(trouble),
     });

@@ -48,7 +48,9 @@ describe('asking peers for a key', () => {
 
   function setUp(limits: { valueBytesMax?: number; timeoutMs?: number; secret?: string }): void {
     lines.length = 0;
-    [clock, metrics, membership] = [new FakeClock(), new Metrics({ process: false }), new SteeredMembership()];
+    clock = new FakeClock();
+    metrics = new Metrics({ process: false });
+    membership = new SteeredMembership();
     const self = { id: 'self.test:1', instance: 'own' };
     const logger = keepingLogger(lines);
     cluster = new Cluster({ membership, self, timeoutMs, valueBytesMax: 1_000, clock, logger, metrics, ...limits });
@@ -203,7 +205,8 @@ describe('asking peers for a key', () => {
       const peer = await open();
       await clock.pass(1_000);
       peer.onRequest = () => {};
-      const [trial, other] = [ask('a'), ask('b')];
+      const trial = ask('a');
+      const other = ask('b');
       expect(await other).to.equal('');
       await until(() => peer.requests.length === failuresToOpen + 1);
       await clock.pass(timeoutMs);

@@ -44,8 +44,9 @@ describe("the console's completion", () => {
   it('is for names, and not for values', () => {
     const names = { pr: 'pr', 'a=1 b.c': 'b.c', 'a="x y" ': '', 'a=1 "unit p': '"unit p', 'note= pr': 'pr' };
     for (const [text, name] of Object.entries(names)) expect(typedName(text), text).to.equal(name);
-    for (const text of ['a=b', 'a = b', 'a="x y', 'a=["x", y', '{"a', 'a~'])
+    for (const text of ['a=b', 'a = b', 'a="x y', 'a=["x", y', '{"a', 'a~']) {
       expect(typedName(text), text).to.equal(undefined);
+    }
   });
 });
 

@@ -11,8 +11,9 @@ describe("the console's times", () => {
   it('mean the same when they are read back in any zone, also in the hour that occurs twice', () => {
     const twice = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map(Date.parse);
     expect(twice.map((ms) => madrid.text(ms))).to.eql(['2026-10-25 02:30:00+02:00', '2026-10-25 02:30:00+01:00']);
-    for (const name of ['UTC', 'America/St_Johns', 'Asia/Kathmandu', 'Europe/Madrid'])
+    for (const name of ['UTC', 'America/St_Johns', 'Asia/Kathmandu', 'Europe/Madrid']) {
       for (const ms of [...twice, -3e12]) expect(madrid.read(new Zone(name).text(ms)).ms, name).to.equal(ms);
+    }
   });
 
   it('are read in the zone if they have no offset, and refused if they do not exist', () => {

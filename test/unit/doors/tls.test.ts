@@ -181,7 +181,8 @@ describe('a node that speaks TLS', () => {
   });
 
   it('does not start with files that do not belong together', () => {
-    const [certFile, keyFile] = [join(folder, 'node.pem'), join(folder, 'ana-key.pem')];
+    const certFile = join(folder, 'node.pem');
+    const keyFile = join(folder, 'ana-key.pem');
     const options = { certFile, keyFile, clientCaFile: undefined, clock, logger: keepingLogger([]) };
     expect(() => new ServerTls(options)).to.throw(FatalError, 'API_TLS_CERT_FILE and API_TLS_KEY_FILE cannot be used');
   });

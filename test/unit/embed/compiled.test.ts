@@ -7,8 +7,9 @@ import { expect } from 'chai';
 const program = `
   import { createRequire } from 'node:module';
   const require = createRequire(process.cwd() + '/');
-  for (const [name, member] of [['', 'openTable'], ['/client', 'connect'], ['/web', 'connect']])
+  for (const [name, member] of [['', 'openTable'], ['/client', 'connect'], ['/web', 'connect']]) {
     console.log(typeof (await import('bitacora-db' + name))[member], typeof require('bitacora-db' + name)[member]);
+  }
 `;
 
 describe('the compiled package', () => {

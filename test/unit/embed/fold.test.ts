@@ -3,7 +3,8 @@ import { expect } from 'chai';
 import { JsonNumber, json, type TopicTable } from '../../../src/embed/embed.ts';
 import { Fold } from '../../../src/embed/streams/work.ts';
 
-const [topic, partition] = ['spent', 2];
+const topic = 'spent';
+const partition = 2;
 
 /** A table that lags behind until somebody waits for it. */
 function lateTable(before: number, after: number): TopicTable<unknown> {
@@ -18,11 +19,17 @@ function lateTable(before: number, after: number): TopicTable<unknown> {
 describe('the results of a stream', () => {
   const order = (key: string, offset: number) => ({
     record: { key, topic: 'between', partition, offset, timestampMs: 0 },
-    ...{ keyBytes: Buffer.from(key), valueBytes: Buffer.alloc(0), headers: undefined },
+    keyBytes: Buffer.from(key),
+    valueBytes: Buffer.alloc(0),
+    headers: undefined,
   });
   const foldInto = (table: TopicTable<unknown>) =>
     new Fold({
-      ...{ format: json<unknown>(), resultFormat: json<unknown>(), table, partition, keepsFailedResults: false },
+      format: json<unknown>(),
+      resultFormat: json<unknown>(),
+      table,
+      partition,
+      keepsFailedResults: false,
       plan: {
         keyOf: () => '',
         fold: (sum, amount) => (sum as number) + (amount as number),

@@ -56,8 +56,12 @@ describe("the library's formats", () => {
   it('read a number that JavaScript would round as a string', () => {
     const text = '[9007199254740993,1152921504606846976,1e400,0.1234567890123456789,0.10000000000000001,"1e400"]';
     expect(json().decode(Buffer.from(text))).to.deep.equal([
-      ...['9007199254740993', '1152921504606846976', '1e400', '0.1234567890123456789'],
-      ...[0.1, '1e400'],
+      '9007199254740993',
+      '1152921504606846976',
+      '1e400',
+      '0.1234567890123456789',
+      0.1,
+      '1e400',
     ]);
   });
 
@@ -94,8 +98,11 @@ describe("the library's formats", () => {
     const flags = [...typeScriptFlags, '--input-type=module', '--eval', program];
     const { stdout } = await promisify(execFile)(process.execPath, flags);
     expect(stdout.trim().split('\n')).to.deep.equal([
-      ...['{"id":"9007199254740993"}', '{"id":"42"}', 'BITACORA_NUMBER_AS_STRING'],
-      ...['{"id":"9007199254740995"}', '{"id":"9007199254740995"}'],
+      '{"id":"9007199254740993"}',
+      '{"id":"42"}',
+      'BITACORA_NUMBER_AS_STRING',
+      '{"id":"9007199254740995"}',
+      '{"id":"9007199254740995"}',
     ]);
   });
 

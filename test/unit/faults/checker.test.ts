@@ -8,7 +8,14 @@ let clockUs = 0;
 function call(operation: Partial<Operation>, answer?: Partial<Answer>): Operation {
   const calledUs = ++clockUs;
   return {
-    ...{ kind: 'get', client: 0, node: 0, key: 'k', value: undefined, outcome: 'ok', calledUs, returnedUs: ++clockUs },
+    kind: 'get',
+    client: 0,
+    node: 0,
+    key: 'k',
+    value: undefined,
+    outcome: 'ok',
+    calledUs,
+    returnedUs: ++clockUs,
     answer: answer && { partition: 0, offset: undefined, position: 0, seenPosition: 0, isApplied: true, ...answer },
     ...operation,
   };

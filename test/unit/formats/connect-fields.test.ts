@@ -32,10 +32,14 @@ function textOf({ document, at, depth }: Reached): string {
   return `${depth} ${/^[-\d]/.test(json) ? plainNumber(json) : compact(json)}`;
 }
 
-/** Compares the reader with the plain decoder, which goes first and so makes each schema known. Returns the values that it declines. */
+/**
+ * Compares the reader with the plain decoder, which goes first and so makes each schema known. Returns the values that
+ * it declines.
+ */
 function declined(format: Format, names: readonly string[], values: readonly (string | Buffer)[]): string[] {
   const paths = names.map((name) => Path.of(name));
-  const [fields, plain] = [new RowFields(format, paths), new DocumentReader(format)];
+  const fields = new RowFields(format, paths);
+  const plain = new DocumentReader(format);
   return values.flatMap((value) => {
     // A row lies between others in the store.
     const bytes = Buffer.concat([Buffer.from('{"'), Buffer.from(value), Buffer.from('1}}')]);
@@ -88,8 +92,9 @@ describe("the field reader for Connect's JSON", () => {
       // The stride comes to the letter of `op`.
       for (let at = (whole.indexOf('"op":"') + '"op":"'.length) % stride; at < whole.length; at += stride) {
         if (at < whole.indexOf('{"before"') - 20) continue;
-        for (const text of ['', '"', ',', '}', '0', '7', '-', 'd', 'u', '\\', ' ', '\xff'])
+        for (const text of ['', '"', ',', '}', '0', '7', '-', 'd', 'u', '\\', ' ', '\xff']) {
           values.push(Buffer.concat([whole.subarray(0, at), Buffer.from(text, 'latin1'), whole.subarray(at + 1)]));
+        }
       }
       const names = [...columns, 'op', 'source.lsn', 'source.db', 'after.id'];
       const { length } = declined(formatOf(name), names, [whole, ...values]);
@@ -198,8 +203,9 @@ describe("the field reader for Connect's JSON", () => {
       for (const names of [
         ['at', 'price', 'days', 'inner', 'text'],
         ['days.0', 'inner.day', 'inner.other'],
-      ])
+      ]) {
         expect(declined(format, names, values)).to.be.empty;
+      }
     }
   });
 

@@ -42,8 +42,9 @@ describe("the reader of Connect's JSON", function () {
       deepStrictEqual(reader.shown(latin1, undefined), first, whole);
       if (first === undefined) return;
       // Queries trust these texts without a check.
-      for (const json of [first, withoutTimeMarks(reader.comparable(latin1, undefined)!)])
+      for (const json of [first, withoutTimeMarks(reader.comparable(latin1, undefined)!)]) {
         notStrictEqual(parsed(json), undefined, whole);
+      }
     }));
 
   it('has the same depth limit for a schema that it has met before', () => {

@@ -8,7 +8,9 @@ const text = { type: 'string' };
 const types = [
   ...['boolean', 'int8', 'int32', 'int64', 'double', 'string', 'bytes'].map((type) => ({ type })),
   { ...logical('Decimal', 'bytes'), parameters: { scale: '2' } },
-  ...[logical('Date', 'int32'), logical('Time', 'int32'), logical('Timestamp', 'int64')],
+  logical('Date', 'int32'),
+  logical('Time', 'int32'),
+  logical('Timestamp', 'int64'),
   { type: 'array', items: text },
   { type: 'map', keys: text, values: text },
   { type: 'map', keys: { type: 'int32' }, values: text },

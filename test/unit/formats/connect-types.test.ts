@@ -35,8 +35,9 @@ describe("Connect's logical types", () => {
     });
 
     it('refuse other text', () => {
-      for (const json of ['{"price":"1,5"}', '{"days":["2026-02-30"]}', '{"at":"25:00:00"}', '{"price":"1'])
+      for (const json of ['{"price":"1,5"}', '{"days":["2026-02-30"]}', '{"at":"25:00:00"}', '{"price":"1']) {
         expect(() => codec.write(json), json).to.throw(MismatchError, /is not/);
+      }
     });
   });
 
@@ -48,7 +49,8 @@ describe("Connect's logical types", () => {
 
     for (const stored of ['{"price":"B88=","day":1,"n":1.0}', '{"price":19.99,"day":1,"n":1.0}']) {
       it(`are text, and are written back as in ${stored}`, () => {
-        const [bytes, shown] = [Buffer.from(stored), '{"price":"19.99","day":"1970-01-02","n":1.0}'];
+        const bytes = Buffer.from(stored);
+        const shown = '{"price":"19.99","day":"1970-01-02","n":1.0}';
         expect(codec.read(bytes)).to.equal(shown);
         expect(String(codec.write(shown, { like: { codec, bytes } }))).to.equal(stored);
       });
@@ -91,10 +93,8 @@ describe('what the laws of formats have found', () => {
   });
 
   it('takes a key for the same after a field was declared before its own', () => {
-    const [first, later] = [
-      proto('message K { int32 id = 1; }'),
-      proto('message K { string area = 2; int32 id = 1; }'),
-    ];
+    const first = proto('message K { int32 id = 1; }');
+    const later = proto('message K { string area = 2; int32 id = 1; }');
     const bytes = first.write('{"id":1}');
     expect(later.comparable!(bytes)).to.equal(first.comparable!(bytes));
   });

@@ -4,7 +4,9 @@ import { databases, type Recording, readRecording } from '../../support/debezium
 import { testCount } from '../../support/generators/counts.ts';
 import { nodeOver } from '../../support/nodes/schema-node.ts';
 
-/** A query decodes each of these wide rows, so a replay asks only some of the questions, unless DEBEZIUM_ALL is true. */
+/**
+ * A query decodes each of these wide rows, so a replay asks only some of the questions, unless DEBEZIUM_ALL is true.
+ */
 const strideOf = ({ name }: Mode): number =>
   process.env.DEBEZIUM_ALL === 'true' ? 1 : Math.round(240 / testCount(name === 'default' ? 120 : 20));
 

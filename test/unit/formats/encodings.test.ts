@@ -176,8 +176,9 @@ describe('a format without a schema', () => {
       ['msgpack', 'time'],
       ['cbor', 'numbered'],
       ['double', 'number -0'],
-    ] as const)
+    ] as const) {
       expect(shown(name, sample(name, title), 'key').keyEncoding).to.equal('base64');
+    }
   });
 
   it('loads into gzip the value that a dump shows', () => {
@@ -216,8 +217,9 @@ describe('a format without a schema', () => {
       ['gzip', `"${'a'.repeat(2 ** 20 + 1)}"`, 'more than 1 MiB'],
       ['time-window', '{"key":"a"}', 'with the fields "key", "start"'],
       ['time-window', '{"key":"a","start":"soon"}', '"start" must be a time'],
-    ] as const)
+    ] as const) {
       expect(() => formatOf(name).value.bytesOf(Buffer.from(json), 'json')).to.throw(BitacoraError, reason);
+    }
   });
 
   it('is a format of the library by its name', () => {

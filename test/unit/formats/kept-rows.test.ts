@@ -36,7 +36,8 @@ function meaningOfKept({ value }: TableFormat, row: KeptRow | string): Meaning {
 
 function viewsOf({ documents }: TableFormat['value'], bytes: Buffer, type: string | undefined): Meaning {
   const latin1 = bytes.toString('latin1');
-  const [shown, queried] = [documents!.shown(latin1, type), documents!.comparable(latin1, type)];
+  const shown = documents!.shown(latin1, type);
+  const queried = documents!.comparable(latin1, type);
   return shown === undefined ? 'undecodable' : [withoutSpace(shown), withoutSpace(queried!)];
 }
 
@@ -69,7 +70,8 @@ const valuesOf = (records: readonly (readonly [unknown, string | Buffer | null])
 
 describe('the row that a table keeps of a record', () => {
   function compare(values: readonly string[], name: FormatName, fields?: string[]): void {
-    const [whole, kept] = [formatOf(name), formatOf(name, fields ? { fields } : {})];
+    const whole = formatOf(name);
+    const kept = formatOf(name, fields ? { fields } : {});
     const keeper = kept.keep as RowKeeper;
     const projection = fields && new Projection(fields, { isQueried: true });
     expect(values).to.not.be.empty;
@@ -140,8 +142,9 @@ describe('the row that a table keeps of a record', () => {
       'connect',
     );
     for (const type of Object.values(connectTimes)) {
-      for (const number of numbers)
+      for (const number of numbers) {
         expect(type.usualJsonOf(Number(number)), `${number}`).to.be.oneOf([undefined, type.jsonOf(number, 'shown')]);
+      }
     }
   });
 
@@ -154,8 +157,9 @@ describe('the row that a table keeps of a record', () => {
     const ends = ['', '00', '7f', '80', 'ff', '0080', 'ff7f', '7fffff', '80000000', '0123456789', '800000000000'];
     const texts = [...ends, 'ffffffffffff', '7fffffffffffff'].map((hex) => Buffer.from(hex, 'hex').toString('base64'));
     for (const text of [...texts, 'A', '/w', '/////', '_w==', 'f Q==', 'fQ=fQ', 'é===', '=']) {
-      for (const scale of [0, 2, 20, -3, 1.5, 1_001])
+      for (const scale of [0, 2, 20, -3, 1.5, 1_001]) {
         expect(base64DecimalText(text, scale), text).to.equal(decimalText(Buffer.from(text, 'base64'), scale));
+      }
     }
   });
 
@@ -192,8 +196,9 @@ describe('the row that a table keeps of a record', () => {
   it('has a note of a few bytes', () => {
     const keeper = formatOf('debezium', {}).keep!;
     const [first, second] = valuesOf(recorded('dflt.public.items')).map((value) => Buffer.from(value));
-    for (const bytes of [first!, second!, first!])
+    for (const bytes of [first!, second!, first!]) {
       expect((keeper.rowOf(bytes, undefined) as KeptRow).note!.length).to.be.within(6, 20);
+    }
   });
 
   it('leaves text in a JSON column that is no JSON, or that UTF-8 cannot hold', () => {

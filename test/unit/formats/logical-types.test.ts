@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { avroCodec } from '../../../src/formats/avro/codec.ts';
-import type { Codec, View } from '../../../src/formats/codec.ts';
+import type { Codec, JsonForm } from '../../../src/formats/codec.ts';
 import { connectType } from '../../../src/formats/connect/types.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { jsonSchemaCodec } from '../../../src/formats/json-schema.ts';
@@ -40,12 +40,18 @@ const days: Value[] = [
   ['2932897', '+010000-01-01', '10000-01-01'],
 ];
 
-/** Debezium's logical types for PostgreSQL, MySQL, MariaDB, SQL Server and Oracle. MongoDB's documents are in change-events.test.ts. */
+/**
+ * Debezium's logical types for PostgreSQL, MySQL, MariaDB, SQL Server and Oracle. MongoDB's documents are in
+ * change-events.test.ts.
+ */
 const table: readonly Row[] = [
   { name: `${time}Date`, type: 'int32', of: 'DATE', comparesAs: 'time', values: days },
   { name: `${connect}Date`, type: 'int32', of: 'DATE, time.precision.mode=connect', comparesAs: 'time', values: days },
   {
-    ...{ name: `${time}Time`, type: 'int32', of: 'TIME(0-3), adaptive', comparesAs: 'time' },
+    name: `${time}Time`,
+    type: 'int32',
+    of: 'TIME(0-3), adaptive',
+    comparesAs: 'time',
     values: [
       ['0', '00:00:00.000', '0:00'],
       ['36000500', '10:00:00.500', '11:00:00.5+01'],
@@ -53,7 +59,10 @@ const table: readonly Row[] = [
     ],
   },
   {
-    ...{ name: `${time}MicroTime`, type: 'int64', of: "TIME(4-6), and MySQL's TIME", comparesAs: 'time' },
+    name: `${time}MicroTime`,
+    type: 'int64',
+    of: "TIME(4-6), and MySQL's TIME",
+    comparesAs: 'time',
     values: [
       ['-3020399000000', '-838:59:59.000000', '-838:59:59'],
       ['-1', '-00:00:00.000001'],
@@ -63,21 +72,30 @@ const table: readonly Row[] = [
     ],
   },
   {
-    ...{ name: `${time}NanoTime`, type: 'int64', of: "SQL Server's TIME(7); mode nanoseconds", comparesAs: 'time' },
+    name: `${time}NanoTime`,
+    type: 'int64',
+    of: "SQL Server's TIME(7); mode nanoseconds",
+    comparesAs: 'time',
     values: [
       ['100', '00:00:00.000000100'],
       ['36000000000000', '10:00:00.000000000', '10:00'],
     ],
   },
   {
-    ...{ name: `${connect}Time`, type: 'int32', of: 'TIME, mode connect', comparesAs: 'time' },
+    name: `${connect}Time`,
+    type: 'int32',
+    of: 'TIME, mode connect',
+    comparesAs: 'time',
     values: [
       ['5', '00:00:00.005'],
       ['86400000', 86_400_000, '24:00:00'],
     ],
   },
   {
-    ...{ name: `${time}Timestamp`, type: 'int64', of: "DATETIME, TIMESTAMP(0-3), Oracle's DATE", comparesAs: 'time' },
+    name: `${time}Timestamp`,
+    type: 'int64',
+    of: "DATETIME, TIMESTAMP(0-3), Oracle's DATE",
+    comparesAs: 'time',
     values: [
       ['-9223372036832400000', '-infinity'],
       ['-1', '1969-12-31T23:59:59.999'],
@@ -87,7 +105,10 @@ const table: readonly Row[] = [
     ],
   },
   {
-    ...{ name: `${time}MicroTimestamp`, type: 'int64', of: 'TIMESTAMP(4-6); mode microseconds', comparesAs: 'time' },
+    name: `${time}MicroTimestamp`,
+    type: 'int64',
+    of: 'TIMESTAMP(4-6); mode microseconds',
+    comparesAs: 'time',
     values: [
       ['-9223372036832400000', '-infinity'],
       ['1772359200000000', '2026-03-01T10:00:00.000000', ...tenOClock],
@@ -97,31 +118,30 @@ const table: readonly Row[] = [
     ],
   },
   {
-    ...{
-      name: `${time}NanoTimestamp`,
-      type: 'int64',
-      of: 'DATETIME2(7), TIMESTAMP(7-9); mode nanoseconds',
-      comparesAs: 'time',
-    },
+    name: `${time}NanoTimestamp`,
+    type: 'int64',
+    of: 'DATETIME2(7), TIMESTAMP(7-9); mode nanoseconds',
+    comparesAs: 'time',
     values: [
       ['1772359200000000000', '2026-03-01T10:00:00.000000000', ...tenOClock],
       ['1772359200000000001', '2026-03-01T10:00:00.000000001'],
     ],
   },
   {
-    ...{ name: `${connect}Timestamp`, type: 'int64', of: 'all of these, mode connect', comparesAs: 'time' },
+    name: `${connect}Timestamp`,
+    type: 'int64',
+    of: 'all of these, mode connect',
+    comparesAs: 'time',
     values: [
       ['1772359200000', '2026-03-01T10:00:00.000Z', ...tenOClock],
       ['9223372036825200000', 'infinity'],
     ],
   },
   {
-    ...{
-      name: `${time}ZonedTimestamp`,
-      type: 'string',
-      of: "TIMESTAMPTZ, DATETIMEOFFSET, MySQL's TIMESTAMP",
-      comparesAs: 'time',
-    },
+    name: `${time}ZonedTimestamp`,
+    type: 'string',
+    of: "TIMESTAMPTZ, DATETIMEOFFSET, MySQL's TIMESTAMP",
+    comparesAs: 'time',
     values: [
       ...texts('-infinity', '-0043-03-15T00:00:00.000000Z', '2026-03-01T11:59:59.9999999+02:00'),
       ['"2026-03-01T10:00:00Z"', '2026-03-01T10:00:00Z', ...tenOClock],
@@ -129,14 +149,20 @@ const table: readonly Row[] = [
     ],
   },
   {
-    ...{ name: `${time}ZonedTime`, type: 'string', of: 'TIMETZ', comparesAs: 'time' },
+    name: `${time}ZonedTime`,
+    type: 'string',
+    of: 'TIMETZ',
+    comparesAs: 'time',
     values: [
       ['"09:00:00Z"', '09:00:00Z', '10:00+01', '09:00'],
       ['"23:30:00.5Z"', '23:30:00.5Z', '00:30:00.5+01'],
     ],
   },
   {
-    ...{ name: `${time}IsoDate`, type: 'string', of: 'DATE, mode isostring', comparesAs: 'time' },
+    name: `${time}IsoDate`,
+    type: 'string',
+    of: 'DATE, mode isostring',
+    comparesAs: 'time',
     values: [
       endless('+292269055-12-02Z', '-infinity'),
       ['"2026-03-01Z"', '2026-03-01Z', '2026-03-01'],
@@ -145,11 +171,17 @@ const table: readonly Row[] = [
     ],
   },
   {
-    ...{ name: `${time}IsoTime`, type: 'string', of: 'TIME, mode isostring', comparesAs: 'time' },
+    name: `${time}IsoTime`,
+    type: 'string',
+    of: 'TIME, mode isostring',
+    comparesAs: 'time',
     values: [['"10:00:00Z"', '10:00:00Z', '10:00'], ...texts('10:00:00.1Z')],
   },
   {
-    ...{ name: `${time}IsoTimestamp`, type: 'string', of: 'TIMESTAMP, mode isostring', comparesAs: 'time' },
+    name: `${time}IsoTimestamp`,
+    type: 'string',
+    of: 'TIMESTAMP, mode isostring',
+    comparesAs: 'time',
     values: [['"2026-03-01T10:00:00Z"', '2026-03-01T10:00:00Z', ...tenOClock], ...texts('2026-03-01T10:00:00.1Z')],
   },
   {
@@ -163,18 +195,27 @@ const table: readonly Row[] = [
     ],
   },
   {
-    ...{ name: `${time}MicroDuration`, type: 'int64', of: 'INTERVAL', comparesAs: 'number' },
+    name: `${time}MicroDuration`,
+    type: 'int64',
+    of: 'INTERVAL',
+    comparesAs: 'number',
     values: [
       ['-5', -5],
       ['3600000000', 3_600_000_000],
     ],
   },
   {
-    ...{ name: `${time}Interval`, type: 'string', of: 'INTERVAL, interval.handling.mode=string', comparesAs: 'text' },
+    name: `${time}Interval`,
+    type: 'string',
+    of: 'INTERVAL, interval.handling.mode=string',
+    comparesAs: 'text',
     values: texts('P0Y0M10DT0H0M0S', 'P0Y0M9DT0H0M0S'),
   },
   {
-    ...{ name: `${connect}Decimal`, type: 'bytes', of: 'DECIMAL, NUMBER, MONEY', comparesAs: 'number' },
+    name: `${connect}Decimal`,
+    type: 'bytes',
+    of: 'DECIMAL, NUMBER, MONEY',
+    comparesAs: 'number',
     values: [
       ['"/w=="', '-0.01', -0.01],
       ['"A+c="', '9.99', 9.99],
@@ -228,7 +269,7 @@ const table: readonly Row[] = [
 ];
 
 /** The JSON of a row whose field `v` has the stored value. */
-type Read = (stored: string, view: View) => string;
+type Read = (stored: string, view: JsonForm) => string;
 
 function readerOf(codec: Codec, bytesOf: (stored: string) => Buffer): Read {
   const own = codec.forConnect!();
@@ -392,8 +433,9 @@ describe("Connect's decimals that Avro's own type does not allow", () => {
 describe('times that are written', () => {
   it('must have an hour and a zone that exist', () => {
     const codec = avroCodec('{"type":"long","logicalType":"timestamp-millis"}', []);
-    for (const text of ['24:30:00Z', '24:00:00.001Z', '10:00:00+25:00', '10:00:00+01:60'])
+    for (const text of ['24:30:00Z', '24:00:00.001Z', '10:00:00+25:00', '10:00:00+01:60']) {
       expect(() => codec.write(`"2026-03-01T${text}"`), text).to.throw('ISO 8601');
+    }
     expect(codec.read(codec.write('"2026-03-01T24:00:00+01:00"'))).to.equal('"2026-03-01T23:00:00.000Z"');
   });
 

@@ -133,8 +133,10 @@ describe('the servers of a schema registry', () => {
 
   describe('get', () => {
     const oauth = () => ({
-      ...{ SCHEMA_REGISTRY_URL: first.url, SCHEMA_REGISTRY_TOKEN_URL: `${second.url}/token` },
-      ...{ SCHEMA_REGISTRY_USERNAME: 'client', SCHEMA_REGISTRY_PASSWORD: 'hunter2' },
+      SCHEMA_REGISTRY_URL: first.url,
+      SCHEMA_REGISTRY_TOKEN_URL: `${second.url}/token`,
+      SCHEMA_REGISTRY_USERNAME: 'client',
+      SCHEMA_REGISTRY_PASSWORD: 'hunter2',
     });
     beforeEach(() => {
       second.answers.token = (response) =>
@@ -144,8 +146,10 @@ describe('the servers of a schema registry', () => {
     it('a bearer token with the headers of Confluent Cloud', async () => {
       open(
         connectionOf({
-          ...{ SCHEMA_REGISTRY_URL: first.url, SCHEMA_REGISTRY_TOKEN: 'hunter2' },
-          ...{ SCHEMA_REGISTRY_LOGICAL_CLUSTER: 'lsrc-1', SCHEMA_REGISTRY_IDENTITY_POOL: 'pool-2' },
+          SCHEMA_REGISTRY_URL: first.url,
+          SCHEMA_REGISTRY_TOKEN: 'hunter2',
+          SCHEMA_REGISTRY_LOGICAL_CLUSTER: 'lsrc-1',
+          SCHEMA_REGISTRY_IDENTITY_POOL: 'pool-2',
         }),
       );
       await read(1);
@@ -228,8 +232,10 @@ describe('the servers of a schema registry', () => {
       }
       renewed = eva!;
       environment = {
-        ...{ SCHEMA_REGISTRY_URL: first.url, SCHEMA_REGISTRY_CA_FILE: own!.cert },
-        ...{ SCHEMA_REGISTRY_CERT_FILE: ana!.cert, SCHEMA_REGISTRY_KEY_FILE: ana!.key },
+        SCHEMA_REGISTRY_URL: first.url,
+        SCHEMA_REGISTRY_CA_FILE: own!.cert,
+        SCHEMA_REGISTRY_CERT_FILE: ana!.cert,
+        SCHEMA_REGISTRY_KEY_FILE: ana!.key,
       };
     });
 

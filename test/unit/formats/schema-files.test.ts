@@ -15,7 +15,8 @@ import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { damagedSamples, sample, sampleSchemas } from '../../support/samples/encoded-samples.ts';
 
 const [orderType, userType] = ['protobuf/shop.Order', 'avro/people.User'] as const;
-const [orderBytes, userBytes] = [sample(orderType, 'order'), sample(userType, 'ana')];
+const orderBytes = sample(orderType, 'order');
+const userBytes = sample(userType, 'ana');
 const order = {
   id: '9007199254740993',
   state: 'PAID',
@@ -94,21 +95,24 @@ describe('schemas in files', () => {
       'set.bin': sample('descriptor set', 'shop'),
       ...Object.fromEntries(names.map((name) => [`win/${name}`, fromWindows(name)])),
     });
-    for (const path of [join(top, 'set.bin'), join(sampleSchemas, 'shop/order.proto'), top])
+    for (const path of [join(top, 'set.bin'), join(sampleSchemas, 'shop/order.proto'), top]) {
       expect(shown(orderType, orderBytes, new SchemaFiles(path))).to.deep.equal({ value: order });
+    }
     expect(new SchemaFiles(join(top, 'set.bin')).names).to.deep.equal(
       samples.names.filter((name) => name.startsWith('protobuf')),
     );
-    for (const name of [orderType, userType])
+    for (const name of [orderType, userType]) {
       expect(new SchemaFiles(top).typeOf(name).fingerprint).to.equal(samples.typeOf(name).fingerprint);
+    }
   });
 
   it('writes a key from its only field', () => {
     for (const [name, text] of [
       ['protobuf/shop.OrderKey', '42'],
       ['avro/people.Address', 'Málaga'],
-    ] as const)
+    ] as const) {
       expect(formatOf(name).key.bytesOf(Buffer.from(text), 'text')).to.deep.equal(sample(name, 'key'));
+    }
   });
 
   it('does not take other messages for empty ones, nor lose unknown fields in a patch or a key', () => {

@@ -27,7 +27,11 @@ describe('creating a topic in a Kafka with limits', () => {
 
   beforeEach(async () => {
     broker = await ScriptedBroker.start();
-    [clock, lines, created, running, replicaNodes] = [new FakeClock(), [], undefined, [1, 2, 3], []];
+    clock = new FakeClock();
+    lines = [];
+    created = undefined;
+    running = [1, 2, 3];
+    replicaNodes = [];
     broker.on(apis.metadata, () => ({
       brokers: running.map((nodeId) => ({ nodeId, ...broker.address })),
       controllerId: 1,
@@ -104,10 +108,8 @@ describe('creating a topic in a Kafka with limits', () => {
   });
 
   it('waits for a broker that is down if the controller gives it no replica', async () => {
-    [running, replicaNodes] = [
-      [1, 2],
-      [1, 2, 3],
-    ];
+    running = [1, 2];
+    replicaNodes = [1, 2, 3];
     refuse = ({ replicas }) => {
       // The time for retries is over.
       void clock.leap(9_000);

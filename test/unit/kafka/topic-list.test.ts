@@ -8,7 +8,10 @@ interface Question {
   readonly topics: { name: string; topic: string; partitions: never[] }[];
 }
 
-/** Topic `tN` has two partitions with N records and N bytes each. Broker 1 leads them, or what `leaders` says. Broker 2 is down. */
+/**
+ * Topic `tN` has two partitions with N records and N bytes each. Broker 1 leads them, or what `leaders` says. Broker 2
+ * is down.
+ */
 function cluster(count: number, leaders: Record<string, number> = {}) {
   const requests: string[] = [];
   const sizeOf = (topic: string) => Number(topic.slice(1));
@@ -36,7 +39,10 @@ function cluster(count: number, leaders: Record<string, number> = {}) {
     }
     const names = Array.from({ length: count }, (_, i) => `t${i}`);
     const described = names.map((name) => ({
-      ...{ name, errorCode: 0, isInternal: false, topicAuthorizedOperations: -(2 ** 31) },
+      name,
+      errorCode: 0,
+      isInternal: false,
+      topicAuthorizedOperations: -(2 ** 31),
       partitions: [0, 1].map((partitionIndex) => ({ partitionIndex, leaderId: leaders[name] ?? 1 })),
     }));
     return { topics: described };

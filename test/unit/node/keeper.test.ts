@@ -31,7 +31,8 @@ class TestNode {
   readonly #clock: FakeClock;
 
   constructor(id: string, instance: string, topic: string, shared: MemoryLog, clock: FakeClock) {
-    [this.log, this.#clock] = [new SteeredLog(shared), clock];
+    this.log = new SteeredLog(shared);
+    this.#clock = clock;
     const logger = jsonLogger('info', (line) => {
       this.output += line;
     });
@@ -41,7 +42,12 @@ class TestNode {
       this.#heard = this.others;
     };
     this.keeper = new TableKeeper({
-      ...{ list: [named(topic)], source: undefined, isReadOnly: false, readTimeoutMs: 0, clock, logger },
+      list: [named(topic)],
+      source: undefined,
+      isReadOnly: false,
+      readTimeoutMs: 0,
+      clock,
+      logger,
       open: (request) => this.#open(request),
       cluster: { ownId: id, standings: () => this.#heard, serving: () => [], askAll, unheard: [], isUnlisted: false },
       register: new Register({ ...cluster, kafka, timeoutMs: 1_000, clock, logger }),
@@ -70,7 +76,13 @@ class TestNode {
       this.#opened.set(topic, request);
     };
     const table = {
-      ...{ name, topic, run, rowCountText: '0 keys', isReadyHere: true, relations: {}, troubles: [] },
+      name,
+      topic,
+      run,
+      rowCountText: '0 keys',
+      isReadyHere: true,
+      relations: {},
+      troubles: [],
       status: () => ({ state: 'serving', ready: true }),
       stop: nothing,
       store: { listeners: { all: [] } },
@@ -88,7 +100,9 @@ describe('the keeper of the tables', () => {
   let nodes: TestNode[];
 
   beforeEach(() => {
-    [clock, shared, nodes] = [new FakeClock(), new MemoryLog('shop'), []];
+    clock = new FakeClock();
+    shared = new MemoryLog('shop');
+    nodes = [];
   });
   afterEach(() => Promise.all(nodes.map(({ keeper }) => keeper.stop())));
 
@@ -129,7 +143,8 @@ describe('the keeper of the tables', () => {
     });
 
     it('goes on while the other node swaps', async () => {
-      const [production, staging] = [await serve('live'), await serve('live')];
+      const production = await serve('live');
+      const staging = await serve('live');
       staging.keeper.change([named('test')]);
       expect(await outcomesAt(production)).to.deep.equal(['live']);
       expect(await staging.write()).to.equal('test');

@@ -110,9 +110,10 @@ describe('a field that begins with $', () => {
       { $adn: [{ a: 1 }] },
       { $match: { a: 1 } },
       { $OR: 1 },
-    ])
+    ]) {
       expect(() => Filter.parse(J(where)))
         .to.throw()
         .with.property('code', 'parameter_invalid');
+    }
   });
 });

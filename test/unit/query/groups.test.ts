@@ -109,8 +109,9 @@ describe('$contains', () => {
       'ΟΔΌΣ|οδος',
       'İzmir|izm',
     ];
-    for (const pair of [...pairs, 'Łódź|lodz', 'Øresund|ore', 'ﬁn|fi', "Ocean’s|n's", 'a"b|"', 'a|'])
+    for (const pair of [...pairs, 'Łódź|lodz', 'Øresund|ore', 'ﬁn|fi', "Ocean’s|n's", 'a"b|"', 'a|']) {
       expect(finds(...(pair.split('|') as [string, string])), pair).to.equal(true);
+    }
   });
 
   it('finds only text, as it is written', () => {

@@ -26,8 +26,9 @@ const marked = (text: string): string => comparableTimeJson(parseTime(text)!, 'q
 function benchOf(values: readonly (string | undefined)[]): Promise<QueryBench> {
   const bench = new QueryBench();
   const schema = values.some((json) => json !== undefined && json.charCodeAt(1) < 6) ? 'T' : '';
-  for (const [i, json] of values.entries())
+  for (const [i, json] of values.entries()) {
     bench.write(`{"id":${i}}`, `${schema}{"k":${i % 2}${json === undefined ? '' : `,"v":${json}`}}`);
+  }
   return bench.begin();
 }
 
@@ -35,7 +36,8 @@ function benchOf(values: readonly (string | undefined)[]): Promise<QueryBench> {
 async function grouped(values: readonly (string | undefined)[], every: unknown, zone?: string) {
   const bench = await benchOf(values);
   const query = parseQuery({ group: groupOf({ field: 'v', every, zone }), limit: 10_000 });
-  const [cells, rows] = [await bench.run(query, {}), await bench.askRows(query)];
+  const cells = await bench.run(query, {});
+  const rows = await bench.askRows(query);
   expect(bench.fields).to.deep.equal(['v']);
   expect([cells.groups, cells.passedOver]).to.deep.equal([rows.groups, rows.passedOver]);
   const groups = rows.groups!.map((json) => json.replace(/^\{"v":"?(.*?)"?,"n":(\d+)\}$/, '$1 $2'));
@@ -74,8 +76,8 @@ describe('groups by time and by range', () => {
       ['Asia/Kathmandu', '1985-12-31T18:30Z', '1919-12-31T18:18:44Z'],
       ['Pacific/Apia', '2011-12-30T10:00Z', '1892-07-04T11:26:56Z'],
     ];
-    for (const [name, ...texts] of changes)
-      for (const changeMs of texts.map(Date.parse))
+    for (const [name, ...texts] of changes) {
+      for (const changeMs of texts.map(Date.parse)) {
         for (const every of ['15m', '1h', '90m', '2h', '7h', '24h', '744h', '1d', '2d', '1w', '1mo']) {
           const rangeAt = (ms: number) => Span.parse(every)!.rangeAt(ms, Zone.named(name!)!);
           for (let [ms] = rangeAt(changeMs - 26 * 3_600_000); ms < changeMs + 26 * 3_600_000; ) {
@@ -86,6 +88,8 @@ describe('groups by time and by range', () => {
             ms = end;
           }
         }
+      }
+    }
   });
 
   it('begins ranges where the documentation says', () => {
@@ -110,12 +114,13 @@ describe('groups by time and by range', () => {
 
   it('moves no date to another day, and takes a time without a zone as UTC', async () => {
     const texts = ['2026-03-01', '2026-03-01 02:00', '2026-03-01T02:00:00-05:00'];
-    for (const values of [texts.map(marked), texts.map((text) => `"${text}"`)])
+    for (const values of [texts.map(marked), texts.map((text) => `"${text}"`)]) {
       expect((await grouped(values, '1d', 'America/New_York')).groups).to.deep.equal([
         '2026-02-28T05:00:00.000Z 1',
         '2026-03-01T00:00:00.000Z 1',
         '2026-03-01T05:00:00.000Z 1',
       ]);
+    }
   });
 
   it('gives infinity its own groups, and places far times and the items of arrays', async () => {
@@ -128,7 +133,8 @@ describe('groups by time and by range', () => {
 
   it('says why rows with a value are in the group null', async () => {
     const values = ['1772359200000', '"soon"', marked('10:00'), marked('2026-03-01 10:00')];
-    const [times, numbers] = [await grouped(values, '1h'), await grouped(values, 1e12)];
+    const times = await grouped(values, '1h');
+    const numbers = await grouped(values, 1e12);
     expect([times.groups, numbers.groups]).to.deep.equal([
       ['null 3', '2026-03-01T10:00:00.000Z 1'],
       ['null 3', '1000000000000 1'],
@@ -210,8 +216,9 @@ describe('groups by time and by range', () => {
       ['epoch_ns', inUnit(0)],
     ] as const) {
       const bench = new QueryBench(undefined, { v: type });
-      for (const [id, json] of [before, at, `[${before},${at}]`, '1e30'].entries())
+      for (const [id, json] of [before, at, `[${before},${at}]`, '1e30'].entries()) {
         bench.write(`{"id":${id}}`, `{"v":${json}}`);
+      }
       await bench.begin();
       const group = groupOf({ field: 'v', every: '1h', zone: 'Europe/Madrid' });
       for (const [where, counts, hints] of [
@@ -234,7 +241,8 @@ describe('groups by time and by range', () => {
     const bench = await new QueryBench().fill(1_000, (i) => ({ v: iso(i * 1e10), k: 1 }));
     await bench.ask({ group: groupOf('v', 'k') });
     for (const [zone, ...others] of [['Europe/Paris'], ['Europe/Rome', 'k']]) {
-      let [asks, asksMax] = [zoneWork.asks, 0];
+      let asks = zoneWork.asks;
+      let asksMax = 0;
       const monotonicMs = (): number => {
         [asks, asksMax] = [zoneWork.asks, Math.max(asksMax, zoneWork.asks - asks)];
         return 0;
@@ -283,8 +291,9 @@ describe('groups by time and by range', () => {
       ...[0, -1, 1e31, 0.1 + 0.2].map((every) => [{ field: 'v', every }, 'with up to 15 digits']),
       ...['Mars/Olympus', '', 5].map((zone) => [{ field: 'v', every: '1d', zone }, 'no time zone']),
       [{ field: 'v', every: 5, zone: 'UTC' }, 'only with a length of time'],
-    ])
+    ]) {
       expect(() => parseQuery({ group: groupOf(item) }), JSON.stringify(item)).to.throw(message as string);
+    }
   });
 
   it('keeps the ranges in the shape of a query', () => {
@@ -319,16 +328,19 @@ describe('relative constants', () => {
       const query = queryAt(parseQuery({ where: JSON.stringify({ v: bounds }) }), nowMs);
       const results = [await bench.run(query, {}), await bench.askRows(query)];
       expect(results[0]!.index).to.equal('v');
-      for (const { entries } of results)
+      for (const { entries } of results) {
         expect(entries.map(([, { latin1 }]) => JSON.parse(latin1).v)).to.deep.equal(expected);
+      }
     }
   });
 
   it('are refused where they mean nothing', () => {
-    for (const $now of ['1h', '-1', '-1x', '-1001y', 5, null])
+    for (const $now of ['1h', '-1', '-1x', '-1001y', 5, null]) {
       expect(() => Filter.parse(JSON.stringify({ v: { $gt: { $now } } }))).to.throw('$now takes a sign');
-    for (const v of [{ $now: '0s' }, { $prefix: { $now: '0s' } }])
+    }
+    for (const v of [{ $now: '0s' }, { $prefix: { $now: '0s' } }]) {
       expect(() => Filter.parse(JSON.stringify({ v }))).to.throw('only as the bound');
+    }
     expect(() => Filter.parse('{"v":{"$in":[{"$now":"0s"}]}}')).to.throw('without operators');
     const stored = documentOf('{"v":{"$now":"0s"}}');
     const matches = (operator: string) => Filter.parse(`{"v":{"${operator}":{"$now":"0s"}}}`).matches(stored);

@@ -57,7 +57,8 @@ describe('an access file', () => {
   });
 
   it('gets tokens of 256 random bits', () => {
-    const [one, other] = [newToken(), newToken()];
+    const one = newToken();
+    const other = newToken();
     expect(one)
       .to.match(/^bitacora_[\w-]{43}$/)
       .and.not.equal(other);

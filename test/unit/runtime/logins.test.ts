@@ -24,7 +24,10 @@ describe('logins by JWT', () => {
   const passing = { pause: () => clock.leap(1_000) };
 
   beforeEach(async () => {
-    [issuer, file, clock, lines] = [await TestIssuer.start(), new AccessFile({}), new FakeClock(), []];
+    issuer = await TestIssuer.start();
+    file = new AccessFile({});
+    clock = new FakeClock();
+    lines = [];
     issuer.nowMs = () => clock.nowMs();
     file.write('users jwt:acme/sub read');
   });
@@ -49,7 +52,8 @@ describe('logins by JWT', () => {
 
   /** Logs in as a stream does. `ends` gets the reason for its end. */
   async function stream(jwt = issuer.token()) {
-    const [token, ends] = [tokenOf(jwt), [] as string[]];
+    const token = tokenOf(jwt);
+    const ends = [] as string[];
     await logins.verify(token);
     expect(logins.find(token)?.name).to.equal('acme/ana');
     const cancel = logins.whenEnded(token, ({ detail }) => ends.push(detail));
@@ -139,7 +143,8 @@ describe('logins by JWT', () => {
     const other = await TestIssuer.start();
     other.nowMs = issuer.nowMs;
     await start({ issuers: [issuer.settings(), other.settings('other')] });
-    const [{ token }, forged] = [await stream(), await outcomeOf(other.token({ iss: issuer.url }))];
+    const { token } = await stream();
+    const forged = await outcomeOf(other.token({ iss: issuer.url }));
     const stranger = tokenOf(other.token());
     await logins.verify(stranger);
     await other.stop();
@@ -167,7 +172,8 @@ describe('logins by JWT', () => {
   it('keep the login of a stream when the cache drops it, and end it at its expiry', async () => {
     await start({ cacheBytesMax: 3_000 });
     const jwt = issuer.token({ exp: nowSeconds() + 2.5 });
-    const [{ ends }, left] = [await stream(jwt), await stream(jwt)];
+    const { ends } = await stream(jwt);
+    const left = await stream(jwt);
     left.cancel();
     await outcomeOf(issuer.token({ sub: 'bob' }));
     expect(logins.find(tokenOf(jwt)), 'the cache has room for one token').to.equal(undefined);
@@ -365,8 +371,9 @@ describe('a jwt line', () => {
     expect(prefixesBy('"{c}"', { c: 'a\\' })).to.deep.equal([]);
     expect(entryBy('a jwt:acme/sub read:t/{c}:', {}).lack).to.include('needs the claim "c"');
     const kinds = { missing: undefined, null: null, 'a list': ['a'], 'an object': {}, empty: '', character: 'a:b' };
-    for (const [kind, c] of Object.entries(kinds))
+    for (const [kind, c] of Object.entries(kinds)) {
       expect(entryBy('a jwt:acme/sub read:t/{c}:', { c }).lack).to.include(` ${kind}.`);
+    }
   });
 
   it('is the only kind in which braces are no plain text', () => {

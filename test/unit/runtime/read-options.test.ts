@@ -46,7 +46,17 @@ describe('flags of a command', () => {
 
   it('are taken in every form, among positionals', () => {
     const { values, positionals } = parse([
-      ...['a', '--config', 'x=1', '-p', '3', 'b', '--config=y=a=b', '-d', '--null-value=0', '--', '--c'],
+      'a',
+      '--config',
+      'x=1',
+      '-p',
+      '3',
+      'b',
+      '--config=y=a=b',
+      '-d',
+      '--null-value=0',
+      '--',
+      '--c',
     ]);
     expect(positionals).to.deep.equal(['a', 'b', '--c']);
     expect(values).to.deep.include({ partitions: 3, nullValue: 0, dryRun: true });

@@ -16,7 +16,10 @@ describe('a source of tokens', () => {
   const outcome = (): Promise<string | TokenError> => tokens.get().catch((error: TokenError) => error);
 
   beforeEach(() => {
-    [clock, calls, lines, fetch] = [new FakeClock(), 0, [], minuteLong];
+    clock = new FakeClock();
+    calls = 0;
+    lines = [];
+    fetch = minuteLong;
     const counted: TokenFunction = (signal) => {
       calls += 1;
       return fetch(signal);
@@ -33,7 +36,8 @@ describe('a source of tokens', () => {
   });
 
   it('renews before anybody asks, until the last keeper stops', async () => {
-    const [stop, stopOther] = [tokens.keepFresh(keepingLogger(lines)), tokens.keepFresh(keepingLogger(lines))];
+    const stop = tokens.keepFresh(keepingLogger(lines));
+    const stopOther = tokens.keepFresh(keepingLogger(lines));
     await tokens.get();
     stop();
     await clock.pass(95_000);

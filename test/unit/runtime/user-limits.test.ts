@@ -17,7 +17,8 @@ describe('the limits of a user', () => {
     Array.from({ length: tries }).filter(() => !(orError(() => limits.count(entry)) instanceof BitacoraError)).length;
 
   beforeEach(() => {
-    [clock, lines] = [new FakeClock(), []];
+    clock = new FakeClock();
+    lines = [];
     limits = new UserLimits({ clock, logger: keepingLogger(lines) });
   });
 

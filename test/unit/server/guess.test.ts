@@ -53,7 +53,11 @@ describe('the guess of formats', () => {
     const bytes = (text: Buffer | string | null | undefined) =>
       text === null || text === undefined ? null : Buffer.from(text);
     const records = messages.map(({ key, value, headers = {} }, offset) => ({
-      ...{ partition: 0, offset, timestampMs: 0, key: bytes(key), value: bytes(value) },
+      partition: 0,
+      offset,
+      timestampMs: 0,
+      key: bytes(key),
+      value: bytes(value),
       headers: new Map(Object.entries(headers as Record<string, Buffer>)),
     }));
     const description = { topic: 't', cleanupPolicy: policy ?? undefined } as TopicDescription;
@@ -129,8 +133,9 @@ describe('the guess of formats', () => {
       ['gzip', 'order'],
       ['padded-json', 'nul'],
       ['padded-json', 'utf-16'],
-    ] as const)
+    ] as const) {
       expect((await guess(values('{}', '{}', sample(format, name)))).settings.valueFormat).to.equal(format);
+    }
     for (const format of ['time-window', 'time-window-changelog', 'session-window'] as const) {
       const found = await guess([{ key: sample(format, 'ana'), value: long(5) }], 'delete');
       expect([found.settings.keyFormat, found.notes]).to.deep.equal([format, []]);
@@ -166,8 +171,9 @@ describe('the guess of formats', () => {
       [Buffer.from('Se envió a Málaga', 'latin1'), 'Latin-1'],
       [Buffer.from('order paid', 'utf16le'), 'UTF-16'],
       [Buffer.from('aced000574000161ff', 'hex'), 'ObjectOutputStream'],
-    ] as const)
+    ] as const) {
       expect((await guess(values(bytes))).notes.join()).to.include(name);
+    }
   });
 
   it("does not blame the registry for Kafka's own topics, or for other bytes that begin with a zero", async () => {
@@ -266,8 +272,9 @@ describe('the guess of formats', () => {
       await guess(unwrapped, 'compact', { valueFormat: 'debezium' }),
       await guess(values(`{"a":1${' '.repeat(100)}}`)),
       await guess([], 'compact', { valueFormat: 'debezium' }),
-    ])
+    ]) {
       expect(found.envelopeRatio).to.equal(undefined);
+    }
   });
 
   it('names the format for the deletions that ExtractNewRecordState leaves as the text "null"', async () => {
@@ -364,9 +371,13 @@ describe('the suggested configuration file', () => {
     };
     const config = configOf({
       ...secrets,
-      ...{ BROKER_LIST: 'SASL_SSL://a.example:1,SASL_SSL://[::1]:2', KAFKA_SASL_MECHANISM: 'oauthbearer' },
-      ...{ KAFKA_SASL_USERNAME: "o'neil #1: x", KAFKA_SASL_EXTENSIONS: 'logicalCluster=lkc-1,identityPoolId=pool-2' },
-      ...{ KAFKA_CLIENT_ID: 'null', SCHEMA_REGISTRY_URL: 'https://r.example', SCHEMA_REGISTRY_USERNAME: 'me' },
+      BROKER_LIST: 'SASL_SSL://a.example:1,SASL_SSL://[::1]:2',
+      KAFKA_SASL_MECHANISM: 'oauthbearer',
+      KAFKA_SASL_USERNAME: "o'neil #1: x",
+      KAFKA_SASL_EXTENSIONS: 'logicalCluster=lkc-1,identityPoolId=pool-2',
+      KAFKA_CLIENT_ID: 'null',
+      SCHEMA_REGISTRY_URL: 'https://r.example',
+      SCHEMA_REGISTRY_USERNAME: 'me',
     });
     const yaml = suggestedYaml(config, [table('a')]);
     expect(yaml).not.to.include('hunter2');

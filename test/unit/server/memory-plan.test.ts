@@ -8,12 +8,12 @@ describe('the memory plan of a node', () => {
   function planFor(machineMiB: number, tablesMiB: number, more: Partial<MemoryPlanOptions> = {}) {
     const warnings: string[] = [];
     const plan = new MemoryPlan({
-      ...{
-        config: { readThreads: 0 },
-        hasBroker: () => false,
-        logger: { warn: (text: unknown) => void warnings.push(`${text}`) },
-      },
-      ...{ machineBytes: machineMiB * MiB, tablesBytesMax: tablesMiB * MiB, ...more },
+      config: { readThreads: 0 },
+      hasBroker: () => false,
+      logger: { warn: (text: unknown) => void warnings.push(`${text}`) },
+      machineBytes: machineMiB * MiB,
+      tablesBytesMax: tablesMiB * MiB,
+      ...more,
     });
     return { plan, warnings };
   }

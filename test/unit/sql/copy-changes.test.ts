@@ -39,8 +39,9 @@ describe('the copy of a table for SQL', () => {
     const ask = (texts: QueryTexts) =>
       queries.page(parseQuery(texts), linearizable, { lengthMax: 1e9, showsKeys: true });
     const pages = [await ask({ limit: 1_000 })];
-    for (let last = pages[0]!; last.after !== undefined; pages.push(last))
+    for (let last = pages[0]!; last.after !== undefined; pages.push(last)) {
       last = await ask({ limit: 1_000, after: last.after });
+    }
     const { notJson, positions } = await ask({ count: true });
     const lines = pages
       .flatMap(({ entries }) => entries)
@@ -112,13 +113,14 @@ describe('the copy of a table for SQL', () => {
           topic.nowMs += random.below(10);
           if (event === 0) topic = await rig.add([], options);
           if (event === 1) while (!store.sweep(topic.nowMs, 1_000));
-          if (event === 2)
+          if (event === 2) {
             Array.from(
               store.dropBefore(
                 topic.table.replica.positions.map((end) => end - 10),
                 () => {},
               ),
             );
+          }
           moments.clear();
           await change(random.pick([0, 1, 3, 200]));
           // Rows change between batches, and some statements lose one of their replies.
@@ -154,7 +156,8 @@ describe('the copy of a table for SQL', () => {
             ...each,
             notices: each.notices.map((text) => text.replace(/_key ".*?"\. /, '')),
           });
-          const [one, all] = [plain(await rig.see(key)), plain(await rig.see())];
+          const one = plain(await rig.see(key));
+          const all = plain(await rig.see());
           expect(one, `step ${step}`).to.deep.equal({ ...all, rows: all.rows.filter(({ _key }) => _key === key) });
         }
       });
@@ -278,7 +281,8 @@ describe('the copy of a table for SQL', () => {
 
   it('lets a cancelled statement leave while another one copies', async () => {
     await rig.add(['{"n":1}']);
-    const [pulling, released] = [deferred(), deferred()];
+    const pulling = deferred();
+    const released = deferred();
     rig.onReply = ({ pulled }) => {
       if (pulled === undefined) return undefined;
       pulling.resolve();
@@ -398,7 +402,8 @@ describe('the copy of a table for SQL', () => {
   });
 
   it('lets go of the table when the child or the table ends', async () => {
-    const [first, second] = [await rig.add(), await rig.add([], {}, 'u')];
+    const first = await rig.add();
+    const second = await rig.add([], {}, 'u');
     const counts = (): number[] => [first, second].map(({ table }) => table.store.listeners.all.size - usual);
     const usual = first.table.store.listeners.all.size;
     await rig.copies.shapes(['t', 'u'], rig.ask);

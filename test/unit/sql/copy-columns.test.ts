@@ -203,8 +203,9 @@ describe('the columns of a table in SQL', () => {
     const { rows } = await rig.see();
     expect(rows.map(({ _key }) => _key)).to.deep.equal(['/w==', '/w==', 'AAAAAQ==', 'é"']);
     expect(rows[2]).to.deep.equal({ _key: 'AAAAAQ==', _version: '0-2', _timestamp: '2026-01-01 00:00:00' });
-    for (const { _key } of rows)
+    for (const { _key } of rows) {
       expect((await rig.see(_key)).rows).to.have.deep.members(rows.filter((row) => row._key === _key));
+    }
   });
 
   it('have keys with a format as reads show them, and find only that text', async () => {

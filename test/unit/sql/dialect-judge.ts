@@ -43,7 +43,9 @@ const customers: Columns = {
   credit: ['numeric(6,3)', '0.001', '2.675', '100.000', '-1.500'],
 };
 
-/** These values are at the edges of their types. Each type has a table such as `int4s`, with the columns `id` and `v`. */
+/**
+ * These values are at the edges of their types. Each type has a table such as `int4s`, with the columns `id` and `v`.
+ */
 const edges: Columns = {
   bool: ['boolean', 'true', 'false'],
   int4: ['integer', 0, 1, -1, 2, 7, -7, 2147483647, -2147483648],
@@ -142,8 +144,9 @@ export class Judge {
     this.postgres = await Postgres.start();
     this.#instance = await DuckDBInstance.create(':memory:', { threads: '2' });
     this.#connection = await this.#instance.connect();
-    for (const [name, value] of Object.entries(duckSettings))
+    for (const [name, value] of Object.entries(duckSettings)) {
       await this.#connection.run(`set global ${name} = '${value}'`);
+    }
     this.dialect = await Dialect.start(this.postgres, this.#instance);
     await this.#add('orders', orders, 12);
     await this.#add('customers', customers, 4);
@@ -186,13 +189,15 @@ export class Judge {
 
   /** Describes how the dialect differs from PostgreSQL. The order counts if the statement ends with ORDER BY. */
   async difference(statement: Statement): Promise<string | undefined> {
-    const [expected, actual] = [this.expected(statement), await this.actual(statement)];
+    const expected = this.expected(statement);
+    const actual = await this.actual(statement);
     const linesOf = (outcome: Cell[][] | SqlError) => {
       if (outcome instanceof SqlError) return [`error ${outcome.fault.state}`];
       const lines = outcome.map((row) => JSON.stringify(row));
       return /order by [^()]*$/.test(statement.text) ? lines : lines.sort();
     };
-    const [wanted, found] = [linesOf(expected), linesOf(actual)];
+    const wanted = linesOf(expected);
+    const found = linesOf(actual);
     const errors = [expected, actual].flatMap((outcome) =>
       outcome instanceof SqlError ? `${outcome.message} ${outcome.fault.detail ?? ''}` : [],
     );

@@ -24,7 +24,10 @@ const byType: Readonly<Record<string, readonly Argument[]>> = {
   _text: quote('{a} {a,b} {b,a} {a,b,0} {}'),
 };
 
-/** Many natives take only a constant in one place. The first entry that matches a signature gives the arguments by their places. */
+/**
+ * Many natives take only a constant in one place. The first entry that matches a signature gives the arguments by their
+ * places.
+ */
 const bySignature: readonly (readonly [RegExp, Record<number, readonly Argument[]>])[] = [
   [/^date_trunc/, { 0: units, 2: zones.slice(2) }],
   [/^(extract|date_part)/, { 0: fields }],
@@ -46,7 +49,10 @@ function callOf(name: string, args: readonly string[]): string {
   return args.length === 1 ? `${name} ${args[0]}` : args.join(` ${name} `);
 }
 
-/** Compares one call for all combinations of edge values. A combination that fails is compared alone, for it would hide the others. */
+/**
+ * Compares one call for all combinations of edge values. A combination that fails is compared alone, for it would hide
+ * the others.
+ */
 async function callDifferences(
   judge: Judge,
   call: string,
@@ -76,8 +82,9 @@ async function callDifferences(
   };
   const errors = errorOf() ? ids.map((each) => errorOf([each])) : [];
   const differences = await compare(ids.filter((_, index) => !errors[index]));
-  for (const error of new Set(errors.filter(Boolean)))
+  for (const error of new Set(errors.filter(Boolean))) {
     differences.push(...(await compare([ids[errors.indexOf(error)]])));
+  }
   return differences;
 }
 

@@ -45,7 +45,11 @@ describe('the routing of SQL', () => {
       'end and chain': { kind: 'commit', isChained: true },
       'rollback to savepoint a': { kind: 'rollbackTo', name: 'a' },
       'declare "é for" binary cursor with hold for table a': {
-        ...{ kind: 'declare', name: 'é for', isBinary: true, isScroll: false, isHeld: true },
+        kind: 'declare',
+        name: 'é for',
+        isBinary: true,
+        isScroll: false,
+        isHeld: true,
         query: { text: ' table a', offset: 43 },
       },
       'fetch all c': { kind: 'fetch', direction: 'forward', count: Number.POSITIVE_INFINITY },
@@ -61,9 +65,15 @@ describe('the routing of SQL', () => {
 
   it('refuses writes with advice, wherever they are', () => {
     const writes = [
-      ...['insert into a values (1)', 'with b as (select 1) delete from a', 'truncate a', 'create table a ()'],
-      ...['with b as (update a set c = 1 returning *) table b', 'select * into b from a', 'copy a from stdin'],
-      ...['select * from (select * from a for update) b', 'select 1 into b union select 2'],
+      'insert into a values (1)',
+      'with b as (select 1) delete from a',
+      'truncate a',
+      'create table a ()',
+      'with b as (update a set c = 1 returning *) table b',
+      'select * into b from a',
+      'copy a from stdin',
+      'select * from (select * from a for update) b',
+      'select 1 into b union select 2',
     ];
     for (const text of writes) {
       expect(faultOf(text).state, text).to.equal('25006');
@@ -102,8 +112,13 @@ describe('the routing of SQL', () => {
     expect(key('select count(*) from a b where n > 1 and $1::varchar = b._key')).to.equal('ké');
     expect(key('select * from a where _key = $1', [1042])).to.equal(undefined);
     const others = [
-      ...["_key = 'k' or n = 1", "not _key = 'k'", "_key <> 'k'", "_key = 'kk'::varchar(1)", '_key = n'],
-      ...["_key = 'k' and n = (select max(n) from a)", '$1::int > 0 and _key = $1::text'],
+      "_key = 'k' or n = 1",
+      "not _key = 'k'",
+      "_key <> 'k'",
+      "_key = 'kk'::varchar(1)",
+      '_key = n',
+      "_key = 'k' and n = (select max(n) from a)",
+      '$1::int > 0 and _key = $1::text',
     ];
     for (const where of others) expect(key(`select * from a where ${where}`), where).to.equal(undefined);
     expect(key("select * from a b(_key) where _key = 'k'")).to.equal(undefined);

@@ -127,7 +127,8 @@ describe('index of an arena store', () => {
 
   it('leaves values where they are when only keys are asked for', () => {
     while (!store.buildIndex());
-    const [expiresAtMs, contentType] = [5_000, 'text/plain'];
+    const expiresAtMs = 5_000;
+    const contentType = 'text/plain';
     for (const key of ['a', 'b', 'c']) {
       plain.put(Buffer.from(key), Buffer.alloc(200_000), { ...meta(7), expiresAtMs, contentType });
     }
@@ -135,8 +136,9 @@ describe('index of an arena store', () => {
     // In one page: values that are not copied do not make it long.
     expect(after).to.equal(undefined);
     expect(entries.map(([key]) => key.toString())).to.deep.equal(['a', 'b', 'c']);
-    for (const [, value] of entries)
+    for (const [, value] of entries) {
       expect({ ...value }).to.include({ ...meta(7), expiresAtMs, contentType, latin1: '' });
+    }
   });
 });
 
@@ -160,10 +162,12 @@ describe('changes of an arena store', () => {
     const store = new ArenaStore({ tombstoneRetentionMs: 100, hash: seeded, ordered: true });
     const plain = new PlainStore(store);
     const meta = { partition: 1, timestampMs: 0 };
-    const [value, none] = [Buffer.from('v'), Buffer.alloc(0)];
+    const value = Buffer.from('v');
+    const none = Buffer.alloc(0);
     plain.put(Buffer.from('expired'), value, { ...meta, offset: 0, expiresAtMs: 1_000 });
     plain.delete(Buffer.from('deleted'), 1, 1, 1_000);
-    const [key, buffer] = [{ keyStart: 0, keyEnd: 5 }, Buffer.from('owner')];
+    const key = { keyStart: 0, keyEnd: 5 };
+    const buffer = Buffer.from('owner');
     const tombstone = { ...meta, ...key, buffer, valueStart: 5, valueEnd: 5, contentType: undefined };
     store.delete({ ...tombstone, offset: 2, expiresAtMs: 900 }, 1_000);
     plain.put(Buffer.from('kept'), value, { ...meta, offset: 3 });

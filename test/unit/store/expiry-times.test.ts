@@ -76,9 +76,10 @@ describe('times of expiry in a store', () => {
     expect(store.memory.indexBytes).to.be.within(1, 200);
   });
 
-  for (const ordered of [true, false])
+  for (const ordered of [true, false]) {
     it(`knows the values of a snapshot ${ordered ? 'with' : 'without'} ids, and forgets those from before`, () => {
-      const [saved, store] = [newStore(ordered), newStore(ordered)];
+      const saved = newStore(ordered);
+      const store = newStore(ordered);
       const put = writerOf(saved);
       for (let i = 0; i < 500; i += 1) put(`key ${i}`, i % 100 === 0 ? 100 + i : undefined);
       writerOf(store)('former', 100);
@@ -86,4 +87,5 @@ describe('times of expiry in a store', () => {
       expect(reported(store, 200).sort()).to.deep.equal(['key 0', 'key 100']);
       expect(store.expiries.nextMs).to.equal(300);
     });
+  }
 });

@@ -34,7 +34,8 @@ describe('key hash', () => {
 
   it('spreads keys that count upwards evenly, by its leading bits and by its last', () => {
     const hash = keyHash([0xdeadbeef, 0x01234567]);
-    const [leading, last] = [new Uint32Array(256), new Uint32Array(256)];
+    const leading = new Uint32Array(256);
+    const last = new Uint32Array(256);
     for (let i = 0; i < 65_536; i += 1) {
       const key = Buffer.from(`key-${String(i).padStart(11, '0')}`);
       const hashed = hash(key, 0, key.length);

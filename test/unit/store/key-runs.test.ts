@@ -11,7 +11,8 @@ describe('the order of keys that rise within each partition', () => {
     const random = new Random(testSeed);
     for (let round = 0; round < testCount(300); round += 1) {
       const store = new ArenaStore({ tombstoneRetentionMs: 50, ordered: true, hash: keyHash([1, 2]) });
-      const [plain, ends] = [new PlainStore(store), [0, 0, 0]];
+      const plain = new PlainStore(store);
+      const ends = [0, 0, 0];
       const put = (key: string, partition: number): void => {
         plain.put(Buffer.from(key), Buffer.from('v'), {
           partition,
@@ -22,8 +23,9 @@ describe('the order of keys that rise within each partition', () => {
       const putAnywhere = (): void => put(`${random.below(3)}:${1_000 + random.below(60)}`, random.below(3));
       for (let runs = random.below(8); runs > 0; runs -= 1) {
         const partition = random.below(3);
-        for (let left = random.below(30); left > 0; left -= 1)
+        for (let left = random.below(30); left > 0; left -= 1) {
           put(`${partition}:${1_000 + ends[partition]!}`, partition);
+        }
         if (random.below(6) === 0) putAnywhere();
         if (random.below(12) === 0) Array.from(store.dropBefore([1], () => {}));
       }

@@ -3,7 +3,8 @@ import { Listeners } from '../../../src/store/listeners.ts';
 
 describe('the listeners of a table', () => {
   it('hear of all keys, or of those that they name, until they leave', () => {
-    const [listeners, heard] = [new Listeners(), [] as string[]];
+    const listeners = new Listeners();
+    const heard = [] as string[];
     const join = (who: string, names?: string[]) =>
       listeners.add({ arrived: () => heard.push(who), cleared: () => heard.push(`${who} cleared`) }, names);
     const stops = [join('all'), join('a', ['a']), join('b', ['b'])];

@@ -41,7 +41,9 @@ async function torture({ reads, bug, stopAfter = [] }: Torture): Promise<Seen> {
   const options = { tombstoneRetentionMs: 1, ordered: true, sizes };
   const store = new ArenaStore({ ...options, hash: keyHash([1, 2]), share });
   const words = (count: number) => new Int32Array(new SharedArrayBuffer(4 * count));
-  const [begun, ended, shared] = [words(pairsMax), words(pairsMax), words(64)];
+  const begun = words(pairsMax);
+  const ended = words(pairsMax);
+  const shared = words(64);
   const pair = new PairRecord();
   const write = (number: number, isDeleted = false): void => {
     const version = begun[number]! + 1;
@@ -65,7 +67,9 @@ async function torture({ reads, bug, stopAfter = [] }: Torture): Promise<Seen> {
     const { port1: ours, port2: news } = new MessageChannel();
     const task: ReaderTask = {
       store: { ...store.attach(ours), news },
-      ...{ begun, ended, shared },
+      begun,
+      ended,
+      shared,
       reads: reads / readers,
       stopAfter,
       seed: 77 + workers.length,

@@ -95,10 +95,8 @@ class Trial {
       const { value, expiresAtMs = Number.POSITIVE_INFINITY } = this.#log[offset]!;
       const isLive = value !== null && expiresAtMs > this.nowMs;
       const found = store.get(Buffer.from(key), this.nowMs);
-      const [is, shouldBe] = [
-        found && `${found.offset} ${found.latin1}`,
-        isLive ? `${offset} ${value.toString('latin1')}` : undefined,
-      ];
+      const is = found && `${found.offset} ${found.latin1}`;
+      const shouldBe = isLive ? `${offset} ${value.toString('latin1')}` : undefined;
       // Many of chai's comparisons would take most of the time.
       if (is !== shouldBe) expect(is, key).to.equal(shouldBe);
       if (isLive) expected.push(key);

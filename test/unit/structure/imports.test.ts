@@ -2,7 +2,10 @@ import { posix } from 'node:path';
 import { expect } from 'chai';
 import { importsOf, readJson, sourceFiles } from './sources.ts';
 
-/** Which module (first folder under src) may import which, besides itself and `runtime`. docs/ARCHITECTURE.md has the same table. */
+/**
+ * Which module (first folder under src) may import which, besides itself and `runtime`. docs/ARCHITECTURE.md has the
+ * same table.
+ */
 const modules: Readonly<Record<string, readonly string[]>> = {
   runtime: [],
   formats: [],
@@ -23,7 +26,10 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   cli: ['server', 'node', 'broker', 'client', 'cluster', 'embed', 'kafka', 'store', 'query', 'formats', 'console'],
 };
 
-/** The files by which other modules may enter each one. A name that ends in a slash is a folder, and the empty name allows all files. */
+/**
+ * The files by which other modules may enter each one. A name that ends in a slash is a folder, and the empty name
+ * allows all files.
+ */
 const entrances: Readonly<Record<string, readonly string[]>> = {
   runtime: [''],
   query: [''],
@@ -55,39 +61,69 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'connect/mongodb.ts',
   ],
   store: [
-    ...['store.ts', 'arena-store.ts', 'copies.ts', 'key-hash.ts', 'entry-layout.ts', 'expiry.ts', 'snapshot/'],
-    ...['share.ts', 'shared-reader.ts', 'sorted-texts.ts', 'rows.ts', 'id-set.ts', 'paged-uint32.ts', 'listeners.ts'],
+    'store.ts',
+    'arena-store.ts',
+    'copies.ts',
+    'key-hash.ts',
+    'entry-layout.ts',
+    'expiry.ts',
+    'snapshot/',
+    'share.ts',
+    'shared-reader.ts',
+    'sorted-texts.ts',
+    'rows.ts',
+    'id-set.ts',
+    'paged-uint32.ts',
+    'listeners.ts',
   ],
   kafka: [
-    ...['admin.ts', 'client.ts', 'log.ts', 'options.ts', 'partitioner.ts', 'transactions.ts', 'follow/', 'protocol/'],
-    ...['connection/brokers.ts', 'connection/client-error.ts', 'cluster-state.ts', 'kafkajs-client.ts'],
-    ...['connection/diagnosis.ts', 'read/single-fetch.ts'],
-    ...['connection/throttles.ts', 'write/writer.ts', 'write/produce-lanes.ts'],
-    ...[
-      'write/transactional-writer.ts',
-      'side-topic.ts',
-      'login/settings.ts',
-      'rights.ts',
-      'topic-changes.ts',
-      'groups.ts',
-    ],
-    ...['settings/kafka-options.ts', 'settings/kafka-connection.ts', 'settings/renewal.ts', 'read/newest-records.ts'],
+    'admin.ts',
+    'client.ts',
+    'log.ts',
+    'options.ts',
+    'partitioner.ts',
+    'transactions.ts',
+    'follow/',
+    'protocol/',
+    'connection/brokers.ts',
+    'connection/client-error.ts',
+    'cluster-state.ts',
+    'kafkajs-client.ts',
+    'connection/diagnosis.ts',
+    'read/single-fetch.ts',
+    'connection/throttles.ts',
+    'write/writer.ts',
+    'write/produce-lanes.ts',
+    'write/transactional-writer.ts',
+    'side-topic.ts',
+    'login/settings.ts',
+    'rights.ts',
+    'topic-changes.ts',
+    'groups.ts',
+    'settings/kafka-options.ts',
+    'settings/kafka-connection.ts',
+    'settings/renewal.ts',
+    'read/newest-records.ts',
   ],
   broker: ['broker.ts', 'local-broker.ts', 'hosted-broker.ts', 'config.ts', 'options.ts'],
   client: ['client.ts', 'wire/'],
   table: [
-    ...[
-      'table.ts',
-      'open-table.ts',
-      'homes.ts',
-      'peers.ts',
-      'consistency.ts',
-      'slices.ts',
-      'shard.ts',
-      'api/table-api.ts',
-    ],
-    ...['memory/memory-budget.ts', 'replica/apply-records.ts', 'write/side-topic.ts', 'write/write-checks.ts'],
-    ...['protocol/operation.ts', 'protocol/records.ts', 'protocol/side-records.ts', 'protocol/old-records.ts'],
+    'table.ts',
+    'open-table.ts',
+    'homes.ts',
+    'peers.ts',
+    'consistency.ts',
+    'slices.ts',
+    'shard.ts',
+    'api/table-api.ts',
+    'memory/memory-budget.ts',
+    'replica/apply-records.ts',
+    'write/side-topic.ts',
+    'write/write-checks.ts',
+    'protocol/operation.ts',
+    'protocol/records.ts',
+    'protocol/side-records.ts',
+    'protocol/old-records.ts',
     'replica/snapshot-guard.ts',
   ],
   cluster: [
@@ -128,15 +164,49 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The files and folders of src/table, lowest first. Each may import only those before it. docs/ARCHITECTURE.md has the same order. */
+/**
+ * The files and folders of src/table, lowest first. Each may import only those before it. docs/ARCHITECTURE.md has the
+ * same order.
+ */
 const tableParts = [
-  ...['key-limits.ts', 'slices.ts', 'steps.ts', 'consistency.ts', 'view.ts', 'kind.ts', 'shard.ts', 'split-keys.ts'],
-  ...['memory', 'protocol', 'homes.ts', 'peers.ts', 'parts.ts', 'samples.ts', 'shown-value.ts'],
-  ...['index', 'watch', 'records', 'replica', 'read', 'write', 'keys', 'columns', 'execute', 'history'],
-  ...['table.ts', 'shard', 'open-table.ts', 'rights.ts', 'include', 'query-page.ts', 'live', 'api'],
+  'key-limits.ts',
+  'slices.ts',
+  'steps.ts',
+  'consistency.ts',
+  'view.ts',
+  'kind.ts',
+  'shard.ts',
+  'split-keys.ts',
+  'memory',
+  'protocol',
+  'homes.ts',
+  'peers.ts',
+  'parts.ts',
+  'samples.ts',
+  'shown-value.ts',
+  'index',
+  'watch',
+  'records',
+  'replica',
+  'read',
+  'write',
+  'keys',
+  'columns',
+  'execute',
+  'history',
+  'table.ts',
+  'shard',
+  'open-table.ts',
+  'rights.ts',
+  'include',
+  'query-page.ts',
+  'live',
+  'api',
 ];
 
-/** Packages that one place alone knows, so that another can take its place there. Node.js' own are free unless named. */
+/**
+ * Packages that one place alone knows, so that another can take its place there. Node.js' own are free unless named.
+ */
 const packages: Readonly<Record<string, readonly string[]>> = {
   kafkajs: [
     'src/kafka/kafkajs-client.ts',
@@ -202,9 +272,9 @@ const pure = [
 ];
 
 /**
- * The circles that are left if imports of types count too. A circle is a largest group of files in which each reaches every other by
- * imports. Its name lists the folders of its files, and the number is the most files that it may have. To untie a circle, move the shared
- * type into the lower file.
+ * The circles that are left if imports of types count too. A circle is a largest group of files in which each reaches
+ * every other by imports. Its name lists the folders of its files, and the number is the most files that it may have.
+ * To untie a circle, move the shared type into the lower file.
  */
 const circlesOfTypes: Readonly<Record<string, number>> = {};
 
@@ -374,7 +444,10 @@ describe('imports in src', () => {
     }
     expect([...packagesLoaded]).to.include('pino');
     expect([...packagesLoaded]).not.to.include.oneOf([
-      ...['express', 'accepts', 'avsc', 'prom-client'],
+      'express',
+      'accepts',
+      'avsc',
+      'prom-client',
       'jose',
       'kafkajs',
       'undici',
@@ -413,11 +486,12 @@ describe('imports in src', () => {
   });
 
   it('bring nothing of Node.js into what is decided by its arguments', () => {
-    for (const place of pure)
+    for (const place of pure) {
       expect(
         files.some(({ path }) => path.startsWith(place)),
         place,
       ).to.equal(true);
+    }
     const impure = files
       .filter(({ path }) => pure.some((place) => path.startsWith(place)))
       .filter(({ imports }) => imports.some(({ specifier }) => specifier.startsWith('node:')));
@@ -446,7 +520,8 @@ function packageOf(specifier: string): string {
 }
 
 function isBelow(path: string, target: string): boolean {
-  const [room, other] = [roomOf(path), roomOf(target)];
+  const room = roomOf(path);
+  const other = roomOf(target);
   return (
     other !== undefined && (room === other || ((other === 'runtime' || modules[room ?? '']?.includes(other)) ?? false))
   );

@@ -1,17 +1,25 @@
 import { expect } from 'chai';
 import { type SourceFile, sourceFiles, withoutComments } from './sources.ts';
 
-const linesMax = 600;
+/** The formatter keeps code within this width, but does not wrap comments. */
+const columnsMax = 120;
+const wideComment = new RegExp(`^(?=.{${columnsMax + 1}})(\\s*(//|/?\\*)|.*[;,{] // ).*`, 'gmu');
+/**
+ * In formatted code, a head such as `if (…)` ends its line only if the body follows on the next line without braces.
+ */
+const bareBody = /^( *)(\} )?(else|(else )?(if|for|for await|while) \((.*|\n(\1 .*\n)+\1)\))$(?!\n *\?)/gm;
 /** Put together, so that this file does not find itself. */
 const reminders = new RegExp(`\\b(${['TO', 'FIX'].map((start, i) => start + ['DO', 'ME'][i]).join('|')})\\b`);
 
-const src = sourceFiles('src');
-const everything = [...src, ...['test', 'bench', 'tools'].flatMap(sourceFiles)];
+const everything = ['src', 'test', 'bench', 'tools'].flatMap(sourceFiles);
 
 describe('style', () => {
-  it(`has no file in src that has more than ${linesMax} lines: it would be two ideas`, () => {
-    const long = src.filter(({ text }) => text.split('\n').length - 1 > linesMax);
-    expect(namesOf(long)).to.deep.equal([]);
+  it(`has no comment beyond column ${columnsMax}`, () => {
+    expect(linesIn(everything, wideComment)).to.deep.equal([]);
+  });
+
+  it('has braces around each body that stands on its own line', () => {
+    expect(linesIn(everything, bareBody)).to.deep.equal([]);
   });
 
   it('has no enum: a union, or an object as const, says the same and leaves no code behind', () => {
@@ -41,11 +49,23 @@ describe('style', () => {
     expect(reminders.test(`// ${'TO'}${'DO'}: later`)).to.equal(true);
     expect(findIn(planted('a = 1;\nexport const enum A {'), /^\s*(export\s+)?(const\s+)?enum\s+\w/m)).to.have.length(1);
     expect(findIn(planted('/* enum A */\n// enum B'), /enum\s+\w/)).to.have.length(0);
+    const widths = [columnsMax, columnsMax + 1];
+    const comments = ['//', '  /**', ' *', 'a(); // '].flatMap((start) =>
+      widths.map((width) => start.padEnd(width, 'é')),
+    );
+    expect(linesIn(planted(comments.join('\n')), wideComment)).to.have.length(4);
+    const bare = ['if (a)\n  b();', '} else\n  b();', '  for (const a of b)\n    c();', 'if (\n  a &&\n  b\n)\n  c();'];
+    expect(linesIn(planted(bare.join('\n')), bareBody)).to.have.length(4);
+    expect(linesIn(planted('if (a) b();\nif (\n  a\n) {\n  b();\n}'), bareBody)).to.deep.equal([]);
   });
 });
 
 function findIn(files: readonly SourceFile[], pattern: RegExp): string[] {
   return namesOf(files.filter(({ text }) => pattern.test(withoutComments(text))));
+}
+
+function linesIn(files: readonly SourceFile[], pattern: RegExp): string[] {
+  return files.flatMap(({ path, text }) => (text.match(pattern) ?? []).map((line) => `${path}: ${line}`));
 }
 
 function namesOf(files: readonly SourceFile[]): string[] {

@@ -81,7 +81,8 @@ describe('home of a key', () => {
   });
 
   describe('is the only partition to wait for', () => {
-    const [a, b] = [Buffer.from('a'), Buffer.from('b')];
+    const a = Buffer.from('a');
+    const b = Buffer.from('b');
     const homeOf = (key: Buffer) => partitioners.murmur2(key, partitions);
 
     function readAll(homes: Homes, ...records: [key: Buffer, partition: number][]): void {
@@ -90,7 +91,8 @@ describe('home of a key', () => {
     }
 
     it('if the user has named the partitioner, and every record is in its home', () => {
-      const [named, auto] = [new Homes('murmur2', store), new Homes('auto', store)];
+      const named = new Homes('murmur2', store);
+      const auto = new Homes('auto', store);
       for (const homes of [named, auto]) readAll(homes, [a, homeOf(a)], [b, homeOf(b)]);
       expect([named.areKept(partitions), auto.areKept(partitions)]).to.deep.equal([true, false]);
       readAll(named, [a, homeOf(a) + 1]);

@@ -25,7 +25,8 @@ describe('work on many items', () => {
   });
 
   it('waits for a slice before it begins the next: so many at a time and no more', async () => {
-    let [open, most] = [0, 0];
+    let open = 0;
+    let most = 0;
     await inSlices(numbers, async () => {
       open += 1;
       most = Math.max(most, open);

@@ -47,7 +47,9 @@ describe('the web client with a scripted server', () => {
   let stops: (() => void)[];
 
   beforeEach(async () => {
-    [replies, seen, stops] = [[], [], []];
+    replies = [];
+    seen = [];
+    stops = [];
     server = createServer((request, response) => {
       const answer = (body: string) => {
         seen.push({ request, response, body });
@@ -190,7 +192,8 @@ describe('the web client with a scripted server', () => {
   it('shares one stream among live queries, repeats no result, and closes it after the last one', async () => {
     const db = connect({ url });
     replies = [(response) => response.write(`${line(0, 1)}\n${line(1, 2)}`)];
-    const [a, b] = [listen(db, 'a'), listen(db, 'b')];
+    const a = listen(db, 'a');
+    const b = listen(db, 'b');
     await until(() => b.length === 1);
     replies = [(response) => response.write(line(0, 2) + line(0, 3))];
     stops[0]!();
@@ -288,7 +291,8 @@ describe('the web client with a scripted server', () => {
   it('keeps a new token until the node knows it, also for calls that begin meanwhile', async () => {
     let made = 0;
     const table = connect({ url, token: () => `t${++made}` }).table();
-    const [refused, empty] = [problem('login_required'), json({ entries: [] })];
+    const refused = problem('login_required');
+    const empty = json({ entries: [] });
     replies = [refused, refused, refused, empty, empty];
     const first = table.query({});
     await until(() => seen.length >= 2);
@@ -300,7 +304,8 @@ describe('the web client with a scripted server', () => {
   });
 
   it('reports a new token that stays refused, and asks for another at the next call', async () => {
-    let [made, nowMs] = [0, 0];
+    let made = 0;
+    let nowMs = 0;
     mock.method(Date, 'now', () => nowMs);
     const refusedLater: Reply = (response) => {
       nowMs += 3_000;

@@ -40,7 +40,10 @@ describe('the web client in a page, with a scripted server', () => {
   let stop: () => void;
 
   beforeEach(async () => {
-    [scripts, obstacle, seen, heard] = [[], undefined, [], []];
+    scripts = [];
+    obstacle = undefined;
+    seen = [];
+    heard = [];
     sockets = new WebSocketServer({ noServer: true });
     server = createServer((_request, response) => response.write(line(seen.push('stream') * 100)));
     server.on('upgrade', (request, connection, head) => {

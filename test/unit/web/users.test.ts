@@ -38,7 +38,9 @@ describe('the web client, when the user changes', () => {
     const views = [new NamedView({ name: 'mine', where, fields: ['company'], relations: [] })];
     node = await startReadyNode({ accessFile: file.path, issuers: [issuer.settings()], views });
     issuer.nowMs = () => node.clock.nowMs();
-    [url, user, stops] = [`http://127.0.0.1:${node.port}`, ana, []];
+    url = `http://127.0.0.1:${node.port}`;
+    user = ana;
+    stops = [];
     await add('n', 'north');
     await add('s', 'south');
   });
@@ -177,7 +179,8 @@ describe('the web client, when the user changes', () => {
   });
 
   it('refuses a `currentToken` that is no function, or stands beside `token`', () => {
-    for (const options of [{ currentToken: 'text' as never }, { currentToken, token: 'text' }])
+    for (const options of [{ currentToken: 'text' as never }, { currentToken, token: 'text' }]) {
       expect(() => connect({ url, ...options })).to.throw(TypeError, 'currentToken');
+    }
   });
 });

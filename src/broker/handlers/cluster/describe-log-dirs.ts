@@ -3,7 +3,10 @@ import { describeLogDirsApi } from '../../../kafka/protocol/messages/describe-lo
 import { handler } from '../../server/handler.ts';
 import type { Topics } from '../../topics/topics.ts';
 
-/** Handles DescribeLogDirs (key 35), which reports the sizes of partitions and the disk space. This broker has only one log folder. */
+/**
+ * Handles DescribeLogDirs (key 35), which reports the sizes of partitions and the disk space. This broker has only one
+ * log folder.
+ */
 export function describeLogDirs({ topics, folder }: { topics: Topics; folder: string }) {
   return handler(describeLogDirsApi, {
     async handle(_context, { topics: wanted }) {

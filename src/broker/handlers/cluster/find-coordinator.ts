@@ -18,7 +18,8 @@ export function findCoordinator({ faults }: { faults: Faults }) {
           if (keyType !== group && keyType !== transaction) {
             throw new KafkaError('INVALID_REQUEST', `Unknown coordinator type ${keyType}.`);
           }
-          // An empty key is invalid only for transactions. In old versions, a consumer without a group sends an empty group id.
+          // An empty key is invalid only for transactions. In old versions, a consumer without a group sends an empty
+          // group id.
           if (wanted === '' && keyType === transaction) {
             throw new KafkaError('INVALID_REQUEST', 'The transactional id must not be empty.');
           }

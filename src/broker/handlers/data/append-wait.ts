@@ -1,7 +1,10 @@
 import type { Clock } from '../../../runtime/clock.ts';
 import type { PartitionLog } from '../../storage/partition-log.ts';
 
-/** The state of a log just before a fetch read it. By comparing with it, the fetch also notices records that were appended during the read. */
+/**
+ * The state of a log just before a fetch read it. By comparing with it, the fetch also notices records that were
+ * appended during the read.
+ */
 interface Mark {
   readonly appendedBytes: number;
   readonly lastStableOffset: number;
@@ -20,8 +23,9 @@ export class AppendWait {
   }
 
   /**
-   * Resolves when about `missingBytes` have been appended to the logs, a transaction has ended, a log is closed, `timeoutMs` have passed, or the
-   * signal is aborted. There may still be too few records to read, so the caller must check again.
+   * Resolves when about `missingBytes` have been appended to the logs, a transaction has ended, a log is closed,
+   * `timeoutMs` have passed, or the signal is aborted. There may still be too few records to read, so the caller must
+   * check again.
    */
   until(
     missingBytes: number,

@@ -34,15 +34,24 @@ interface Entry {
   told: Pick<AnsweredPartition, 'highWatermark' | 'lastStableOffset' | 'logStartOffset'> | undefined;
 }
 
-/** The maximum number of partitions in a session, which limits a connection's memory. A client that reads more partitions gets no session. */
+/**
+ * The maximum number of partitions in a session, which limits a connection's memory. A client that reads more
+ * partitions gets no session.
+ */
 const partitionsMax = 20_000;
 const int32Max = 0x7fff_ffff;
 
-/** The fetch sessions of a broker (KIP-227). Each connection has at most one session, which ends when the connection closes. */
+/**
+ * The fetch sessions of a broker (KIP-227). Each connection has at most one session, which ends when the connection
+ * closes.
+ */
 export class FetchSessions {
   readonly #sessions = new WeakMap<AbortSignal, FetchSession | undefined>();
 
-  /** Returns the session that the request opens or continues, or undefined if it uses none. Throws a `KafkaError` if the client must open a new session. */
+  /**
+   * Returns the session that the request opens or continues, or undefined if it uses none. Throws a `KafkaError` if the
+   * client must open a new session.
+   */
   of({ signal, version }: RequestContext, request: FetchRequest): FetchSession | undefined {
     const { sessionId, sessionEpoch } = request;
     let session = this.#sessions.get(signal);
@@ -73,7 +82,10 @@ export class FetchSessions {
   }
 }
 
-/** A fetch session, which remembers the partitions that one client reads. It listens for appends, so that a fetch can skip idle partitions. */
+/**
+ * A fetch session, which remembers the partitions that one client reads. It listens for appends, so that a fetch can
+ * skip idle partitions.
+ */
 export class FetchSession {
   readonly id = randomInt(1, int32Max);
   readonly version: number;
@@ -110,8 +122,8 @@ export class FetchSession {
   }
 
   /**
-   * Returns the session's partitions that a fetch must read, because they may have changed. It also resets `#appendedBytes`, so that a fetch that then waits
-   * for more data counts only the bytes appended after this call.
+   * Returns the session's partitions that a fetch must read, because they may have changed. It also resets
+   * `#appendedBytes`, so that a fetch that then waits for more data counts only the bytes appended after this call.
    */
   due(): WantedTopic[] {
     this.#appendedBytes = 0;
@@ -141,14 +153,17 @@ export class FetchSession {
     });
   }
 
-  /** Resolves when `missingBytes` were appended, a transaction has ended, a log or the session was closed, or `timeoutMs` have passed. */
+  /**
+   * Resolves when `missingBytes` were appended, a transaction has ended, a log or the session was closed, or
+   * `timeoutMs` have passed.
+   */
   until(missingBytes: number, { timeoutMs, clock }: { timeoutMs: number; clock: Clock }): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {
         this.#onAppend = undefined;
         cancel();
-        // Resolve in the next turn of the event loop. By then the Produce request has appended to all its partitions, so one fetch response gets all its
-        // records.
+        // Resolve in the next turn of the event loop. By then the Produce request has appended to all its partitions,
+        // so one fetch response gets all its records.
         setImmediate(resolve);
       };
       const cancel = clock.after(timeoutMs, finish);
@@ -159,7 +174,10 @@ export class FetchSession {
     });
   }
 
-  /** Returns the responses without the partitions that have nothing new for the client. Remembers the offsets sent, to detect changes in the next fetch. */
+  /**
+   * Returns the responses without the partitions that have nothing new for the client. Remembers the offsets sent, to
+   * detect changes in the next fetch.
+   */
   news(responses: readonly AnsweredTopic[]): AnsweredTopic[] {
     return responses
       .map((topic) => {
@@ -182,7 +200,8 @@ export class FetchSession {
     const { told } = entry;
     const isSound = errorCode === 0 && answered.divergingEpoch === undefined;
     entry.told = isSound ? { highWatermark, lastStableOffset, logStartOffset } : undefined;
-    // Move a partition that returned records to the end of the reading order, so that it cannot starve the other partitions.
+    // Move a partition that returned records to the end of the reading order, so that it cannot starve the other
+    // partitions.
     if (records.length > 0 && this.#active.delete(entry)) this.#active.add(entry);
     return !isSound || records.length > 0 || !isTold(told, highWatermark, lastStableOffset, logStartOffset);
   }
@@ -203,8 +222,8 @@ export class FetchSession {
       this.#entries.set(keyOf(name), entries.set(wanted.partition, entry));
       this.#size += 1;
     }
-    // If the client sent a new leader epoch or a last fetched epoch, keep the partition from being skipped as idle. Only reading the log validates these
-    // epochs.
+    // If the client sent a new leader epoch or a last fetched epoch, keep the partition from being skipped as idle.
+    // Only reading the log validates these epochs.
     if (wanted.currentLeaderEpoch !== entry.wanted.currentLeaderEpoch || wanted.lastFetchedEpoch >= 0) {
       entry.told = undefined;
     }

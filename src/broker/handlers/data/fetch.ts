@@ -13,7 +13,10 @@ import type { AnsweredPartition, AnsweredTopic, FetchRequest, Wanted } from './f
 import { FetchSessions } from './fetch-session.ts';
 import { checkLeaderEpoch, partitionOf } from './partition-of.ts';
 
-/** Lets a waiting fetch learn of new records. The fetch registers each log with `note` before it reads the log, so that it misses no append. */
+/**
+ * Lets a waiting fetch learn of new records. The fetch registers each log with `note` before it reads the log, so that
+ * it misses no append.
+ */
 interface Appends {
   note(log: PartitionLog, wanted: Wanted): void;
 }
@@ -26,7 +29,10 @@ interface Parts {
 
 /** From this version on, topics have ids instead of names (KIP-516). */
 const topicIdsFrom = 13;
-/** A response holds up to this many bytes of records, or one larger batch, whatever the client asks for. The reason is that responses are built in memory. */
+/**
+ * A response holds up to this many bytes of records, or one larger batch, whatever the client asks for. The reason is
+ * that responses are built in memory.
+ */
 const answerBytesMax = 64 * 1024 * 1024;
 /** The most bytes of records in all responses that are not fully sent. */
 const unsentBytesMax = 128 * 1024 * 1024;
@@ -36,7 +42,10 @@ const answerLeastBytes = 64 * 1024;
 const waitMaxMs = 5 * 60_000;
 /** The estimated size of one partition's fields in a response, without its records. */
 const partitionBytes = 256;
-/** The size limit of the pool of idle response buffers. It is enough for eight clients that read old records at the same time. */
+/**
+ * The size limit of the pool of idle response buffers. It is enough for eight clients that read old records at the same
+ * time.
+ */
 const idleBufferBytesMax = 8 * 1024 * 1024;
 const noRecords = Buffer.alloc(0);
 
@@ -48,8 +57,8 @@ interface Gathered {
 }
 
 /**
- * Handles Fetch (key 1). A fetch that finds fewer than `minBytes` waits up to `maxWaitMs` for appends. A partition without records gets an empty
- * buffer, because several clients cannot handle null.
+ * Handles Fetch (key 1). A fetch that finds fewer than `minBytes` waits up to `maxWaitMs` for appends. A partition
+ * without records gets an empty buffer, because several clients cannot handle null.
  */
 export function fetch({ topics, clock, faults }: Parts) {
   const buffers = new BufferPool(idleBufferBytesMax, clock);
@@ -180,14 +189,15 @@ export function fetch({ topics, clock, faults }: Parts) {
 
 function wantedBytes({ maxBytes, topics }: FetchRequest): number {
   let sum = 0;
-  for (const { partitions } of topics)
+  for (const { partitions } of topics) {
     for (const { partitionMaxBytes } of partitions) sum += Math.max(partitionMaxBytes, 0);
+  }
   return Math.min(Math.max(maxBytes, 0), answerBytesMax, sum);
 }
 
 /**
- * Detects that the client has read records which this log no longer has, as after a crash (KIP-595). Returns the last leader epoch that they share and its
- * end offset, or undefined if nothing was lost.
+ * Detects that the client has read records which this log no longer has, as after a crash (KIP-595). Returns the last
+ * leader epoch that they share and its end offset, or undefined if nothing was lost.
  */
 function divergence(log: PartitionLog, wanted: Wanted): { epoch: number; endOffset: number } | undefined {
   if (wanted.lastFetchedEpoch < 0) return undefined;

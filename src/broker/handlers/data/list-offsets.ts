@@ -6,11 +6,17 @@ import type { PartitionLog } from '../../storage/partition-log.ts';
 import type { Topics } from '../../topics/topics.ts';
 import { checkLeaderEpoch, eachPartition, partitionOf } from './partition-of.ts';
 
-/** Negative timestamps ask for a special offset, such as the end or the start of the log (KIP-79, KIP-734, KIP-405, KIP-1005). */
+/**
+ * Negative timestamps ask for a special offset, such as the end or the start of the log (KIP-79, KIP-734, KIP-405,
+ * KIP-1005).
+ */
 const latest = -1;
 const earliest = -2;
 const maxTimestamp = -3;
-/** Asks for the first offset on the local disk. The broker has no tiered storage, so the result is the same as for `earliest`. */
+/**
+ * Asks for the first offset on the local disk. The broker has no tiered storage, so the result is the same as for
+ * `earliest`.
+ */
 const earliestLocal = -4;
 const latestTiered = -5;
 

@@ -4,7 +4,10 @@ import { handler } from '../../server/handler.ts';
 import type { Topics } from '../../topics/topics.ts';
 import { checkLeaderEpoch, eachPartition, partitionOf } from './partition-of.ts';
 
-/** OffsetForLeaderEpoch (key 23) tells where an epoch ends, so that a reader notices records that were cut off (KIP-320). */
+/**
+ * OffsetForLeaderEpoch (key 23) tells where an epoch ends, so that a reader notices records that were cut off
+ * (KIP-320).
+ */
 export function offsetForLeaderEpoch({ topics, faults }: { topics: Topics; faults: Faults }) {
   return handler(offsetForLeaderEpochApi, {
     handle: async ({ access }, { topics: wanted }) => ({

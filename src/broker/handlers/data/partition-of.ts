@@ -10,7 +10,10 @@ export function partitionOf(topics: Topics, topic: string, partition: number): P
   return log;
 }
 
-/** Throws a `KafkaError` unless the client's leader epoch is the current one (KIP-320), or is -1, which means that the client sent none. */
+/**
+ * Throws a `KafkaError` unless the client's leader epoch is the current one (KIP-320), or is -1, which means that the
+ * client sent none.
+ */
 export function checkLeaderEpoch(topics: Topics, believed: number): void {
   if (believed < 0 || believed === topics.leaderEpoch) return;
   if (believed < topics.leaderEpoch) {

@@ -37,8 +37,9 @@ const abortableFrom = 11;
 const oneTurnPartitionsMax = 1_000;
 
 /**
- * Handles Produce (key 0). The broker advertises versions 0 to 2 although it refuses them, because librdkafka would otherwise silently turn
- * compression off. A request with acks=0 gets no response, so the broker reports an error by closing the connection.
+ * Handles Produce (key 0). The broker advertises versions 0 to 2 although it refuses them, because librdkafka would
+ * otherwise silently turn compression off. A request with acks=0 gets no response, so the broker reports an error by
+ * closing the connection.
  */
 export function produce({ topics, transactions, faults }: Parts) {
   const append = async (
@@ -94,8 +95,8 @@ export function produce({ topics, transactions, faults }: Parts) {
       for (const { name, partitionData } of topicData) {
         const parts = [];
         for (const { index, records } of partitionData) {
-          // Pause for other clients only if the request has very many partitions. A smaller request is appended without a pause, so that a waiting fetch
-          // gets all its records in one response.
+          // Pause for other clients only if the request has very many partitions. A smaller request is appended without
+          // a pause, so that a waiting fetch gets all its records in one response.
           if (++count > oneTurnPartitionsMax) await rest();
           parts.push(await append(name, index, records, options));
         }

@@ -12,8 +12,8 @@ const { code: errorCode, message: errorMessage } = new KafkaError(
 const refused = { errorCode, errorMessage };
 
 /**
- * Handles ConsumerGroupHeartbeat and ConsumerGroupDescribe (keys 68 and 69). Both return an error, as Kafka does when the new consumer protocol
- * is turned off. Without any response, a client might wait forever.
+ * Handles ConsumerGroupHeartbeat and ConsumerGroupDescribe (keys 68 and 69). Both return an error, as Kafka does when
+ * the new consumer protocol is turned off. Without any response, a client might wait forever.
  */
 export const consumerProtocol = [
   handler(consumerGroupHeartbeatApi, { handle: () => refused }),

@@ -4,14 +4,18 @@ import type { GroupCoordinator, GroupDescription } from '../../groups/coordinato
 import { handler } from '../../server/handler.ts';
 import { authorizedOperations, notAsked } from '../authorized-operations.ts';
 
-/** Handles DescribeGroups, versions 0 to 6. An unknown group has the state Dead. From version 6 on, it also gets an error code (KIP-1043). */
+/**
+ * Handles DescribeGroups, versions 0 to 6. An unknown group has the state Dead. From version 6 on, it also gets an
+ * error code (KIP-1043).
+ */
 export const describeGroups = (groups: GroupCoordinator) =>
   handler(describeGroupsApi, {
     handle: ({ version, access }, { groups: groupIds, includeAuthorizedOperations }) => ({
       groups: groupIds.map((groupId) => {
         const refusal = access.refusal('group', groupId);
-        if (refusal !== 'NONE')
+        if (refusal !== 'NONE') {
           return { groupId, errorCode: kafkaErrors[refusal].code, authorizedOperations: notAsked };
+        }
         const group = groups.describe(groupId);
         const operations = includeAuthorizedOperations ? authorizedOperations.group(access, groupId) : notAsked;
         return group === undefined

@@ -6,9 +6,9 @@ import { handler } from '../../server/handler.ts';
 /**
  * Handles JoinGroup, versions 0 to 9.
  *
- * Version 0 has one timeout for both the session and the rebalance. From version 4 on, a new member first gets an id and then joins again
- * (KIP-394). Version 5 adds static members (KIP-345). From version 9 on, a static leader that has only restarted need not assign the partitions
- * again (KIP-814).
+ * Version 0 has one timeout for both the session and the rebalance. From version 4 on, a new member first gets an id
+ * and then joins again (KIP-394). Version 5 adds static members (KIP-345). From version 9 on, a static leader that has
+ * only restarted need not assign the partitions again (KIP-814).
  */
 export const joinGroup = (groups: GroupCoordinator) =>
   handler(joinGroupApi, {

@@ -4,8 +4,8 @@ import type { GroupCoordinator } from '../../groups/coordinator.ts';
 import { handler } from '../../server/handler.ts';
 
 /**
- * LeaveGroup 0–5. Up to version 2, a request names one member, and the response has that member's error. Later versions name any number
- * of members (KIP-345).
+ * LeaveGroup 0–5. Up to version 2, a request names one member, and the response has that member's error. Later versions
+ * name any number of members (KIP-345).
  */
 export const leaveGroup = (groups: GroupCoordinator) =>
   handler(leaveGroupApi, {

@@ -5,7 +5,10 @@ import { handler } from '../../server/handler.ts';
 /** KIP-848's name for groups whose members assign the partitions themselves. This broker has no other type. */
 const groupType = 'classic';
 
-/** Handles ListGroups, versions 0 to 5. Version 4 adds a filter by state (KIP-518), and version 5 a filter by type. Both filters ignore case. */
+/**
+ * Handles ListGroups, versions 0 to 5. Version 4 adds a filter by state (KIP-518), and version 5 a filter by type. Both
+ * filters ignore case.
+ */
 export const listGroups = (groups: GroupCoordinator) =>
   handler(listGroupsApi, {
     handle: ({ access }, { statesFilter, typesFilter }) => {

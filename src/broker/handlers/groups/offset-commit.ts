@@ -3,7 +3,10 @@ import type { GroupCoordinator } from '../../groups/coordinator.ts';
 import { handler } from '../../server/handler.ts';
 import { errorByTopic, ofAllowedTopics, offsetsToCommit, outcomesByTopic } from './topic-partitions.ts';
 
-/** Handles OffsetCommit 2–9. Up to version 4, a request may set the retention time. From version 9 on, an unknown group gets GROUP_ID_NOT_FOUND. */
+/**
+ * Handles OffsetCommit 2–9. Up to version 4, a request may set the retention time. From version 9 on, an unknown group
+ * gets GROUP_ID_NOT_FOUND.
+ */
 export const offsetCommit = (groups: GroupCoordinator) =>
   handler(offsetCommitApi, {
     handle: async ({ version, access }, body) => {

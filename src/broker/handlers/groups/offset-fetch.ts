@@ -10,8 +10,8 @@ interface Asked {
 }
 
 /**
- * Handles OffsetFetch, versions 1 to 9, which returns committed offsets. A request can ask for all topics from version 2 on, for stable offsets
- * only from version 7 on (KIP-447), and for several groups from version 8 on.
+ * Handles OffsetFetch, versions 1 to 9, which returns committed offsets. A request can ask for all topics from version
+ * 2 on, for stable offsets only from version 7 on (KIP-447), and for several groups from version 8 on.
  */
 export const offsetFetch = (groups: GroupCoordinator) => {
   const topicsOf = ({ groupId, topics }: Asked, requireStable: boolean) => {

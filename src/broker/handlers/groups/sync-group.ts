@@ -3,7 +3,10 @@ import { syncGroupApi } from '../../../kafka/protocol/messages/sync-group.ts';
 import type { GroupCoordinator } from '../../groups/coordinator.ts';
 import { handler } from '../../server/handler.ts';
 
-/** Handles SyncGroup, versions 0 to 5, which gives each member its assignment. From version 5 on, the member must name its protocol (KIP-559). */
+/**
+ * Handles SyncGroup, versions 0 to 5, which gives each member its assignment. From version 5 on, the member must name
+ * its protocol (KIP-559).
+ */
 export const syncGroup = (groups: GroupCoordinator) =>
   handler(syncGroupApi, {
     handle: async ({ version, access }, { groupId, assignments, ...member }) => {

@@ -28,8 +28,8 @@ export function offsetsToCommit(topics: Topics<Commit>): OffsetToCommit[] {
 }
 
 /**
- * Calls `act` with the partitions whose topics the client may use. Returns one code for each given partition, in order: either the result from
- * `act` or the authorization error.
+ * Calls `act` with the partitions whose topics the client may use. Returns one code for each given partition, in order:
+ * either the result from `act` or the authorization error.
  */
 export async function ofAllowedTopics<P extends { readonly topic: string }>(
   access: ClientAccess,

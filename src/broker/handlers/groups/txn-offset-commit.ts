@@ -8,8 +8,9 @@ import type { TransactionCoordinator } from '../../txn/coordinator.ts';
 import { errorByTopic, ofAllowedTopics, offsetsToCommit, outcomesByTopic } from './topic-partitions.ts';
 
 /**
- * Handles TxnOffsetCommit 0–4, which commits offsets within a transaction. From version 3 on, the request names the member, so that a former
- * member is rejected (KIP-447). The producer must first send AddOffsetsToTxn, or no marker would ever commit the offsets.
+ * Handles TxnOffsetCommit 0–4, which commits offsets within a transaction. From version 3 on, the request names the
+ * member, so that a former member is rejected (KIP-447). The producer must first send AddOffsetsToTxn, or no marker
+ * would ever commit the offsets.
  */
 export const txnOffsetCommit = (groups: GroupCoordinator, transactions: Pick<TransactionCoordinator, 'verify'>) =>
   handler(txnOffsetCommitApi, {

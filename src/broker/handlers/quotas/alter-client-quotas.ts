@@ -20,8 +20,8 @@ type Entry = MessageValue<typeof alterClientQuotasApi.request>['entries'][number
 const rateMax = 2 ** 63;
 
 /**
- * Handles AlterClientQuotas (key 49, KIP-546). All valid entries are applied together, and each invalid entry gets its own error. Only the
- * quotas in `quotaKeys` can be set, because the broker enforces no others.
+ * Handles AlterClientQuotas (key 49, KIP-546). All valid entries are applied together, and each invalid entry gets its
+ * own error. Only the quotas in `quotaKeys` can be set, because the broker enforces no others.
  */
 export function alterClientQuotas({ quotas, faults }: { quotas: ClientQuotas; faults: Faults }) {
   return handler(alterClientQuotasApi, {

@@ -13,8 +13,9 @@ const matchTypes = { exact: 0, default: 1, any: 2 } as const;
 const addressType = 'ip';
 
 /**
- * Handles DescribeClientQuotas (key 48, KIP-546), which lists the quotas that match a filter. With `strict`, an entity matches only if the
- * filter names all its types. For example, a strict filter by user omits a quota for a user and a client id together.
+ * Handles DescribeClientQuotas (key 48, KIP-546), which lists the quotas that match a filter. With `strict`, an entity
+ * matches only if the filter names all its types. For example, a strict filter by user omits a quota for a user and a
+ * client id together.
  */
 export function describeClientQuotas(quotas: ClientQuotas) {
   return handler(describeClientQuotasApi, {
@@ -22,8 +23,9 @@ export function describeClientQuotas(quotas: ClientQuotas) {
       const types = new Set<string>();
       for (const component of components) {
         checkComponent(component);
-        if (types.has(component.entityType))
+        if (types.has(component.entityType)) {
           throw refused(`Entity type ${component.entityType} is in the filter twice.`);
+        }
         types.add(component.entityType);
       }
       if (types.has(addressType) && types.size > 1) throw refused('An ip filter cannot be combined with others.');

@@ -10,7 +10,10 @@ type FetchResponse = MessageInput<typeof fetchApi.response>;
 
 /** Kafka's name for a client that has not logged in. */
 const anonymous = 'ANONYMOUS';
-/** The approximate sizes of the parts of a fetch response other than records. As in Kafka, these bytes count toward the quota too. */
+/**
+ * The approximate sizes of the parts of a fetch response other than records. As in Kafka, these bytes count toward the
+ * quota too.
+ */
 const responseBytes = 18;
 const topicBytes = 18;
 const partitionBytes = 42;
@@ -22,8 +25,9 @@ const clientOf = ({ clientId, connection }: RequestContext): QuotaClient => ({
 });
 
 /**
- * Wraps the Produce handler to enforce quotas. A request that exceeds the quota is still carried out. The response tells the client how long to
- * wait, and the broker handles no more requests of that connection during that time (KIP-219).
+ * Wraps the Produce handler to enforce quotas. A request that exceeds the quota is still carried out. The response
+ * tells the client how long to wait, and the broker handles no more requests of that connection during that time
+ * (KIP-219).
  */
 export function produceWithinQuota(produce: Handler, quotas: ClientQuotas, clock: Clock): Handler {
   return {
@@ -34,7 +38,8 @@ export function produceWithinQuota(produce: Handler, quotas: ClientQuotas, clock
       const throttleTimeMs = quotas.charge('producer_byte_rate', clientOf(context), context.requestBytes);
       if (throttleTimeMs === 0) return response;
       if (response !== undefined) return { ...response, throttleTimeMs };
-      // With acks=0 no response can carry the delay, so the handler waits. That delays the client, since its requests are handled one at a time.
+      // With acks=0 no response can carry the delay, so the handler waits. That delays the client, since its requests
+      // are handled one at a time.
       await pause(clock, throttleTimeMs, context.signal);
       return undefined;
     },
@@ -42,9 +47,9 @@ export function produceWithinQuota(produce: Handler, quotas: ClientQuotas, clock
 }
 
 /**
- * Wraps the Fetch handler to enforce quotas. If a response exceeds the quota, the client gets an empty response with a delay instead, and is
- * not charged (KIP-219). Each fetch is limited to the burst size, which is what the quota allows after an idle period. Otherwise every
- * response could exceed a small quota, and the client would never get records.
+ * Wraps the Fetch handler to enforce quotas. If a response exceeds the quota, the client gets an empty response with a
+ * delay instead, and is not charged (KIP-219). Each fetch is limited to the burst size, which is what the quota allows
+ * after an idle period. Otherwise every response could exceed a small quota, and the client would never get records.
  */
 export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler {
   return {
@@ -59,8 +64,8 @@ export function fetchWithinQuota(fetch: Handler, quotas: ClientQuotas): Handler 
       if (throttleTimeMs === 0) return response;
       quotas.refund('consumer_byte_rate', client, bytes);
       (response as ResponseHints).release?.();
-      // Send an empty response with the delay. It names the fetch session only if the client already had one, because a throttled response must not open a
-      // session.
+      // Send an empty response with the delay. It names the fetch session only if the client already had one, because a
+      // throttled response must not open a session.
       const { sessionId, sessionEpoch } = body as FetchRequest;
       return sessionEpoch > 0 ? { throttleTimeMs, sessionId } : { throttleTimeMs };
     },

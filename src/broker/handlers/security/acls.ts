@@ -8,7 +8,10 @@ const { code, message } = new KafkaError(
 );
 const refused = { errorCode: code, errorMessage: message };
 
-/** Handles DescribeAcls, CreateAcls and DeleteAcls (keys 29 to 31). All return SECURITY_DISABLED, as Kafka does without an authorizer. */
+/**
+ * Handles DescribeAcls, CreateAcls and DeleteAcls (keys 29 to 31). All return SECURITY_DISABLED, as Kafka does without
+ * an authorizer.
+ */
 export const acls = [
   handler(describeAclsApi, { handle: () => refused }),
   handler(createAclsApi, {

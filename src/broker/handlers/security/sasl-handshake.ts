@@ -6,8 +6,9 @@ import { handler } from '../../server/handler.ts';
 const mechanism = 'PLAIN';
 
 /**
- * Handles SaslHandshake (key 17), in which the client chooses a SASL mechanism. If the handshake has version 0, the SASL message follows without
- * a request header. With later versions, it follows in a SaslAuthenticate request (KIP-152).
+ * Handles SaslHandshake (key 17), in which the client chooses a SASL mechanism. If the handshake has version 0, the
+ * SASL message follows without a request header. With later versions, it follows in a SaslAuthenticate request
+ * (KIP-152).
  */
 export const saslHandshake = handler(saslHandshakeApi, {
   handle({ version, connection }, body) {

@@ -34,8 +34,8 @@ type Alter = (before: TopicOverrides, changes: readonly Change[]) => TopicOverri
 const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
 /**
- * Broker settings that are accepted but ignored, since this broker has neither replication nor Kerberos. Tools that move partitions set the
- * replication limits first, and would fail if these were refused.
+ * Broker settings that are accepted but ignored, since this broker has neither replication nor Kerberos. Tools that
+ * move partitions set the replication limits first, and would fail if these were refused.
  */
 const ignoredBrokerSettings = [
   'leader.replication.throttled.rate',
@@ -85,8 +85,8 @@ function altering(api: typeof incrementalAlterConfigsApi, { topics, faults }: Pa
 }
 
 /**
- * Refuses changes to the broker's settings with a `KafkaError` INVALID_REQUEST. Deletions and changes to `ignoredBrokerSettings` are accepted, and do
- * nothing.
+ * Refuses changes to the broker's settings with a `KafkaError` INVALID_REQUEST. Deletions and changes to
+ * `ignoredBrokerSettings` are accepted, and do nothing.
  */
 function checkBrokerChanges(changes: readonly Change[]): object {
   const refused = changes.filter(

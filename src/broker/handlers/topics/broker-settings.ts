@@ -7,7 +7,10 @@ import { transactionalIdExpirationMs, transactionTimeoutMaxMs } from '../../txn/
 
 const minuteMs = 60_000;
 
-/** The settings that this broker reports to clients, under Kafka's names. Clients read them to learn defaults and limits. */
+/**
+ * The settings that this broker reports to clients, under Kafka's names. Clients read them to learn defaults and
+ * limits.
+ */
 export interface BrokerSettings {
   /** The default values of topic settings, such as `log.retention.ms`. The broker's options cannot change them. */
   readonly defaults: Readonly<Record<string, string>>;

@@ -6,7 +6,10 @@ import { handler } from '../../server/handler.ts';
 import type { Topics } from '../../topics/topics.ts';
 import { checkBrokers } from './create-topics.ts';
 
-/** Handles CreatePartitions (key 37), which adds partitions to topics. A topic's `count` is its new total number of partitions. */
+/**
+ * Handles CreatePartitions (key 37), which adds partitions to topics. A topic's `count` is its new total number of
+ * partitions.
+ */
 export function createPartitions({ topics, faults }: { topics: Topics; faults: Faults }) {
   return handler(createPartitionsApi, {
     async handle({ access }, { topics: wanted, validateOnly }) {

@@ -60,7 +60,10 @@ export function createTopics({ topics, faults, defaultPartitions }: Parts) {
   });
 }
 
-/** Converts a topic in the request into a `NewTopic`. Throws a `KafkaError` if the topic is invalid or needs more than one broker. */
+/**
+ * Converts a topic in the request into a `NewTopic`. Throws a `KafkaError` if the topic is invalid or needs more than
+ * one broker.
+ */
 function newTopicOf(
   { name, numPartitions, replicationFactor, assignments, configs }: Wanted,
   preset: number,

@@ -11,7 +11,10 @@ import { describeTopic } from './metadata.ts';
 /** The maximum number of partitions in one response, like Kafka's `max.request.partition.size.limit`. */
 const partitionsPerPageMax = 2_000;
 
-/** DescribeTopicPartitions (key 75) describes topics like Metadata, but in pages, sorted by name. An empty list asks for all topics. */
+/**
+ * DescribeTopicPartitions (key 75) describes topics like Metadata, but in pages, sorted by name. An empty list asks for
+ * all topics.
+ */
 export function describeTopicPartitions({ topics, faults }: { topics: Topics; faults: Faults }) {
   const describe = (name: string, access: ClientAccess) => {
     access.check('topic', name);

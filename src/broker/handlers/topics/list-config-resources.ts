@@ -7,7 +7,10 @@ import { resourceTypes } from './config-entries.ts';
 /** The first version in which a request can name resource types. Version 0 lists only client metrics. */
 const typesFrom = 1;
 
-/** Handles ListConfigResources (key 74), which lists the broker, its logger and all topics. Groups and client metrics have no settings here. */
+/**
+ * Handles ListConfigResources (key 74), which lists the broker, its logger and all topics. Groups and client metrics
+ * have no settings here.
+ */
 export function listConfigResources(topics: Topics) {
   const known: readonly number[] = Object.values(resourceTypes);
   return handler(listConfigResourcesApi, {

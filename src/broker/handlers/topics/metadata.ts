@@ -12,7 +12,9 @@ import { authorizedOperations, notAsked } from '../authorized-operations.ts';
 interface Parts {
   readonly topics: Topics;
   readonly faults: Faults;
-  /** The number of partitions of an automatically created topic, or undefined if topics are not created automatically. */
+  /**
+   * The number of partitions of an automatically created topic, or undefined if topics are not created automatically.
+   */
   readonly autoCreatedPartitions: number | undefined;
 }
 
@@ -32,7 +34,10 @@ export const describeTopic = ({ leaderEpoch }: Topics, topic: Topic) => ({
   })),
 });
 
-/** Handles Metadata (key 3), which describes the broker and topics. To ask for all topics, version 0 sends an empty list, and later versions send null. */
+/**
+ * Handles Metadata (key 3), which describes the broker and topics. To ask for all topics, version 0 sends an empty
+ * list, and later versions send null.
+ */
 export function metadata({ topics, faults, autoCreatedPartitions }: Parts) {
   const find = async (
     { name, topicId }: { name: string | null; topicId: string },

@@ -6,8 +6,9 @@ import { fencedErrorCode } from './fenced-error.ts';
 const producerFencedFrom = 2;
 
 /**
- * Handles AddOffsetsToTxn, versions 0 to 4, which adds the partition of committed offsets to a transaction. The producer then sends the offsets
- * with TxnOffsetCommit. From version 2 on, a fenced producer gets PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (KIP-588).
+ * Handles AddOffsetsToTxn, versions 0 to 4, which adds the partition of committed offsets to a transaction. The
+ * producer then sends the offsets with TxnOffsetCommit. From version 2 on, a fenced producer gets PRODUCER_FENCED
+ * instead of INVALID_PRODUCER_EPOCH (KIP-588).
  */
 export function addOffsetsToTxn(transactions: TransactionCoordinator): Handler {
   return handler(addOffsetsToTxnApi, {

@@ -12,10 +12,11 @@ const producerFencedFrom = 2;
 type Request = MessageValue<typeof addPartitionsToTxnApi.request>;
 
 /**
- * Handles AddPartitionsToTxn, versions 0 to 3. Later versions serve only requests between brokers and `transaction.version` 2.
+ * Handles AddPartitionsToTxn, versions 0 to 3. Later versions serve only requests between brokers and
+ * `transaction.version` 2.
  *
- * If one partition cannot be added, none is added, and the other partitions get OPERATION_NOT_ATTEMPTED. From version 2 on, a fenced producer
- * gets PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (KIP-588).
+ * If one partition cannot be added, none is added, and the other partitions get OPERATION_NOT_ATTEMPTED. From version 2
+ * on, a fenced producer gets PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (KIP-588).
  */
 export function addPartitionsToTxn(transactions: TransactionCoordinator): Handler {
   const refusalOf = (topic: string, partition: number, access: ClientAccess): KafkaErrorName | undefined => {

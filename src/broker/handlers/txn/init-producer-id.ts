@@ -8,11 +8,12 @@ const none = -1;
 const producerFencedFrom = 4;
 
 /**
- * Handles InitProducerId, versions 0 to 5, which gives a producer its id and epoch. With a transactional id, the epoch is raised, which fences
- * earlier producers. Without one, the producer always gets a new id, and its sequence numbers start again.
+ * Handles InitProducerId, versions 0 to 5, which gives a producer its id and epoch. With a transactional id, the epoch
+ * is raised, which fences earlier producers. Without one, the producer always gets a new id, and its sequence numbers
+ * start again.
  *
- * From version 3 on, a transactional producer may send its current id and epoch, to continue after an error (KIP-360). From version 4 on, a
- * fenced producer gets PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (KIP-588).
+ * From version 3 on, a transactional producer may send its current id and epoch, to continue after an error (KIP-360).
+ * From version 4 on, a fenced producer gets PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH (KIP-588).
  */
 export function initProducerId(transactions: TransactionCoordinator): Handler {
   return handler(initProducerIdApi, {

@@ -11,8 +11,8 @@ const transientStatuses: readonly string[] = ['Dead', 'PrepareEpochFence'];
 /**
  * Handles ListTransactions, versions 0 to 2, which lists transactional ids (KIP-664).
  *
- * Version 1 adds a filter by duration (KIP-994). As in Kafka, an id that has not begun a transaction counts as started in 1970, so it passes
- * that filter. Version 2 adds a filter by regular expression (KIP-1152).
+ * Version 1 adds a filter by duration (KIP-994). As in Kafka, an id that has not begun a transaction counts as started
+ * in 1970, so it passes that filter. Version 2 adds a filter by regular expression (KIP-1152).
  */
 export function listTransactions(transactions: TransactionCoordinator, clock: Clock): Handler {
   return handler(listTransactionsApi, {

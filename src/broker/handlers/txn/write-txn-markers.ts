@@ -8,8 +8,9 @@ import { coordinatorEpoch, type TransactionTargets } from '../../txn/coordinator
 type Marker = MessageValue<typeof writeTxnMarkersApi.request>['markers'][number];
 
 /**
- * Handles WriteTxnMarkers, version 1. In Kafka, the coordinator sends this request to end transactions on other brokers. Here only
- * administrators send it, to end a hanging transaction (KIP-664). The state of the transactional id does not change.
+ * Handles WriteTxnMarkers, version 1. In Kafka, the coordinator sends this request to end transactions on other
+ * brokers. Here only administrators send it, to end a hanging transaction (KIP-664). The state of the transactional id
+ * does not change.
  */
 export function writeTxnMarkers({ targets, faults }: { targets: TransactionTargets; faults: Faults }): Handler {
   const write = async (marker: Marker, topic: string, partition: number): Promise<object> => {
@@ -18,7 +19,8 @@ export function writeTxnMarkers({ targets, faults }: { targets: TransactionTarge
     if (!targets.hasPartition(topic, partition)) {
       throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', 'This partition does not exist.');
     }
-    // Accept only the coordinator's own epoch. After a marker with a later epoch, the partition would reject the coordinator's markers for this producer.
+    // Accept only the coordinator's own epoch. After a marker with a later epoch, the partition would reject the
+    // coordinator's markers for this producer.
     if (marker.coordinatorEpoch !== coordinatorEpoch) {
       throw new KafkaError('TRANSACTION_COORDINATOR_FENCED', `The coordinator epoch is ${coordinatorEpoch}.`);
     }

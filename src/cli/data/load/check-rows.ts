@@ -10,14 +10,14 @@ import { chunksOf } from './write-rows.ts';
 const misfitCodes = /^(parameter_invalid|value_mismatch|value_too_large|key_\w+)$/;
 
 /**
- * The size limit of a key, in bytes. A file reports one upper bound for the sizes of its keys and values. If that bound is within this limit and within the
- * target's limit for values, the rows need no size check.
+ * The size limit of a key, in bytes. A file reports one upper bound for the sizes of its keys and values. If that bound
+ * is within this limit and within the target's limit for values, the rows need no size check.
  */
 const smallBytes = 65_536;
 
 /**
- * Checks all rows, and throws a `RowError` about the first one that the target would refuse. With --sync, `stale` comes in with all stored keys. This
- * function removes the file's keys from it, which leaves the keys to delete.
+ * Checks all rows, and throws a `RowError` about the first one that the target would refuse. With --sync, `stale` comes
+ * in with all stored keys. This function removes the file's keys from it, which leaves the keys to delete.
  */
 export async function checkRows(
   file: RowFile,
@@ -54,7 +54,8 @@ export async function checkRows(
 function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }: LoadTarget): void {
   const problem = keyProblem(key);
   if (problem !== undefined) throw misfit(line, problem);
-  // Skip the size check if the value has a format, because encoding may shrink it. Also skip it if the value fits even at three bytes for each character.
+  // Skip the size check if the value has a format, because encoding may shrink it. Also skip it if the value fits even
+  // at three bytes for each character.
   if (hasValueFormat || json.length * 3 <= valueBytesMax) return;
   const bytes = Buffer.byteLength(json.startsWith('"') ? (JSON.parse(json) as string) : json);
   if (bytes <= valueBytesMax) return;
@@ -62,8 +63,8 @@ function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }:
 }
 
 /**
- * Has the target check the rows, and returns the canonical texts of their keys. A node refuses a batch as a whole, so a refused batch is halved until the
- * faulty row is found.
+ * Has the target check the rows, and returns the canonical texts of their keys. A node refuses a batch as a whole, so a
+ * refused batch is halved until the faulty row is found.
  */
 async function idsOf(rows: readonly Row[], target: LoadTarget): Promise<readonly string[]> {
   try {

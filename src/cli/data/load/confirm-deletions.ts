@@ -8,10 +8,12 @@ import type { CliContext } from '../../command.ts';
 export const answerWithinMs = 30_000;
 
 /**
- * Asks the user to confirm the deletions that `loss` describes, and throws if the user says no. Without a terminal, it returns without asking.
+ * Asks the user to confirm the deletions that `loss` describes, and throws if the user says no. Without a terminal, it
+ * returns without asking.
  *
- * If the environment variable CI is set, it proceeds after `answerWithinMs` without an answer, because scripts may run on terminals too. Otherwise it
- * waits indefinitely, because the user may only have stepped away, and deletions cannot be undone.
+ * If the environment variable CI is set, it proceeds after `answerWithinMs` without an answer, because scripts may run
+ * on terminals too. Otherwise it waits indefinitely, because the user may only have stepped away, and deletions cannot
+ * be undone.
  */
 export async function confirmDeletions(
   loss: string,
@@ -40,7 +42,10 @@ export async function confirmDeletions(
   throw new FatalError('nothing was changed. To delete without this question, set --max-deletes');
 }
 
-/** Opens the process's terminal for reading, even if standard input is a pipe. Returns undefined if the process has no terminal. */
+/**
+ * Opens the process's terminal for reading, even if standard input is a pipe. Returns undefined if the process has no
+ * terminal.
+ */
 function openTerminal(): ReadStream | undefined {
   try {
     return new ReadStream(process.platform === 'win32' ? openSync('//./CONIN$', 'r+') : openSync('/dev/tty', 'r'));

@@ -72,8 +72,9 @@ export const loadCommand = command({
     if (unused !== undefined) {
       throw new UsageError(`${unused} has no effect ${topic === undefined ? 'without' : 'with'} --topic: remove it`);
     }
-    if (maxDeletes !== undefined && !sync)
+    if (maxDeletes !== undefined && !sync) {
       throw new UsageError('--max-deletes has no effect without --sync: remove it');
+    }
     const rowOptions = rowOptionsOf(flags);
     const progress = progressTo(note);
     const open = async (): Promise<LoadTarget> =>
@@ -107,8 +108,9 @@ export const loadCommand = command({
       const deletions = sync ? ` and delete ${counted(stale.size, 'key')}` : '';
       const plan = `write ${counted(file.count, 'row')} to ${target.name}${deletions}`;
       if (dryRun) return await output.line(`Without --dry-run, this would ${plan}.`);
-      if (maxDeletes === undefined && stale.size * 10 > storedCount)
+      if (maxDeletes === undefined && stale.size * 10 > storedCount) {
         await confirmDeletions(loss, path === '-', context);
+      }
       if (sync) note(`Going to ${plan}.`);
       await write(file, stale, hidden, target, context);
       const deleted = sync ? ` and deleted ${counted(stale.size, 'key')}` : '';
@@ -136,8 +138,8 @@ async function preview(file: RowFile, output: Output): Promise<void> {
 }
 
 /**
- * Checks that the target accepts all rows. With --sync, `stale` must hold the canonical texts of all stored keys. The file's keys are removed from that set,
- * which leaves the keys to delete.
+ * Checks that the target accepts all rows. With --sync, `stale` must hold the canonical texts of all stored keys. The
+ * file's keys are removed from that set, which leaves the keys to delete.
  */
 async function check(
   file: RowFile,
@@ -154,11 +156,11 @@ async function check(
 }
 
 /**
- * Writes the file's rows, and then deletes the `stale` keys, which are the stored keys that the file lacks. Last, it writes the rows with the `hidden` keys a
- * second time.
+ * Writes the file's rows, and then deletes the `stale` keys, which are the stored keys that the file lacks. Last, it
+ * writes the rows with the `hidden` keys a second time.
  *
- * `hidden` has the keys of the file that a deletion may hit by accident. For example, nodes may treat the deleted key `1.0` and the file's key `1` as the same
- * key.
+ * `hidden` has the keys of the file that a deletion may hit by accident. For example, nodes may treat the deleted key
+ * `1.0` and the file's key `1` as the same key.
  */
 async function write(
   file: RowFile,
@@ -170,7 +172,8 @@ async function write(
   const progress = progressTo(note);
   await target.begin();
   const signal = interrupted();
-  const [rows, deletions] = [new EntryWriter(target, signal), new EntryWriter(target, signal)];
+  const rows = new EntryWriter(target, signal);
+  const deletions = new EntryWriter(target, signal);
   const rowsProgress = (): string => `${withCommas(rows.written)} of ${counted(file.count, 'row')} written`;
   const deletionsProgress = (): string => `${withCommas(deletions.written)} of ${counted(stale.size, 'key')} deleted`;
   try {

@@ -30,13 +30,13 @@ interface ScanJson {
 const bodyBytesMax = 1024 * 1024;
 const headers = { 'content-type': 'application/json' };
 /**
- * Marks a binary key, which the node shows in base64, among the keys that are text. The mark is half of a surrogate pair, so no valid text key can begin with
- * it.
+ * Marks a binary key, which the node shows in base64, among the keys that are text. The mark is half of a surrogate
+ * pair, so no valid text key can begin with it.
  */
 const bytesMark = '\ud800';
 /**
- * A text that is not JSON, which is sent as a key and as a value to test a table's formats without writing anything. With the format `auto`, the node refuses
- * this text if the table has a schema, and accepts it otherwise.
+ * A text that is not JSON, which is sent as a key and as a value to test a table's formats without writing anything.
+ * With the format `auto`, the node refuses this text if the table has a schema, and accepts it otherwise.
  */
 const probe = 'not JSON';
 
@@ -92,8 +92,8 @@ export class NodeTarget implements LoadTarget {
     const ids = rows.map(({ key }) => key);
     const stored = this.#stored;
     if (!this.hasKeyFormat && (stored.size === 0 || this.#format.key === 'string')) return ids;
-    // Find each key's id, which is its canonical text as the node shows it. `stored` has such texts, so a key that is in `stored` is canonical already. Ask the
-    // node only about the other keys.
+    // Find each key's id, which is its canonical text as the node shows it. `stored` has such texts, so a key that is
+    // in `stored` is canonical already. Ask the node only about the other keys.
     const asked = [...ids.keys()].filter((i) => !stored.has(ids[i]!));
     const shown = await this.#askKeyIds(asked.map((i) => ids[i]!));
     for (const [at, i] of asked.entries()) ids[i] = shown[at]!;
@@ -108,7 +108,8 @@ export class NodeTarget implements LoadTarget {
     const isMixed = isBytes && !entries.every(({ key }) => key.startsWith(bytesMark));
     if (entries.length > 1 && (isMixed || body.length > bodyBytesMax)) {
       const half = entries.length >> 1;
-      const [first, second] = [await this.write(entries.slice(0, half)), await this.write(entries.slice(half))];
+      const first = await this.write(entries.slice(0, half));
+      const second = await this.write(entries.slice(half));
       return [...first, ...second.map((failure) => ({ ...failure, index: failure.index + half }))];
     }
     try {
@@ -138,8 +139,9 @@ export class NodeTarget implements LoadTarget {
 
   async #findFormats(): Promise<void> {
     const { key, value } = this.#format;
-    // Returns whether an error means that the test text `probe` does not fit the table's format. Two errors mean something else: `access_denied` comes if
-    // the client may write but not read, and `parameter_unknown` comes from release 0.1.0, which has no dry run.
+    // Returns whether an error means that the test text `probe` does not fit the table's format. Two errors mean
+    // something else: `access_denied` comes if the client may write but not read, and `parameter_unknown` comes from
+    // release 0.1.0, which has no dry run.
     const isRefused = (error: unknown): boolean => {
       if (!(error instanceof NodeError) || error.code === undefined) throw error;
       return error.code !== 'access_denied' && error.code !== 'parameter_unknown';
@@ -149,7 +151,8 @@ export class NodeTarget implements LoadTarget {
     }
     this.hasJsonKeys = key === 'json';
     if (key === 'connect' && this.hasKeyFormat) {
-      // Find out whether the keys are JSON by sending the key ' 1'. A node with JSON keys drops the space, and one with plain strings keeps it.
+      // Find out whether the keys are JSON by sending the key ' 1'. A node with JSON keys drops the space, and one with
+      // plain strings keeps it.
       this.hasJsonKeys = await this.#askKeyIds([' 1']).then(([id]) => id !== ' 1', isRefused);
     }
     if (!['string', 'bytes', 'json'].includes(value)) {
@@ -158,7 +161,10 @@ export class NodeTarget implements LoadTarget {
     }
   }
 
-  /** Asks the node for the ids of the keys, by reading them in a batch. A key's id is its canonical text, which the node shows in the response. */
+  /**
+   * Asks the node for the ids of the keys, by reading them in a batch. A key's id is its canonical text, which the node
+   * shows in the response.
+   */
   async #askKeyIds(keys: readonly string[]): Promise<string[]> {
     if (keys.length === 0) return [];
     const body = Buffer.from(JSON.stringify({ keys }));
@@ -169,7 +175,10 @@ export class NodeTarget implements LoadTarget {
     return (JSON.parse(await patiently(() => this.#batch(body))) as { values: ResultJson[] }).values.map(idOf);
   }
 
-  /** Checks the values with a dry run at the node. A value that is too large for a batch is checked only when it is written. */
+  /**
+   * Checks the values with a dry run at the node. A value that is too large for a batch is checked only when it is
+   * written.
+   */
   async #checkValues(rows: readonly Entry[]): Promise<void> {
     const body = Buffer.from(`{"dryRun":true,"writes":${this.#writes(rows)}}`);
     if (body.length <= bodyBytesMax) await patiently(() => this.#batch(body));
@@ -179,7 +188,10 @@ export class NodeTarget implements LoadTarget {
     }
   }
 
-  /** Returns the JSON of a batch's writes. Values are sent as text, because a batch limits the number of nested JSON values. */
+  /**
+   * Returns the JSON of a batch's writes. Values are sent as text, because a batch limits the number of nested JSON
+   * values.
+   */
   #writes(entries: readonly Entry[]): string {
     const format = this.#format.value;
     return JSON.stringify(

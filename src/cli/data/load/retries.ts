@@ -6,8 +6,8 @@ import { NodeError } from '../../node-request.ts';
 const patienceMs = 60_000;
 
 /**
- * The codes of temporary errors, after which a request is retried. `swap_in_progress` is not listed, because after the swap the remaining rows would
- * go to another topic.
+ * The codes of temporary errors, after which a request is retried. `swap_in_progress` is not listed, because after the
+ * swap the remaining rows would go to another topic.
  */
 export const passingCodes: ReadonlySet<string> = new Set([
   'log_unavailable',
@@ -28,7 +28,10 @@ export class Retries {
   readonly #backoff = new Backoff(50, 2_000);
   #untilMs: number | undefined;
 
-  /** Waits until the next attempt is due, and returns true. Returns false without waiting if `patienceMs` has passed since the first call. */
+  /**
+   * Waits until the next attempt is due, and returns true. Returns false without waiting if `patienceMs` has passed
+   * since the first call.
+   */
   async next(): Promise<boolean> {
     this.#untilMs ??= performance.now() + patienceMs;
     if (performance.now() > this.#untilMs) return false;

@@ -48,7 +48,8 @@ export async function openTopic(
     ...flags,
     keyFormat: formatOf(flags.keyFormat, name),
     valueFormat: formatOf(flags.valueFormat, name),
-    // A flag on the command line wins over the table's setting in the file, because the flag is meant for this very table.
+    // A flag on the command line wins over the table's setting in the file, because the flag is meant for this very
+    // table.
     ...Object.fromEntries(Object.entries(own).filter(([setting]) => !sources?.get(setting)?.startsWith('--'))),
   };
   const { keyFormat, valueFormat } = settings;
@@ -65,14 +66,18 @@ export async function openTopic(
   return TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
 }
 
-/** Returns the table in the configuration file whose settings apply to the topic, or undefined if the file defines no tables. */
+/**
+ * Returns the table in the configuration file whose settings apply to the topic, or undefined if the file defines no
+ * tables.
+ */
 function entryOf({ path, tables }: ConfigFile, topic: string, table: string | undefined): FileTable | undefined {
   if (tables === undefined) return undefined;
   const names = tables.map(({ name }) => name);
   const user = tables.find((each) => each.topic === topic);
   const name = table ?? user?.name ?? (names.length === 1 ? names[0] : undefined);
-  if (name === undefined)
+  if (name === undefined) {
     throw new UsageError(`${path} has several tables: say with --table which one the topic is for`);
+  }
   const entry = tables.find((each) => each.name === name);
   if (entry === undefined) throw new UsageError(`${path} has no table "${name}"${suggestion(name, names)}`);
   if (user === undefined || user === entry) return entry;

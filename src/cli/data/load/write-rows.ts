@@ -18,7 +18,8 @@ export async function* chunksOf<T extends Entry>(groups: Chunks<T>): AsyncGenera
       const own = entry.key.length + (entry.json?.length ?? 0);
       if (chunk.length === chunkEntriesMax || (chunk.length > 0 && length + own > chunkLengthMax)) {
         yield chunk;
-        [chunk, length] = [[], 0];
+        chunk = [];
+        length = 0;
       }
       chunk.push(entry);
       length += own;
@@ -27,7 +28,10 @@ export async function* chunksOf<T extends Entry>(groups: Chunks<T>): AsyncGenera
   if (chunk.length > 0) yield chunk;
 }
 
-/** Writes entries, several chunks at a time, and counts the outcomes. Each key occurs only once, so reordering or repeating writes does no harm. */
+/**
+ * Writes entries, several chunks at a time, and counts the outcomes. Each key occurs only once, so reordering or
+ * repeating writes does no harm.
+ */
 export class EntryWriter {
   written = 0;
   /** The number of entries that were sent but not answered, and so may be in the topic. */
@@ -41,7 +45,10 @@ export class EntryWriter {
     this.#signal = signal;
   }
 
-  /** Writes all entries. After a fault, it waits for the writes that are under way, and then rejects with the first fault. */
+  /**
+   * Writes all entries. After a fault, it waits for the writes that are under way, and then rejects with the first
+   * fault.
+   */
   async writeAll(groups: Chunks<Entry & { readonly line?: number }>, onProgress: () => void): Promise<void> {
     const flying: Promise<void>[] = [];
     try {

@@ -10,8 +10,8 @@ export interface LiveView {
 }
 
 /**
- * Prints each new result of a live query below the previous one, followed by `ending`. A result's notes are passed to the callback `note`, unless the previous
- * result had them too.
+ * Prints each new result of a live query below the previous one, followed by `ending`. A result's notes are passed to
+ * the callback `note`, unless the previous result had them too.
  */
 export class ResultLog implements LiveView {
   readonly #output: Output;
@@ -30,7 +30,8 @@ export class ResultLog implements LiveView {
     const text = lines.join('\n');
     if (text !== this.#text) await this.#output.write(text + this.#ending);
     for (const line of notes) if (!this.#notes.includes(line)) this.#note(line);
-    [this.#text, this.#notes] = [text, notes];
+    this.#text = text;
+    this.#notes = notes;
   }
 
   close(): void {}
@@ -38,7 +39,10 @@ export class ResultLog implements LiveView {
 
 const clearScreen = '\x1b[H\x1b[J';
 
-/** Draws each result over the previous one on a terminal. The text above the result stays, and so does the last result when the command ends. */
+/**
+ * Draws each result over the previous one on a terminal. The text above the result stays, and so does the last result
+ * when the command ends.
+ */
 export class ResultScreen implements LiveView {
   readonly #output: Output;
   #shown: Shown = { lines: [], notes: [] };
@@ -47,8 +51,8 @@ export class ResultScreen implements LiveView {
 
   constructor(output: Output) {
     this.#output = output;
-    // A resize clears the screen, because the terminal may have rewrapped the old lines, so it is unknown where they start. A write error is ignored
-    // here, because the next write reports it.
+    // A resize clears the screen, because the terminal may have rewrapped the old lines, so it is unknown where they
+    // start. A write error is ignored here, because the next write reports it.
     this.close = output.onResize(() => void this.#draw(this.#fitted(), clearScreen).catch(() => {}));
   }
 
@@ -64,7 +68,10 @@ export class ResultScreen implements LiveView {
     return this.#output.write(erase + lines.map((line) => `${line}\n`).join(''));
   }
 
-  /** Returns the lines, cut to the size of the terminal, because the cursor cannot go back over a line that has wrapped or left the screen. */
+  /**
+   * Returns the lines, cut to the size of the terminal, because the cursor cannot go back over a line that has wrapped
+   * or left the screen.
+   */
   #fitted(): string[] {
     const { columns, rows } = this.#output.size;
     const height = Math.max(1, rows - 1);

@@ -41,7 +41,8 @@ export async function printLive(flags: QueryFlags, question: Question, context: 
         await view.show(shown);
       } else if (error !== undefined) {
         const { status, code, detail } = JSON.parse(error) as ProblemJson;
-        // Status 422 (too slow, or too many groups) does not end the command, because the table may change so that the query succeeds.
+        // Status 422 (too slow, or too many groups) does not end the command, because the table may change so that the
+        // query succeeds.
         if (status === 501 || (status < 500 && status !== 422)) throw new NodeError(detail, { code, status });
         await warn(`bitacora: ${detail} The node tries again.`);
       }
@@ -60,7 +61,10 @@ function viewOf({ json }: QueryFlags, { kind }: Question, { output, note, enviro
   return new ResultLog(output, note, json || kind === 'count' ? '\n' : '\n\n');
 }
 
-/** Formats one result of a live query as lines to print and remarks for the user. With --json, a result is one line, so that a program knows where it ends. */
+/**
+ * Formats one result of a live query as lines to print and remarks for the user. With --json, a result is one line, so
+ * that a program knows where it ends.
+ */
 function shownOf({ json, include }: QueryFlags, question: Question, result: string, isTerminal: boolean): Shown {
   const { kind, limit } = question;
   const answer = answerOf(question, result);

@@ -13,7 +13,10 @@ const linesPerWrite = 1_000;
 const attemptsMax = 30;
 const retryMs = 250;
 
-/** Prints all pages up to the limit. JSON is printed page by page. A table or CSV is printed at the end, because its columns depend on all rows. */
+/**
+ * Prints all pages up to the limit. JSON is printed page by page. A table or CSV is printed at the end, because its
+ * columns depend on all rows.
+ */
 export async function printOnce(flags: QueryFlags, question: Question, { output, note }: CliContext): Promise<void> {
   const { kind, limit } = question;
   const kept: string[] = [];
@@ -72,8 +75,9 @@ async function ask(
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
     if (error.code === 'query_too_slow' && /columns are being built/.test(error.message) && attempt < attemptsMax) {
-      if (attempt === 1)
+      if (attempt === 1) {
         note('The node is reading these fields into columns, which makes later queries fast. Waiting …');
+      }
       await setTimeout(retryMs);
       return ask(flags, question, body, note, attempt + 1);
     }

@@ -16,9 +16,15 @@ export interface Question {
   readonly columns: readonly string[];
   /** The most entries or groups to print, across all pages. */
   readonly limit: number;
-  /** Returns the JSON query for the next page, given that `found` items have arrived so far. The members of `more` are added to the query. */
+  /**
+   * Returns the JSON query for the next page, given that `found` items have arrived so far. The members of `more` are
+   * added to the query.
+   */
   body(found: number, more: object): string;
-  /** Converts the JSON of an entry or a group into the JSON to print. With --zone, the time ranges of a group are converted to local time. */
+  /**
+   * Converts the JSON of an entry or a group into the JSON to print. With --zone, the time ranges of a group are
+   * converted to local time.
+   */
   shown(item: string): string;
 }
 
@@ -28,7 +34,10 @@ export interface Answer {
   readonly items: readonly string[];
   readonly after: string | undefined;
   readonly hasNotJson: boolean;
-  /** For a table with a row for each record, the time from which no record is missing. Older records may be gone. It is undefined for other tables. */
+  /**
+   * For a table with a row for each record, the time from which no record is missing. Older records may be gone. It is
+   * undefined for other tables.
+   */
   readonly completeSince: string | undefined;
   /** The index that the node used, or undefined if it used none. */
   readonly index: string | undefined;
@@ -55,7 +64,8 @@ export async function questionOf(flags: QueryFlags): Promise<Question> {
   const where = await filterInZone(flags, given);
   const included = include === undefined ? '' : `"include":${include.json},`;
   const body = (found: number, more: object): string => {
-    // Ask for one item more than --limit allows. If it arrives, the command can tell the user that the result was cut short.
+    // Ask for one item more than --limit allows. If it arrives, the command can tell the user that the result was cut
+    // short.
     const page = kind === 'count' ? {} : { limit: Math.min(queryLimitMax, limit + 1 - found) };
     // The filter stays text, so that its numbers keep their digits.
     return `{"where":${where},${included}${JSON.stringify({ prefix, ...members, ...page, ...more }).slice(1)}`;
@@ -64,11 +74,13 @@ export async function questionOf(flags: QueryFlags): Promise<Question> {
 }
 
 function shapeOf(flags: QueryFlags): Pick<Question, 'kind' | 'columns'> & { readonly members: object } {
-  const [sort, fields] = [flags.sort.flat(), flags.fields.flat()];
+  const sort = flags.sort.flat();
+  const fields = flags.fields.flat();
   const order = sort.length > 0 ? { sort } : {};
   const hasFilter = flags.where.length + flags.filter.length > 0;
-  if (flags.zone !== undefined && !hasFilter && flags.every.every(({ every }) => typeof every === 'number'))
+  if (flags.zone !== undefined && !hasFilter && flags.every.every(({ every }) => typeof every === 'number')) {
     throw new UsageError('--zone goes with a length of time in --every, such as --every ts=1d, or with a filter');
+  }
   if (flags.group.length > 0 || flags.every.length > 0 || operators.some((operator) => flags[operator].length > 0)) {
     if (fields.length > 0) {
       throw new UsageError(
@@ -80,15 +92,19 @@ function shapeOf(flags: QueryFlags): Pick<Question, 'kind' | 'columns'> & { read
     if (unknown === undefined) return { kind: 'groups', columns, members: { group, ...order } };
     throw new UsageError(`the groups have no column ${JSON.stringify(unknown)}; --sort takes ${columns.join(', ')}`);
   }
-  if (!flags.count)
+  if (!flags.count) {
     return { kind: 'entries', columns: fields, members: { ...order, ...(fields.length > 0 && { fields }) } };
+  }
   if (sort.length > 0 || fields.length > 0 || flags.limit !== undefined) {
     throw new UsageError('--count goes without --sort, --fields and --limit, unless there is a --group');
   }
   return { kind: 'count', columns: ['count'], members: { count: true } };
 }
 
-/** Returns the `group` of the query and the names of its columns. Computed columns get names such as `sum_price`, which need no quotes in a shell. */
+/**
+ * Returns the `group` of the query and the names of its columns. Computed columns get names such as `sum_price`, which
+ * need no quotes in a shell.
+ */
 function groupOf(flags: QueryFlags): { readonly columns: readonly string[]; readonly group: object } {
   const ranges = flags.every.map((item) => (typeof item.every === 'number' ? item : { ...item, zone: flags.zone }));
   const ranged = ranges.map(({ field }) => field);
@@ -126,8 +142,8 @@ export function answerOf({ kind, shown }: Question, json: string): Answer {
 }
 
 /**
- * Returns the remarks to print with a query's result: the node's hints, a warning if some values are not JSON, and a warning if the table keeps only the newest
- * records. The callers add the remarks about an empty or truncated result.
+ * Returns the remarks to print with a query's result: the node's hints, a warning if some values are not JSON, and a
+ * warning if the table keeps only the newest records. The callers add the remarks about an empty or truncated result.
  */
 export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] {
   const said = hints.map(

@@ -22,7 +22,10 @@ export function tableOf({ kind, columns }: Question, items: readonly string[], i
   return { lines, notes: fieldsLeftOut > 0 ? [advice] : [] };
 }
 
-/** Returns the header and the rows as lines of CSV, each with its line feed. Throws a `FatalError` if there are too many columns. */
+/**
+ * Returns the header and the rows as lines of CSV, each with its line feed. Throws a `FatalError` if there are too many
+ * columns.
+ */
 export function csvOf({ kind, columns }: Question, items: readonly string[]): string[] {
   if (kind === 'count') return [resultLine(columns), ...items.map((count) => resultLine([count]))];
   if (kind === 'groups') {

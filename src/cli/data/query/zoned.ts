@@ -25,8 +25,9 @@ export function zoneOf(name: string): Zone {
 }
 
 /**
- * Converts the local times in a filter to UTC. A local time is one without a UTC offset, and is read in the time zone of --zone. The function asks the
- * node which fields hold times. Throws a `UsageError` if a local time is compared with a field that holds neither times nor dates.
+ * Converts the local times in a filter to UTC. A local time is one without a UTC offset, and is read in the time zone
+ * of --zone. The function asks the node which fields hold times. Throws a `UsageError` if a local time is compared with
+ * a field that holds neither times nor dates.
  */
 export async function filterInZone(flags: QueryFlags, where: string): Promise<string> {
   if (flags.zone === undefined || !withoutOffset.test(where)) return where;
@@ -72,8 +73,8 @@ export function groupInZone({ zone: name, every }: QueryFlags, group: string): s
     const startMs =
       typeof length === 'string' && /^"\d{4}-.*Z"$/.test(json) ? Date.parse(json.slice(1, -1)) : Number.NaN;
     const offsetMs = Number.isNaN(startMs) ? 0 : zone.offsetAt(startMs);
-    // Detect a range that starts on a date without a time of day. The node groups such dates in UTC, so converting the start to the time zone of --zone could
-    // change the day.
+    // Detect a range that starts on a date without a time of day. The node groups such dates in UTC, so converting the
+    // start to the time zone of --zone could change the day.
     const isDate = !/\d[smh]$/.test(String(length)) && json.endsWith('T00:00:00.000Z"');
     if (offsetMs === 0 || isDate) return `${JSON.stringify(field)}:${json}`;
     const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, offsetMs % 60_000 === 0 ? 16 : 19);

@@ -15,7 +15,10 @@ export interface ByteSource {
   close(): Promise<void>;
 }
 
-/** Opens a file or a stream so that it can be read several times. A stream or a pipe is first copied to a temporary file. */
+/**
+ * Opens a file or a stream so that it can be read several times. A stream or a pipe is first copied to a temporary
+ * file.
+ */
 export async function openBytes(source: string | AsyncIterable<Buffer | string>): Promise<ByteSource> {
   const file = typeof source === 'string' ? await openPath(source) : await spool(source);
   const { size, mtimeMs } = await file.stat();
@@ -61,7 +64,10 @@ async function openPath(path: string): Promise<FileHandle> {
   }
 }
 
-/** Copies the chunks to a temporary file. The file is unlinked right after it is opened, so that nothing is left behind however the process ends. */
+/**
+ * Copies the chunks to a temporary file. The file is unlinked right after it is opened, so that nothing is left behind
+ * however the process ends.
+ */
 async function spool(chunks: AsyncIterable<Buffer | string>): Promise<FileHandle> {
   const fail = (error: Error): never => {
     throw new RowError(`cannot write a temporary file in ${tmpdir()} (${error.message}): set TMPDIR to another folder`);

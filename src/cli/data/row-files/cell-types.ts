@@ -5,8 +5,8 @@ export type Decimal = 'point' | 'comma';
 /** Matches an integer that every JSON parser reads exactly. */
 const smallInteger = /^(?:0|-?[1-9]\d{0,14})$/;
 /**
- * A quick test for cells that are short fractions such as 12.5, which every JSON parser reads exactly. A cell with three decimals does not match, because the
- * point in 1.234 may be a thousands separator.
+ * A quick test for cells that are short fractions such as 12.5, which every JSON parser reads exactly. A cell with
+ * three decimals does not match, because the point in 1.234 may be a thousands separator.
  */
 const smallFraction = /^-?(?:0|[1-9]\d{0,8})\.(?:\d{1,2}|\d{4,6})$/;
 const unsigned = /^\d+(?:\.\d+)?$/;
@@ -17,20 +17,27 @@ const numerals: Readonly<Record<Decimal, RegExp>> = {
 };
 /** Matches cells such as `+34600123456`, `007`, `.5` and `12E3`, which are more often codes than numbers. */
 const likeCode = /^\+|^-?0\d|^-?[.,]|[eE]\d/;
-/** Matches cells such as `.097` and `1.5e10`. They also match `likeCode`, the pattern for identifiers, but are common as numbers in measured data. */
+/**
+ * Matches cells such as `.097` and `1.5e10`. They also match `likeCode`, the pattern for identifiers, but are common as
+ * numbers in measured data.
+ */
 const pointedNumber = /^-?(?:0|[1-9]\d*)?\.\d+(?:[eE][-+]?\d+)?$/;
 /** A cheap first test for numbers. Every number matches it, and most text fails at its first characters. */
 const likeNumber = /^[\s+\u2212-]*[\d.,][\d.,'’\s]*(?:[eE][-+\u2212]?\d+\s*)?$/;
 /**
- * Matches cells whose comma must be a decimal mark. A cell such as `3,5` does not match, because it may be a list of two integers. `3,05` matches, because an
- * integer has no leading zero. `1.234,5` matches, because it has a thousands separator.
+ * Matches cells whose comma must be a decimal mark. A cell such as `3,5` does not match, because it may be a list of
+ * two integers. `3,05` matches, because an integer has no leading zero. `1.234,5` matches, because it has a thousands
+ * separator.
  */
 const unlikeList = /\d\D\d{3},|,0\d|^[-\u2212]|[eE]/;
 
 /** Matches an amount as a spreadsheet shows it, such as `$12.50`, `(3)` or `15 %`. */
 const likeAmount = /^[\p{Sc}(\s-]*\p{Nd}[\p{Nd}.,．\s]*[\p{Sc}%)\s-]*$/u;
 
-/** Converts a number as people write it to JSON, and keeps all its digits. Returns undefined if the cell is not a number. */
+/**
+ * Converts a number as people write it to JSON, and keeps all its digits. Returns undefined if the cell is not a
+ * number.
+ */
 export function numberOf(cell: string, decimal: Decimal): string | undefined {
   if (decimal === 'point' && jsonNumber.test(cell)) return cell;
   const [, sign, whole = '', fraction, exponent = ''] =
@@ -63,9 +70,9 @@ export interface Example {
 }
 
 /**
- * Selects which cells count as numbers. `exact` accepts only numbers that a double holds unchanged. It is for keys and dumps, whose types must never
- * change. `ordinary` also accepts fractions that a double rounds. `declared` is for a column that the user has declared as numbers, so only the
- * decimal mark has to be detected.
+ * Selects which cells count as numbers. `exact` accepts only numbers that a double holds unchanged. It is for keys and
+ * dumps, whose types must never change. `ordinary` also accepts fractions that a double rounds. `declared` is for a
+ * column that the user has declared as numbers, so only the decimal mark has to be detected.
  */
 export type NumberRules = 'exact' | 'ordinary' | 'declared';
 
@@ -76,18 +83,27 @@ export class ColumnEvidence {
   readonly rules: NumberRules;
   /** For each decimal mark, the first cell that is a number only with that mark. */
   readonly only: { point?: Example; comma?: Example } = {};
-  /** The first ambiguous cell. For example, the point in 1.234 may be a decimal mark or a thousands separator, and 10.100.200.250 may be an address. */
+  /**
+   * The first ambiguous cell. For example, the point in 1.234 may be a decimal mark or a thousands separator, and
+   * 10.100.200.250 may be an address.
+   */
   doubt: Example | undefined;
   /** The first cell that cannot be parsed as a number with either decimal mark. */
   word: Example | undefined;
-  /** The first cell that parses as a number but is probably an identifier, such as 007. The column's `rules` treat such a cell as text. */
+  /**
+   * The first cell that parses as a number but is probably an identifier, such as 007. The column's `rules` treat such
+   * a cell as text.
+   */
   code: Example | undefined;
   /** The first fraction that has more digits than a double. */
   rounded: Example | undefined;
   /** The first cell with each null marker, such as NA, by the marker's text. */
   readonly markers = new Map<string, Example>();
   markerCount = 0;
-  /** Whether all cells so far are integers of up to 15 digits in JSON's syntax. Blank cells and null markers are ignored. */
+  /**
+   * Whether all cells so far are integers of up to 15 digits in JSON's syntax. Blank cells and null markers are
+   * ignored.
+   */
   isPlain = true;
   readonly #markerTexts: ReadonlySet<string>;
   /** The length of the longest null marker. Most cells are longer, and so need no look-up among the markers. */
@@ -123,30 +139,35 @@ export class ColumnEvidence {
     return this.word !== undefined && this.word.cell.length < 40 && likeAmount.test(this.word.cell);
   }
 
-  /** Whether the column counts as numeric only because the lenient `ordinary` rules allow cells such as NA or .5. The `exact` rules would make it text. */
+  /**
+   * Whether the column counts as numeric only because the lenient `ordinary` rules allow cells such as NA or .5. The
+   * `exact` rules would make it text.
+   */
   get needsTolerance(): boolean {
     return this.rules === 'ordinary' && (this.#hasInexact || this.markers.size > 0);
   }
 
   /**
-   * Whether some cell proves that the column's commas are decimal marks, and do not separate the integers of a list. For example, 3,05 is no list, because an
-   * integer has no leading zero.
+   * Whether some cell proves that the column's commas are decimal marks, and do not separate the integers of a list.
+   * For example, 3,05 is no list, because an integer has no leading zero.
    */
   get rulesOutLists(): boolean {
     return this.#hasUnlikeList;
   }
 
   /**
-   * Whether the column's commas are probably decimal marks, and do not separate the integers of a list. That is so if all cells have two digits after the
-   * comma. It is also so if some cell cannot be a list, such as 3,05, because an integer has no leading zero.
+   * Whether the column's commas are probably decimal marks, and do not separate the integers of a list. That is so if
+   * all cells have two digits after the comma. It is also so if some cell cannot be a list, such as 3,05, because an
+   * integer has no leading zero.
    */
   get showsDecimalCommas(): boolean {
     return this.only.comma !== undefined && (this.#hasUnlikeList || this.#hasOnlyCents);
   }
 
   /**
-   * A cell which suggests that the column holds version numbers, or undefined if there is none. Such a cell has a trailing zero, as in 1.10, while another cell
-   * has only one decimal, as in 1.9. Quantities are not written like that: programs use either a fixed number of decimals or no trailing zeros.
+   * A cell which suggests that the column holds version numbers, or undefined if there is none. Such a cell has a
+   * trailing zero, as in 1.10, while another cell has only one decimal, as in 1.9. Quantities are not written like
+   * that: programs use either a fixed number of decimals or no trailing zeros.
    */
   get version(): Example | undefined {
     return this.#hasTenths ? this.#trailingZero : undefined;

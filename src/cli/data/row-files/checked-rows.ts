@@ -9,8 +9,9 @@ export interface CheckedRows {
   /** Sentences for the user about what was assumed or left out, such as a title above the header. */
   readonly notes: readonly string[];
   /**
-   * An upper bound on the size of any key or value, or absent if unknown. If the bound is small enough, `load` skips its check of each row. That check also
-   * refuses reserved keys, which begin with a zero byte. So if any key begins with a zero byte, set this to Infinity or leave it out.
+   * An upper bound on the size of any key or value, or absent if unknown. If the bound is small enough, `load` skips
+   * its check of each row. That check also refuses reserved keys, which begin with a zero byte. So if any key begins
+   * with a zero byte, set this to Infinity or leave it out.
    */
   readonly bytesMax?: number | undefined;
   readonly keys: KeySet;

@@ -15,11 +15,14 @@ export interface SurveyedColumn extends Heading {
   readonly index: number;
   readonly isKey: boolean;
   /**
-   * The cell texts that may mean null, such as NA. They are loaded as null if the column turns out to be numeric, or if --null-value names them. Otherwise they
-   * stay text.
+   * The cell texts that may mean null, such as NA. They are loaded as null if the column turns out to be numeric, or if
+   * --null-value names them. Otherwise they stay text.
    */
   readonly markers: ReadonlySet<string>;
-  /** The facts that the cells reveal about the column's type. It is undefined if the column has a declared type other than number. */
+  /**
+   * The facts that the cells reveal about the column's type. It is undefined if the column has a declared type other
+   * than number.
+   */
   readonly evidence: ColumnEvidence | undefined;
 }
 
@@ -31,7 +34,10 @@ export interface TypedColumn extends SurveyedColumn {
   readonly notes: readonly string[];
 }
 
-/** The decimal marks that the file's numeric columns use. A mark counts only if some cell is a number with that mark and not with the other. */
+/**
+ * The decimal marks that the file's numeric columns use. A mark counts only if some cell is a number with that mark and
+ * not with the other.
+ */
 interface Marks {
   readonly hasPoints: boolean;
   readonly hasCommas: boolean;
@@ -42,8 +48,8 @@ interface FileFacts {
   readonly delimiter: string;
   readonly marks: Marks;
   /**
-   * The decimal marks of those numeric columns that have only ordinary numbers. It leaves out the columns that count as numeric only because cells such as NA
-   * or .5 are tolerated.
+   * The decimal marks of those numeric columns that have only ordinary numbers. It leaves out the columns that count as
+   * numeric only because cells such as NA or .5 are tolerated.
    */
   readonly exactMarks: Marks;
   /** The null markers in use: those of --null-value, or else those that were found in numeric columns. */
@@ -51,8 +57,8 @@ interface FileFacts {
 }
 
 /**
- * The decision whether a column is numeric. `decimal` is its decimal mark, and is absent for a column that is not numeric. `note` tells the user of
- * any doubt.
+ * The decision whether a column is numeric. `decimal` is its decimal mark, and is absent for a column that is not
+ * numeric. `note` tells the user of any doubt.
  */
 interface NumberVerdict {
   readonly decimal?: Decimal;
@@ -60,8 +66,9 @@ interface NumberVerdict {
 }
 
 /**
- * Returns the cell texts, such as NA, that may mean null in a column with this declared type. Do not use it for key columns, which cannot be null. Do not use
- * it for files from `bitacora dump` either, which have their own notation for null.
+ * Returns the cell texts, such as NA, that may mean null in a column with this declared type. Do not use it for key
+ * columns, which cannot be null. Do not use it for files from `bitacora dump` either, which have their own notation for
+ * null.
  */
 export function markersOf(declared: ColumnType | undefined, { nullValues }: RowOptions): ReadonlySet<string> {
   if (declared === 'text') return noMarkers;
@@ -69,7 +76,10 @@ export function markersOf(declared: ColumnType | undefined, { nullValues }: RowO
   return declared === undefined || declared === 'number' ? usualMarkers : noMarkers;
 }
 
-/** Decides the type of each column, and adds a note where the user may have expected another type. Throws if numbers are ambiguous. */
+/**
+ * Decides the type of each column, and adds a note where the user may have expected another type. Throws if numbers are
+ * ambiguous.
+ */
 export function typedColumns(
   columns: readonly SurveyedColumn[],
   delimiter: string,
@@ -77,8 +87,9 @@ export function typedColumns(
 ): TypedColumn[] {
   const numbers = columns.flatMap(({ evidence }) => (evidence?.kind === 'number' ? evidence : []));
   const hasPoints = numbers.some(({ only }) => only.point !== undefined);
-  // Decide whether a cell such as 3,5 may be a list of integers in this file, instead of a number with a decimal comma. Lists are likely if other numbers in
-  // the file have a decimal point. They are also likely if the delimiter is a comma, and no column clearly has decimal commas.
+  // Decide whether a cell such as 3,5 may be a list of integers in this file, instead of a number with a decimal comma.
+  // Lists are likely if other numbers in the file have a decimal point. They are also likely if the delimiter is a
+  // comma, and no column clearly has decimal commas.
   const mayHaveLists =
     options.decimal === undefined &&
     delimiter !== ';' &&
@@ -99,7 +110,8 @@ export function typedColumns(
     const { name, type: declared, evidence } = column;
     let verdict: NumberVerdict = {};
     if (evidence?.kind === 'number') {
-      // Choose the flag to suggest. If other columns have decimal points, suggest --type, because --decimal comma would turn those columns into text.
+      // Choose the flag to suggest. If other columns have decimal points, suggest --type, because --decimal comma would
+      // turn those columns into text.
       const cure = hasPoints ? typedFlag('type', `${name}=number`) : '--decimal comma';
       verdict = isList(evidence)
         ? { note: `${isText(name, evidence.only.comma!)} That may be a list. If it is a number, add ${cure}.` }
@@ -114,7 +126,8 @@ export function typedColumns(
       options.nullValues === undefined ? markerNote(column, type, file) : undefined,
     ];
     const isMarked = takesMarkers && (evidence === undefined || evidence.markers.size > 0);
-    // The members are listed one by one, because objects made by spreading get several hidden classes, which slows the loop over all cells.
+    // The members are listed one by one, because objects made by spreading get several hidden classes, which slows the
+    // loop over all cells.
     const { index, isKey, isOptional, markers } = column;
     return {
       name,
@@ -143,7 +156,8 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
     return { note: `${isText(name, misfit)} That is a number only with --decimal ${other}.` };
   };
   const ambiguous = (problem: string): NumberVerdict => {
-    // A column with cells such as NA or .5 stays text and gets a note, not an error. Earlier releases loaded it as text, and scripts rely on that.
+    // A column with cells such as NA or .5 stays text and gets a note, not an error. Earlier releases loaded it as
+    // text, and scripts rely on that.
     if (evidence.needsTolerance) return { note: `The column ${shown(name)} is text, because it ${problem}.` };
     throw new RowError(`the column ${shown(name)} ${problem}`);
   };
@@ -156,9 +170,9 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   if (own !== undefined || doubt === undefined) return fitting(own ?? 'point');
 
   const isSemicolons = file.delimiter === ';';
-  // The column's own cells do not reveal its decimal mark, so infer it from the file's other numeric columns. A column without cells such as NA or .5 tries
-  // `exactMarks` first, to get the same mark as in earlier releases. Another mark would turn 1.234 into a different number, and so could change the keys of
-  // rows that were loaded before.
+  // The column's own cells do not reveal its decimal mark, so infer it from the file's other numeric columns. A column
+  // without cells such as NA or .5 tries `exactMarks` first, to get the same mark as in earlier releases. Another mark
+  // would turn 1.234 into a different number, and so could change the keys of rows that were loaded before.
   for (const { hasPoints, hasCommas } of evidence.needsTolerance ? [file.marks] : [file.exactMarks, file.marks]) {
     if (hasCommas && !hasPoints && isSemicolons) return { decimal: 'comma' };
     if (!hasCommas && (hasPoints || (!isSemicolons && isJsonNumber(doubt.cell)))) return fitting('point');
@@ -169,14 +183,17 @@ function numberVerdict(name: string, evidence: ColumnEvidence, file: FileFacts):
   );
 }
 
-/** Returns a note that says why a column is text although it looks like numbers. Returns undefined for other columns. */
+/**
+ * Returns a note that says why a column is text although it looks like numbers. Returns undefined for other columns.
+ */
 function textNote({ name, isKey, evidence }: SurveyedColumn, file: FileFacts): string | undefined {
   if (evidence?.kind !== 'text' || !evidence.looksLikeNumbers) return undefined;
   const { word, code } = evidence;
   if (word === undefined) {
     return `${isText(name, code!)} If it has numbers and not codes, add ${typedFlag('type', `${name}=number`)}.`;
   }
-  // Do not suggest --null-value for a key column, a formatted amount or a long text, because the flag would not help there.
+  // Do not suggest --null-value for a key column, a formatted amount or a long text, because the flag would not help
+  // there.
   if (isKey || evidence.hasAmount || word.cell.length > 40) return isText(name, word);
   const flags = nullFlags(file, [...evidence.markers.keys(), word.cell.trim()]);
   return `${isText(name, word)} If that stands for no value, add ${flags}.`;
@@ -190,7 +207,8 @@ function lossNote(
 ): string | undefined {
   if (evidence === undefined || evidence.rules === 'declared' || decimal === undefined) return undefined;
   const { only, version, rounded } = evidence;
-  const [start, cure] = [`The column ${shown(name)} has numbers`, `add ${asText(name)}.`];
+  const start = `The column ${shown(name)} has numbers`;
+  const cure = `add ${asText(name)}.`;
   const isGuess = file.options.decimal === undefined && file.delimiter !== ';';
   if (only.comma !== undefined && isGuess) {
     return `${start}, so ${placed(only.comma)} is ${numberOf(only.comma.cell, 'comma')}. If it is a list, ${cure}`;
@@ -220,7 +238,10 @@ function markerNote({ name, evidence }: SurveyedColumn, type: ColumnType, file: 
   return `In the column ${shown(name)}, ${placed(marker)} stays text. ${cure}`;
 }
 
-/** Returns the --null-value flags to suggest for `markers`. That flag turns off the default null markers, so the result also lists those already in use. */
+/**
+ * Returns the --null-value flags to suggest for `markers`. That flag turns off the default null markers, so the result
+ * also lists those already in use.
+ */
 function nullFlags(file: FileFacts, markers: readonly string[]): string {
   return [...new Set([...file.nulls, ...markers])].map((marker) => typedFlag('null-value', marker)).join(' ');
 }

@@ -13,8 +13,8 @@ export interface DumpEntry {
   /** The value as compact JSON. */
   readonly json: string;
   /**
-   * Whether the table stores the value as a string that holds a JSON object. `json` is then that object. The dump must keep the order of the object's members,
-   * because another order would give a different string.
+   * Whether the table stores the value as a string that holds a JSON object. `json` is then that object. The dump must
+   * keep the order of the object's members, because another order would give a different string.
    */
   readonly isText: boolean;
 }
@@ -52,7 +52,8 @@ class DumpColumn {
   settle(rowCount: number): string {
     const isOptional = this.#count < rowCount;
     const [only = 'text', another] = this.#types;
-    // Use JSON cells for mixed types, and for a column with both nulls and missing members, which an empty cell could not tell apart.
+    // Use JSON cells for mixed types, and for a column with both nulls and missing members, which an empty cell could
+    // not tell apart.
     this.#type = another !== undefined || (isOptional && this.#hasNull) ? 'json' : only;
     const { kind } = this.#evidence;
     return headingCell(this.name, this.#type, isOptional, this.#type === (kind === 'empty' ? 'text' : kind));
@@ -65,16 +66,16 @@ class DumpColumn {
 }
 
 /**
- * Builds the columns of a CSV dump that has one column for each field of the values. This layout works only if every value is a JSON object that `load`
- * can rebuild from its cells.
+ * Builds the columns of a CSV dump that has one column for each field of the values. This layout works only if every
+ * value is a JSON object that `load` can rebuild from its cells.
  */
 class MemberColumns {
   readonly list: DumpColumn[] = [];
   readonly #places = new Map<string, number>();
 
   /**
-   * Adds each member of the value to the CSV column of the same name, and creates the columns that are missing. Returns false if `load` could not restore the
-   * value from such columns, for example because the value is not an object.
+   * Adds each member of the value to the CSV column of the same name, and creates the columns that are missing. Returns
+   * false if `load` could not restore the value from such columns, for example because the value is not an object.
    */
   add({ json, isText }: DumpEntry): boolean {
     if (!json.startsWith('{')) return false;
@@ -92,22 +93,27 @@ class MemberColumns {
 
   #insert(name: string, place: number): number | undefined {
     const isReserved = name === keyColumn || name === valueColumn;
-    if (isReserved || name.length > 100 || unsafeText.test(name) || this.list.length + 1 === columnsMax)
+    if (isReserved || name.length > 100 || unsafeText.test(name) || this.list.length + 1 === columnsMax) {
       return undefined;
+    }
     this.list.splice(place, 0, new DumpColumn(name));
     for (const [at, column] of this.list.entries()) this.#places.set(column.name, at);
     return place;
   }
 }
 
-/** Yields the entries as CSV that `load` reads back. The header depends on all entries, so they are first collected in a temporary file. */
+/**
+ * Yields the entries as CSV that `load` reads back. The header depends on all entries, so they are first collected in a
+ * temporary file.
+ */
 export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): AsyncIterable<string> {
   let members: MemberColumns | undefined = new MemberColumns();
   const whole = new DumpColumn(valueColumn);
   let count = 0;
   let isAscii = true;
-  // Returns a value's JSON for a dump that has each whole value in one column. `isText` means that the dumped table stores strings, and that this string held a
-  // JSON object. Turn the object back into a string, so that all cells of the column are strings and the column gets the type text.
+  // Returns a value's JSON for a dump that has each whole value in one column. `isText` means that the dumped table
+  // stores strings, and that this string held a JSON object. Turn the object back into a string, so that all cells of
+  // the column are strings and the column gets the type text.
   const wholeJson = (json: string, isText: boolean): string => (isText ? JSON.stringify(json) : json);
 
   async function* surveyed(): AsyncIterable<string> {

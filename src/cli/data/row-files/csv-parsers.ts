@@ -1,5 +1,8 @@
 export const quoteStyles = ['double', 'backslash', 'none'] as const;
-/** How a quote is escaped inside a quoted cell: as `""` (`double`) or as `\"` (`backslash`). With `none`, a quote is an ordinary character. */
+/**
+ * How a quote is escaped inside a quoted cell: as `""` (`double`) or as `\"` (`backslash`). With `none`, a quote is an
+ * ordinary character.
+ */
 export type QuoteStyle = (typeof quoteStyles)[number];
 
 export interface Parsed {
@@ -15,11 +18,15 @@ export type Parse = (text: string, delimiter: string, recordsMax?: number) => Pa
 
 let library: Promise<{ readonly default: typeof import('papaparse') }> | undefined;
 
-/** Returns the parser for a style of quotes. `isSpaced` says that a space follows each delimiter, so spaces may come before an opening quote. */
+/**
+ * Returns the parser for a style of quotes. `isSpaced` says that a space follows each delimiter, so spaces may come
+ * before an opening quote.
+ */
 export async function parserFor(quotes: QuoteStyle, isSpaced = false): Promise<Parse> {
   if (quotes === 'double' && isSpaced) return parseSpaced;
   if (quotes !== 'double') return quotes === 'none' ? parseUnquoted : parseBackslashes;
-  // Papa Parse is imported on first use, because every start of the program loads this module, and few need the library.
+  // Papa Parse is imported on first use, because every start of the program loads this module, and few need the
+  // library.
   library ??= import('papaparse');
   const { Parser } = (await library).default;
   return (text, delimiter, preview = 0) => {
@@ -47,8 +54,9 @@ function parseUnquoted(text: string, delimiter: string, recordsMax = Number.POSI
 const parseBackslashes: Parse = (...given) => parseCells(true, ...given);
 
 /**
- * Parses CSV that has spaces before opening quotes, as in `a, "b, c"`. Papa Parse cannot, because it takes a quote after a space for an ordinary character.
- * This parser finds the end of such a cell, but returns the cell with its spaces and quotes.
+ * Parses CSV that has spaces before opening quotes, as in `a, "b, c"`. Papa Parse cannot, because it takes a quote
+ * after a space for an ordinary character. This parser finds the end of such a cell, but returns the cell with its
+ * spaces and quotes.
  */
 const parseSpaced: Parse = (...given) => parseCells(false, ...given);
 
@@ -87,7 +95,10 @@ function parseCells(
   return { records, end, hasFault: false };
 }
 
-/** Skips a quoted text with the spaces around it, and returns the index after them. Returns `start` if there is no quoted text, or if it spans lines. */
+/**
+ * Skips a quoted text with the spaces around it, and returns the index after them. Returns `start` if there is no
+ * quoted text, or if it spans lines.
+ */
 function passSpacedQuotes(text: string, start: number): number {
   let opening = start;
   while (text[opening] === ' ') opening += 1;

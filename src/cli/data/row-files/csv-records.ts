@@ -27,8 +27,8 @@ export interface Header {
   /** Whether each delimiter is followed by a space that is not part of the cell. */
   readonly isSpaced?: boolean;
   /**
-   * Whether a quote after a space counts as an ordinary character, so that `a, ", ", b` has four cells. This is needed for cells that hold only a
-   * ditto mark (").
+   * Whether a quote after a space counts as an ordinary character, so that `a, ", ", b` has four cells. This is needed
+   * for cells that hold only a ditto mark (").
    */
   readonly splitsSpacedQuotes?: boolean;
   /** The cells of the header, without the empty ones at the end. */
@@ -44,7 +44,10 @@ export function isBlankCell(cell: string): boolean {
   return cell.trim() === '';
 }
 
-/** Returns the cell without surrounding space, and without the quotes that the parser keeps if a cell begins with a space or a BOM. */
+/**
+ * Returns the cell without surrounding space, and without the quotes that the parser keeps if a cell begins with a
+ * space or a BOM.
+ */
 export function bare(cell: string): string {
   return /^\s+"(.*)"\s*$/s.exec(cell)?.[1]?.replaceAll('""', '"') ?? cell.trim();
 }
@@ -61,10 +64,14 @@ export function isKeyValueHeader(cells: readonly string[]): boolean {
   return cells.length === 2 && indexOfColumn(cells, 'key') === 0 && indexOfColumn(cells, 'value') === 1;
 }
 
-/** Finds the header, which is normally the first line that names the key columns. It also detects the delimiter, by trying each candidate on that line. */
+/**
+ * Finds the header, which is normally the first line that names the key columns. It also detects the delimiter, by
+ * trying each candidate on that line.
+ */
 export async function findHeader(start: string, options: RowOptions): Promise<Header> {
   const { quotes = 'double' } = options;
-  const [parse, parseSpaced] = [await parserFor(quotes), await parserFor(quotes, true)];
+  const parse = await parserFor(quotes);
+  const parseSpaced = await parserFor(quotes, true);
   const candidates =
     options.delimiter === undefined ? (options.format === 'tsv' ? ['\t'] : delimiters) : [options.delimiter];
   const nameOf = (cell: string): string => (quotes === 'none' ? cell.trim() : bare(cell));
@@ -74,8 +81,9 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const readings = candidates.map((delimiter): Header => {
       const [spaced = []] = parseSpaced(start.slice(offset), delimiter, 1).records;
       const later = withoutBlankEnd(spaced).slice(1);
-      // `isShown` says whether spaces after this line's delimiters can be taken for padding. In a header, they can. With --columns, the file has no header, so
-      // the spaces may be part of the data. They then count as padding only if some cell has a space before its opening quote.
+      // `isShown` says whether spaces after this line's delimiters can be taken for padding. In a header, they can.
+      // With --columns, the file has no header, so the spaces may be part of the data. They then count as padding only
+      // if some cell has a space before its opening quote.
       const isShown =
         options.columns === undefined || (quotes !== 'none' && later.some((cell) => /^ +".*" *$/.test(cell)));
       const isSpaced = isShown && later.length > 0 && later.every((cell) => cell.startsWith(' '));
@@ -98,11 +106,12 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
     const names = isDumpHeader(cells) ? cells.map((cell) => headingOf(cell).name) : cells;
     return keys.every((key) => indexOfColumn(names, key) >= 0);
   });
-  // If several lines name the key columns, prefer one with several cells. A line with only the key column's name may be a caption above the header.
+  // If several lines name the key columns, prefer one with several cells. A line with only the key column's name may be
+  // a caption above the header.
   const header = matches.find(({ cells }) => cells.length > 1 || isDumpHeader(cells)) ?? matches[0];
   if (header !== undefined) {
-    // Captions above a header have fewer cells than the header. So if both lines above `header` have at least as many, reject it: it is a row of data that
-    // contains the key columns' names by chance.
+    // Captions above a header have fewer cells than the header. So if both lines above `header` have at least as many,
+    // reject it: it is a row of data that contains the key columns' names by chance.
     const above = lines.slice(0, header.line - 1).slice(-2);
     const isWide = (readings: readonly Header[]): boolean =>
       readings.some(({ delimiter, cells }) => delimiter === header.delimiter && cells.length >= header.cells.length);
@@ -117,7 +126,10 @@ function withoutBlankEnd(cells: readonly string[]): readonly string[] {
   return cells.slice(0, cells.findLastIndex((cell) => !isBlankCell(cell)) + 1);
 }
 
-/** Finds the header when there is no key column to look for. It takes the first line that is about as wide as most lines. */
+/**
+ * Finds the header when there is no key column to look for. It takes the first line that is about as wide as most
+ * lines.
+ */
 function headerByShape(lines: readonly (readonly Header[])[]): Header {
   const filled = lines.filter(([best]) => best!.cells.length > 0);
   if (filled.length === 0) throw new RowError('the file has no header: name its columns, as in --columns name,price');
@@ -130,8 +142,8 @@ function headerByShape(lines: readonly (readonly Header[])[]): Header {
   const first = filled[0]![0]!;
   if (usual.length < 2 || usual.length * 3 < filled.length) return first;
   const used = Math.max(...usual.map(({ cells }) => cells.length));
-  // Recognize a line as the header even if it has one cell fewer than the rows, so that a later check reports the missing cell to the user. Otherwise the line
-  // would be silently skipped, like a caption above the header.
+  // Recognize a line as the header even if it has one cell fewer than the rows, so that a later check reports the
+  // missing cell to the user. Otherwise the line would be silently skipped, like a caption above the header.
   const isHeader = ({ delimiter, cells, width }: Header): boolean =>
     delimiter === usual[0]!.delimiter && cells.length > 1 && width >= used - 1 && filledCount(cells) * 2 >= used;
   return filled.flat().find(isHeader) ?? first;
@@ -173,6 +185,7 @@ export async function* csvRecords(text: FileText, header: Header): AsyncIterable
     rest = block.slice(end);
     if (rest.length > rowCharactersMax) throw tooLong(line);
   }
-  if (rest !== '')
+  if (rest !== '') {
     throw new ShapeError(line, `line ${line} opens a quote that is never closed: the file may be cut off`);
+  }
 }

@@ -28,7 +28,10 @@ interface Layout {
   /** The indexes of the key columns. The list is empty if the keys are the numbers of the rows. */
   readonly keyIndexes: readonly number[];
   readonly isDump: boolean;
-  /** Whether the file has only a key column and a value column. The second column is then the whole value, and not one of its fields. */
+  /**
+   * Whether the file has only a key column and a value column. The second column is then the whole value, and not one
+   * of its fields.
+   */
   readonly isKeyValue: boolean;
 }
 
@@ -38,7 +41,10 @@ interface Reading {
   readonly joinedLine: number | undefined;
 }
 
-/** Validates a CSV or TSV file, and detects its style of quotes and the types of its columns. `start` is the beginning of the file's text. */
+/**
+ * Validates a CSV or TSV file, and detects its style of quotes and the types of its columns. `start` is the beginning
+ * of the file's text.
+ */
 export async function checkCsv(text: FileText, start: string, options: RowOptions): Promise<CheckedRows> {
   const layout = layoutOf(await findHeader(start, options), options);
   const usual = await read(text, start, layout, options).catch(shapeFault);
@@ -56,8 +62,8 @@ export async function checkCsv(text: FileText, start: string, options: RowOption
     return usual.rows;
   }
   const line = isFault ? usual.line : usual.joinedLine;
-  // List the other styles of quotes to try. For TSV, these include `none`: databases write TSV without quoting, so a quote in the data may have been taken
-  // for the start of a cell that spans several rows.
+  // List the other styles of quotes to try. For TSV, these include `none`: databases write TSV without quoting, so a
+  // quote in the data may have been taken for the start of a cell that spans several rows.
   const others: QuoteStyle[] = isFault ? ['backslash'] : [];
   if (line !== undefined && layout.header.delimiter === '\t') others.push('none');
   let outcome = usual;
@@ -140,8 +146,8 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   const jsonOf = layout.isKeyValue
     ? ({ cells, line }: CsvRecord): string => cellJson(columns[1]!, cells[1]!, line, isDump)
     : objectWriter(valueColumns, isDump);
-  // Read the file again to collect its keys, if they are composite or are numbers other than plain integers. The text of such keys depends on the column
-  // types, which were not known during the first reading.
+  // Read the file again to collect its keys, if they are composite or are numbers other than plain integers. The text
+  // of such keys depends on the column types, which were not known during the first reading.
   if (keyOf !== undefined && (isComposite || (keyColumns[0]!.type === 'number' && !keyColumns[0]!.evidence!.isPlain))) {
     keys = new KeySet(isComposite);
     for await (const records of bodyOf(text, layout)) {
@@ -150,14 +156,16 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   }
   const hasTitle = /[^\s,;]/.test(start.slice(0, header.offset));
   const notes = hasTitle ? [`The header is on line ${header.line}. The lines above it are left out.`] : [];
-  // With --row-numbers there is no key column to look for, so a number in the header is the only sign that the file may have no header.
+  // With --row-numbers there is no key column to look for, so a number in the header is the only sign that the file may
+  // have no header.
   const numeral = header.cells.find((cell) => numberOf(cell, 'point') !== undefined);
   if (options.rowNumbers && layout.hasHeader && numeral !== undefined) {
     const cure = 'If it is a row, name the columns, as in --columns name,price.';
     notes.push(`Line ${header.line} is read as the header, although it has the number ${shown(numeral)}. ${cure}`);
   }
   for (const column of isDump ? [] : valueColumns) {
-    // Tell the user about a column that has cells but no name. Such cells may come from a value that contains the delimiter and was not quoted.
+    // Tell the user about a column that has cells but no name. Such cells may come from a value that contains the
+    // delimiter and was not quoted.
     if (column.index >= header.cells.length) {
       notes.push(`Column ${column.index + 1} has cells but no name, so it is called ${shown(column.name)}.`);
     }
@@ -167,7 +175,8 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
     columns: valueColumns.map(({ name, type }) => ({ name, type })),
     keyColumns: keyColumns.map(({ name }) => name),
     notes,
-    // In JSON, an escaped character takes at most six bytes. The `+ 2` covers the quotes and punctuation of each member.
+    // In JSON, an escaped character takes at most six bytes. The `+ 2` covers the quotes and punctuation of each
+    // member.
     bytesMax: 6 * headings.reduce((sum, { name }) => sum + name.length + 2, lengthMax),
     keys,
     async *rows(): AsyncIterable<readonly Row[]> {
@@ -230,7 +239,8 @@ async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[
   const { header, hasHeader, isDump } = layout;
   const { isSpaced } = header;
   const width = layout.headings.length;
-  // `header.cells` ends with the last named column. A row must have all of those cells, but may leave out the unnamed columns after them.
+  // `header.cells` ends with the last named column. A row must have all of those cells, but may leave out the unnamed
+  // columns after them.
   const widthMin = header.cells.length;
   const names = header.cells.map((cell) => bare(header.quotes === 'none' && isSpaced ? ` ${cell}` : cell));
   // A concatenation of several files repeats the header, which may begin with a BOM.

@@ -2,12 +2,15 @@ import { guarded } from '../../../formats/csv.ts';
 import type { ColumnType } from './row.ts';
 
 /**
- * The name of the first column in CSV that `bitacora dump` writes. Any CSV file that begins with this column is read as a dump. Only in a dump can the
- * header declare types, and only there is a leading apostrophe an escape.
+ * The name of the first column in CSV that `bitacora dump` writes. Any CSV file that begins with this column is read as
+ * a dump. Only in a dump can the header declare types, and only there is a leading apostrophe an escape.
  */
 
 export const keyColumn = '_key';
-/** The name of the column that holds the whole value. It has this meaning only if the dump has no other column besides `_key`. */
+/**
+ * The name of the column that holds the whole value. It has this meaning only if the dump has no other column besides
+ * `_key`.
+ */
 export const valueColumn = '_value';
 
 export interface Heading {

@@ -4,9 +4,15 @@ import type { ByteSource } from './byte-source.ts';
 import { lineFeedsIn, RowError, rowCharactersMax } from './row.ts';
 
 const startCharacters = 256 * 1024;
-/** The characters of the bytes 0x80 to 0x9f in Windows-1252. Some releases of Node.js decode it as Latin-1, which has control characters there. */
+/**
+ * The characters of the bytes 0x80 to 0x9f in Windows-1252. Some releases of Node.js decode it as Latin-1, which has
+ * control characters there.
+ */
 const windows1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
-/** The kinds of files that are not text. Each has a pattern for its first bytes in hexadecimal, and a description for the error. */
+/**
+ * The kinds of files that are not text. Each has a pattern for its first bytes in hexadecimal, and a description for
+ * the error.
+ */
 const otherFiles: ReadonlyArray<readonly [RegExp, string]> = [
   [/^504b0304/, 'a ZIP archive or a workbook such as .xlsx: unpack it, or save the sheet as CSV'],
   [/^d0cf11e0/, 'an Excel workbook: save the sheet as CSV'],
@@ -38,7 +44,10 @@ export class FileText {
     this.#encoding = encoding;
   }
 
-  /** Whether the text so far was read as Windows-1252. That is a guess, because nothing in a file can prove this encoding. */
+  /**
+   * Whether the text so far was read as Windows-1252. That is a guess, because nothing in a file can prove this
+   * encoding.
+   */
   get isWindows1252(): boolean {
     return this.#isWindows1252;
   }
@@ -81,8 +90,9 @@ export class FileText {
   }
 
   /**
-   * Yields the text in blocks for a parser. The callback `unread` must return the incomplete row at the end of the previous block, and the next block
-   * begins with that row. The longer the row is, the more new text is added, so that a long row is not parsed again for each small piece.
+   * Yields the text in blocks for a parser. The callback `unread` must return the incomplete row at the end of the
+   * previous block, and the next block begins with that row. The longer the row is, the more new text is added, so that
+   * a long row is not parsed again for each small piece.
    */
   async *blocks(unread: () => string): AsyncIterable<string> {
     let fresh = '';
@@ -126,8 +136,8 @@ function namedDecoder(name: string): Decode {
 }
 
 /**
- * Returns a decoder for UTF-8. Unless `isCertain` is set, the first line that is not ASCII decides between UTF-8 and Windows-1252. All later lines
- * must have the same encoding.
+ * Returns a decoder for UTF-8. Unless `isCertain` is set, the first line that is not ASCII decides between UTF-8 and
+ * Windows-1252. All later lines must have the same encoding.
  */
 function utf8Decoder(isCertain: boolean, onWindows1252: () => void): Decode {
   let isUnicode = isCertain ? true : undefined;

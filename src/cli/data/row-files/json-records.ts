@@ -27,7 +27,10 @@ export async function* jsonLines(file: FileText): AsyncIterable<JsonRecord[]> {
   }
 }
 
-/** The state machine for the text between objects. It maps a state and the next character to the new state. `{` stands for a whole object. */
+/**
+ * The state machine for the text between objects. It maps a state and the next character to the new state. `{` stands
+ * for a whole object.
+ */
 const grammar: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   outside: { '[': 'beforeItem', '{': 'outside' },
   beforeItem: { '{': 'afterItem', ']': 'outside' },
@@ -71,7 +74,10 @@ export async function* jsonObjects(file: FileText): AsyncIterable<JsonRecord[]> 
   }
 }
 
-/** Returns the text of the object that begins at `start`, or undefined if the block ends first. `line` is the object's first line, for errors. */
+/**
+ * Returns the text of the object that begins at `start`, or undefined if the block ends first. `line` is the object's
+ * first line, for errors.
+ */
 function objectAt(block: string, start: number, line: number): string | undefined {
   for (let at = start, end = start, depth = 0; at < block.length; at = end) {
     end = tokenEnd(block, at);

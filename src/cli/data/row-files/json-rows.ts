@@ -13,7 +13,10 @@ type Members = Readonly<Record<string, unknown>>;
 const entryMembers = new Set(['key', 'value', 'partition', 'offset', 'timestamp', 'schema']);
 const types: Readonly<Record<string, ColumnType>> = { string: 'text', number: 'number', boolean: 'boolean' };
 
-/** Validates a file whose rows are JSON objects. Without --key or --row-numbers, each row must have the form `{"key":...,"value":...}`. */
+/**
+ * Validates a file whose rows are JSON objects. Without --key or --row-numbers, each row must have the form
+ * `{"key":...,"value":...}`.
+ */
 export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options: RowOptions): Promise<CheckedRows> {
   const { rowNumbers } = options;
   const isEntries = options.keys.length === 0 && !rowNumbers;
@@ -51,8 +54,8 @@ export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options
 }
 
 /**
- * Removes the white space between JSON tokens. `compact` is slow, so it runs only if the text has a backslash, or white space next to a bracket, a colon
- * or a comma. White space anywhere else is inside a string.
+ * Removes the white space between JSON tokens. `compact` is slow, so it runs only if the text has a backslash, or white
+ * space next to a bracket, a colon or a comma. White space anywhere else is inside a string.
  */
 function compacted(json: string): string {
   return /[{[:,]\s|\s[}\]:,]|\\/.test(json) ? compact(json) : json;
@@ -111,7 +114,10 @@ function keyJson({ line, text }: JsonRecord, members: Members, name: string): st
   return Number.isSafeInteger(value) && !/[\d.]{16}/.test(text) ? String(value) : plainNumber(memberOf(text, name));
 }
 
-/** Adds a row's members to the columns. A column whose values have several types gets the type `json`, and one that has only nulls has no type yet. */
+/**
+ * Adds a row's members to the columns. A column whose values have several types gets the type `json`, and one that has
+ * only nulls has no type yet.
+ */
 function addColumns(columns: Map<string, ColumnType | undefined>, members: Members): void {
   for (const name in members) {
     const known = columns.get(name);

@@ -4,12 +4,15 @@ import { RowError, shown } from './row.ts';
 
 const keyBytesMax = 65_536;
 const keysMax = 100_000_000;
-/** The 32-bit words in a slot of the hash table: three for the key's hash, and one for its line number, which is 0 in a free slot. */
+/**
+ * The 32-bit words in a slot of the hash table: three for the key's hash, and one for its line number, which is 0 in a
+ * free slot.
+ */
 const slotWords = 4;
 
 /**
- * The set of a file's keys, for finding duplicates. It stores 96-bit hashes outside the JavaScript heap, so a key takes 21 to 43 bytes, however long
- * it is.
+ * The set of a file's keys, for finding duplicates. It stores 96-bit hashes outside the JavaScript heap, so a key takes
+ * 21 to 43 bytes, however long it is.
  */
 export class KeySet {
   readonly #isComposite: boolean;
@@ -25,7 +28,10 @@ export class KeySet {
     return this.#size;
   }
 
-  /** Adds the key of the row on `line`. Throws a `RowError` if the key is repeated or too long, or if there are too many keys. */
+  /**
+   * Adds the key of the row on `line`. Throws a `RowError` if the key is repeated or too long, or if there are too many
+   * keys.
+   */
   add(key: string, line: number): void {
     if (key.length * 3 > keyBytesMax && Buffer.byteLength(key) > keyBytesMax) {
       throw new RowError(`the key on line ${line} has more than ${keyBytesMax} bytes: choose another --key`);

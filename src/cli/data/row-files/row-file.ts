@@ -13,8 +13,8 @@ export { type Column, type ColumnType, type Row, RowError } from './row.ts';
 export { type RowOptions, rowFlags, rowOptionsOf } from './row-flags.ts';
 
 /**
- * Detects a JSON file by its start. It also matches JSON after a comment or a code fence. That is not valid JSON, but the JSON reader explains the fault
- * better than the CSV reader would.
+ * Detects a JSON file by its start. It also matches JSON after a comment or a code fence. That is not valid JSON, but
+ * the JSON reader explains the fault better than the CSV reader would.
  */
 const likeJson = /^\s*(?:(?:\/\/|#|```).*\n)*(?:\{\s*["}]|\[\s*[{[\]"])/;
 
@@ -26,7 +26,10 @@ export interface RowFile extends Omit<CheckedRows, 'keys'> {
   close(): Promise<void>;
 }
 
-/** Reads and validates all rows of a file, which is given as a path or a stream. Throws a `RowError` about the first fault. */
+/**
+ * Reads and validates all rows of a file, which is given as a path or a stream. Throws a `RowError` about the first
+ * fault.
+ */
 export async function checkRowFile(source: string | Readable, options: RowOptions): Promise<RowFile> {
   const bytes = await openBytes(source);
   try {
@@ -52,9 +55,11 @@ export async function checkRowFile(source: string | Readable, options: RowOption
 async function check(text: FileText, options: RowOptions): Promise<CheckedRows> {
   const start = await text.start();
   const isEmpty = start.trim() === '';
-  // Refuse an empty file, because it is more likely a failed download than an empty table. The user can allow an empty file with --format jsonl.
-  if (isEmpty && options.format !== 'jsonl')
+  // Refuse an empty file, because it is more likely a failed download than an empty table. The user can allow an empty
+  // file with --format jsonl.
+  if (isEmpty && options.format !== 'jsonl') {
     throw new RowError('the file is empty. If that is right, add --format jsonl');
+  }
   const { format = likeJson.test(start) ? 'json' : 'csv' } = options;
   if (format === 'csv' || format === 'tsv') return checkCsv(text, start, options);
   const { types, nullValues, delimiter, quotes, decimal, columns } = options;

@@ -85,6 +85,7 @@ export function rowOptionsOf(flags: ValuesOf<typeof rowFlags>): RowOptions {
   const { key: keys, rowNumbers, nullValue, format, delimiter, quotes, decimal, encoding } = flags;
   if (rowNumbers && keys.length > 0) throw new UsageError('--row-numbers and --key both choose the keys: remove one');
   const nullValues = nullValue.length > 0 ? nullValue : undefined;
-  const [types, columns] = [new Map(flags.type), flags.columns?.split(',')];
+  const types = new Map(flags.type);
+  const columns = flags.columns?.split(',');
   return { keys, rowNumbers, nullValues, types, format, delimiter, quotes, decimal, encoding, columns };
 }

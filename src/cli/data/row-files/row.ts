@@ -11,11 +11,15 @@ export interface Column {
 export interface Row {
   /** The line of the file on which the row begins. */
   readonly line: number;
-  /** The key's text, as in the HTTP parameter `key`. It is the value of the key column, or a JSON object if there are several key columns. */
+  /**
+   * The key's text, as in the HTTP parameter `key`. It is the value of the key column, or a JSON object if there are
+   * several key columns.
+   */
   readonly key: string;
   /**
-   * The row's value, as compact JSON. It is usually an object, but in a file of keys and values, such as a dump, it may be any JSON. A table that holds text
-   * stores a JSON string without its quotes. So `"abc"` is stored as `abc`, which a read returns as `"abc"` again.
+   * The row's value, as compact JSON. It is usually an object, but in a file of keys and values, such as a dump, it may
+   * be any JSON. A table that holds text stores a JSON string without its quotes. So `"abc"` is stored as `abc`, which
+   * a read returns as `"abc"` again.
    */
   readonly json: string;
 }
@@ -57,8 +61,8 @@ export function tooLong(line: number): RowError {
 }
 
 /**
- * Returns the index of the column named `wanted`, or -1 if there is none. If no name matches exactly, letter case and surrounding spaces are ignored.
- * Throws a `RowError` if several columns match then.
+ * Returns the index of the column named `wanted`, or -1 if there is none. If no name matches exactly, letter case and
+ * surrounding spaces are ignored. Throws a `RowError` if several columns match then.
  */
 export function indexOfColumn(names: readonly string[], wanted: string): number {
   if (names.includes(wanted)) return names.indexOf(wanted);

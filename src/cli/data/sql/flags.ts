@@ -8,7 +8,10 @@ import { nodeFlags } from '../../node-request.ts';
 import { anyText } from '../../value-types.ts';
 import { readerOptions } from '../explore-command.ts';
 
-/** The flags that override the guessed settings of a topic. They have no environment variables, because variables such as KEY_FORMAT are meant for a node. */
+/**
+ * The flags that override the guessed settings of a topic. They have no environment variables, because variables such
+ * as KEY_FORMAT are meant for a node.
+ */
 export const wishFlags = {
   rows: {
     type: eachTopic(oneOf('keys', 'records')),
@@ -49,9 +52,12 @@ type WishFlags = ValuesOf<typeof wishFlags>;
 export function wishesFor({ rows, keyFormat, valueFormat, types = [], since }: WishFlags, topic: string): Wishes {
   const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
     values?.get(topic) ?? values?.get('');
-  const [ms, own] = [chosen(since), typesFor(types, topic)];
+  const ms = chosen(since);
+  const own = typesFor(types, topic);
   const wishes = {
-    ...{ rows: chosen(rows), keyFormat: chosen(keyFormat), valueFormat: chosen(valueFormat) },
+    rows: chosen(rows),
+    keyFormat: chosen(keyFormat),
+    valueFormat: chosen(valueFormat),
     types: Object.keys(own).length > 0 ? own : undefined,
     since: ms && { text: `${ms}ms`, ms, isOnlyForRecords: !since!.has(topic) },
   };
@@ -65,6 +71,7 @@ export function checkNamedTopics(flags: WishFlags, listed: readonly string[]): v
   const stray = [...names, ...types.map(({ table = '' }) => table)].find(
     (name) => name !== '' && !listed.includes(name),
   );
-  if (stray !== undefined)
+  if (stray !== undefined) {
     throw new UsageError(`a flag names the topic "${stray}", which Kafka does not list${suggestion(stray, listed)}`);
+  }
 }

@@ -11,12 +11,13 @@ const lookEveryMs = 250;
 const quietMs = 2_000;
 
 /**
- * Returns a source that runs SQL in this process. It reads the topics that the statements name directly from Kafka, and reports on stderr which
- * settings it uses for each.
+ * Returns a source that runs SQL in this process. It reads the topics that the statements name directly from Kafka, and
+ * reports on stderr which settings it uses for each.
  */
 export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
   const { note } = context;
-  // `values` gets only the remaining flags. The five that are left out have the names of a node's options, but other types, so they must not be passed on.
+  // `values` gets only the remaining flags. The five that are left out have the names of a node's options, but other
+  // types, so they must not be passed on.
   const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
   const setUp = readerSetUp(values, context, noteLogger(flags.logLevel, note));
   const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);

@@ -28,11 +28,16 @@ const block = { rows: 1_000, characters: 4_000_000 };
 /** An error shows this many characters of a long line on each side of the faulty position. */
 const aroundPlace = 60;
 
-/** Runs a statement, and prints its rows as they arrive. If an error has a position, that line of the statement goes to stderr before the error is thrown. */
+/**
+ * Runs a statement, and prints its rows as they arrive. If an error has a position, that line of the statement goes to
+ * stderr before the error is thrown.
+ */
 export async function printStatement(session: Session, piece: Piece, signal: AbortSignal): Promise<void> {
   const { source, flags, output, note } = session;
   let head: Head | undefined;
-  let [rows, characters, printed] = [[] as string[][], 0, 0];
+  let rows = [] as string[][];
+  let characters = 0;
+  let printed = 0;
   const flush = async (): Promise<void> => {
     const names = head!.columns.map(({ name }) => name);
     await output.write(textOf(flags, output, names, rows, printed === 0));
@@ -49,16 +54,18 @@ export async function printStatement(session: Session, piece: Piece, signal: Abo
       } else {
         if (rows.length > 0 || printed === 0) await flush();
         const { error } = JSON.parse(`{"rows":[${line}`) as { error?: Problem };
-        if (error !== undefined)
+        if (error !== undefined) {
           throw new StatementError({ ...error, detail: `the result is incomplete: ${error.detail}` });
+        }
         if (!flags.csv && !flags.json) note(`${withCommas(printed)} row${printed === 1 ? '' : 's'}`);
         return;
       }
     }
     throw new NodeError('the result is incomplete: the response has no end');
   } catch (error) {
-    if (error instanceof StatementError && error.position !== undefined)
+    if (error instanceof StatementError && error.position !== undefined) {
       placeLines(piece, error.position).forEach(note);
+    }
     throw error;
   } finally {
     // Print the notices after the rows, so that they do not scroll out of sight.
@@ -97,17 +104,21 @@ function textOf(
     const members = unique(names).map((name) => JSON.stringify(name));
     return rows.map((row) => `${printableJson(`{${row.map((cell, i) => `${members[i]}:${cell}`)}}`)}\n`).join('');
   }
-  if (!csv)
+  if (!csv) {
     return `${cellTable(names, rows, isTerminal)
       .slice(isFirst ? 0 : 1)
       .join('\n')}\n`;
+  }
   const text = [...(isFirst ? [names.map(guarded)] : []), ...rows.map(textsOf)].map(resultLine).join('');
   if (isTerminal) return escaped(Buffer.from(text), 'terminal', '\n\t');
   // Without a BOM, Excel does not read the file as UTF-8.
   return isFirst && Buffer.byteLength(text) > text.length ? `\ufeff${text}` : text;
 }
 
-/** Makes column names unique: the second `id` becomes `id_2`. A join may have two columns with one name, and a JSON parser would keep only one. */
+/**
+ * Makes column names unique: the second `id` becomes `id_2`. A join may have two columns with one name, and a JSON
+ * parser would keep only one.
+ */
 function unique(names: readonly string[]): string[] {
   const taken = new Set(names);
   return names.map((name, at) => {
@@ -118,7 +129,10 @@ function unique(names: readonly string[]): string[] {
   });
 }
 
-/** Returns two lines for an error message: the statement's line that contains `position`, and a caret that points at the position. */
+/**
+ * Returns two lines for an error message: the statement's line that contains `position`, and a caret that points at the
+ * position.
+ */
 function placeLines({ text, line }: Piece, position: number): string[] {
   const characters = [...text];
   const before = characters
@@ -130,7 +144,8 @@ function placeLines({ text, line }: Piece, position: number): string[] {
     .join('')
     .split(/\r?\n/);
   const shown = (part: string): string => printable(part.replaceAll('\t', ' '));
-  const [left, right] = [[...before.at(-1)!], [...after]];
+  const left = [...before.at(-1)!];
+  const right = [...after];
   const start = `LINE ${line + before.length - 1}: ${left.length > aroundPlace ? '…' : ''}${shown(left.slice(-aroundPlace).join(''))}`;
   const end = `${shown(right.slice(0, aroundPlace).join(''))}${right.length > aroundPlace ? '…' : ''}`;
   return [start + end, `${' '.repeat(widthOf(start))}^`];

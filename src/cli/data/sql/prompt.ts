@@ -33,10 +33,13 @@ export async function prompt(session: Session, { input, output, historyFile }: T
   let typed: string[] = [];
   let running: AbortController | undefined;
   // These counters let Ctrl-C also discard the lines that were typed or pasted ahead, and have not run yet.
-  let [linesEntered, linesTaken, linesDropped] = [0, 0, 0];
+  let linesEntered = 0;
+  let linesTaken = 0;
+  let linesDropped = 0;
   let isClosed = false;
   const ask = (): void => {
-    // Print no prompt while pasted lines still wait to run. The terminal has already shown those lines, so the prompt would appear after them.
+    // Print no prompt while pasted lines still wait to run. The terminal has already shown those lines, so the prompt
+    // would appear after them.
     if (isClosed || Math.max(linesTaken, linesDropped) < linesEntered) return;
     terminal.setPrompt(typed.length === 0 ? 'sql> ' : '...> ');
     terminal.prompt(true);
@@ -44,7 +47,8 @@ export async function prompt(session: Session, { input, output, historyFile }: T
   terminal.on('history', (own) => (history = own)).on('line', () => (linesEntered += 1));
   terminal.on('close', () => (isClosed = true));
   terminal.on('SIGINT', () => {
-    [typed, linesDropped] = [[], linesEntered];
+    typed = [];
+    linesDropped = linesEntered;
     if (running !== undefined) return running.abort();
     terminal.write(null, { ctrl: true, name: 'e' });
     terminal.write(null, { ctrl: true, name: 'u' });
@@ -68,18 +72,21 @@ export async function prompt(session: Session, { input, output, historyFile }: T
       // A line that begins with a backslash is a command, unless it is inside an unclosed quote or comment.
       const isCommand = command !== undefined && splitStatements(`${typed.join('\n')}\n;`).rest === undefined;
       if (isCommand ? command === '\\q' : typed.length === 0 && /^\s*(quit|exit)[\s;]*$/i.test(line)) break;
-      if (isCommand && (command === '\\d' || (command === '\\dt' && !name)))
+      if (isCommand && (command === '\\d' || (command === '\\dt' && !name))) {
         await attempt((signal) => printTables(session, name?.replace(/^"(.*)"$/, '$1') || undefined, signal));
-      else if (isCommand) note(help);
-      else {
+      } else if (isCommand) {
+        note(help);
+      } else {
         const text = [...typed, line].join('\n');
         const { whole, rest } = splitStatements(text);
         const joined = typed.length > 0 && rest === undefined && onOneLine(text);
-        // A statement of several lines goes into the history as one line, so that one press of the arrow key brings all of it back.
+        // A statement of several lines goes into the history as one line, so that one press of the arrow key brings all
+        // of it back.
         if (joined) history.unshift(joined);
         typed = rest === undefined ? [] : [rest.text];
-        for (const piece of whole)
+        for (const piece of whole) {
           if (linesTaken > linesDropped) await attempt((signal) => printStatement(session, piece, signal));
+        }
       }
       if (session.output.closed.aborted) break;
       ask();
@@ -87,9 +94,10 @@ export async function prompt(session: Session, { input, output, historyFile }: T
   } finally {
     terminal.close();
     const lines = history.slice(0, historySize).reverse();
-    if (historyFile !== undefined)
+    if (historyFile !== undefined) {
       await writeFile(historyFile, `${lines.join('\n')}\n`, { mode: 0o600 }).catch(({ message }: Error) =>
         note(`The history was not saved: ${message}`),
       );
+    }
   }
 }

@@ -2,7 +2,10 @@ import { FatalError, rootMessage } from '../../../runtime/errors.ts';
 import { askNode, NodeError, olderNode, openResponse } from '../../node-request.ts';
 import type { SqlFlags } from './flags.ts';
 
-/** Runs SQL statements, either at a node or in this process. Results have the JSON format of /rpc/sql. The methods reject with a `FatalError`. */
+/**
+ * Runs SQL statements, either at a node or in this process. Results have the JSON format of /rpc/sql. The methods
+ * reject with a `FatalError`.
+ */
 export interface Source {
   /** Runs a statement, and yields the JSON of its result in pieces. */
   run(sql: string, signal: AbortSignal): AsyncIterable<string>;

@@ -60,17 +60,25 @@ export const sqlCommand = command({
 
 function statementsIn(script: string): Piece[] {
   const { whole, rest } = splitStatements(script);
-  if (whole.length === 0 && rest === undefined)
+  if (whole.length === 0 && rest === undefined) {
     throw new UsageError('"sql" needs a statement, as its argument or on standard input');
+  }
   return rest === undefined ? whole : [...whole, rest];
 }
 
-/** Returns true if the command reads Kafka directly, and false if it asks a node. Throws if it would ask a node but has a flag that only applies to Kafka. */
+/**
+ * Returns true if the command reads Kafka directly, and false if it asks a node. Throws if it would ask a node but has
+ * a flag that only applies to Kafka.
+ */
 function choosesKafka(sources: ReadonlyMap<string, string>, flags: Readonly<Record<string, unknown>>): boolean {
   const isFlag = (name: string): boolean => sources.get(name)?.startsWith('--') === true;
   const brokers = ['brokerList', 'kafkaConfigFile'];
-  if (!isFlag('node') && (brokers.some(isFlag) || (!sources.has('node') && brokers.some((name) => sources.has(name)))))
+  if (
+    !isFlag('node') &&
+    (brokers.some(isFlag) || (!sources.has('node') && brokers.some((name) => sources.has(name))))
+  ) {
     return true;
+  }
   const [name, option] =
     Object.entries({ ...readerOptions, ...wishFlags }).find(([name]) =>
       name in wishFlags ? flags[name] !== undefined : isFlag(name),

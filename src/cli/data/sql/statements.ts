@@ -5,7 +5,10 @@ export interface Piece {
   readonly line: number;
 }
 
-/** Matches a token as PostgreSQL reads it, so that a semicolon in quotes or in a comment ends no statement. An unclosed quote reaches to the end. */
+/**
+ * Matches a token as PostgreSQL reads it, so that a semicolon in quotes or in a comment ends no statement. An unclosed
+ * quote reaches to the end.
+ */
 const token =
   /--[^\r\n]*|\/\*|[eE]'(?:[^'\\]+|\\.|'')*'?|'[^']*'?|"[^"]*"?|(\$(?:[a-zA-Z_\P{ASCII}][\w\P{ASCII}]*)?\$).*?(?:\1|$)|[\w\P{ASCII}][\w$\P{ASCII}]*|\S/gsu;
 
@@ -26,14 +29,19 @@ function* tokensOf(text: string): Generator<{ readonly word: string; readonly at
   }
 }
 
-/** Splits a script into statements. `whole` has those that end with a semicolon. `rest` is the unfinished statement after them, if there is one. */
+/**
+ * Splits a script into statements. `whole` has those that end with a semicolon. `rest` is the unfinished statement
+ * after them, if there is one.
+ */
 export function splitStatements(script: string): { readonly whole: Piece[]; readonly rest: Piece | undefined } {
   const whole: Piece[] = [];
-  let [counted, line] = [0, 1];
+  let counted = 0;
+  let line = 1;
   let start: number | undefined;
   const piece = (from: number, to: number): Piece => {
     const before = script.slice(counted, from).split('\n');
-    [counted, line] = [from, line + before.length - 1];
+    counted = from;
+    line = line + before.length - 1;
     return { text: /[ \t]*$/.exec(before.at(-1)!.slice(-200))![0] + script.slice(from, to), line };
   };
   for (const { word, at } of tokensOf(script)) {
@@ -46,9 +54,13 @@ export function splitStatements(script: string): { readonly whole: Piece[]; read
   return { whole, rest: start === undefined ? undefined : piece(start, script.length) };
 }
 
-/** Joins SQL text into one line, and removes its comments. Returns undefined if a quoted string or name contains a line break. */
+/**
+ * Joins SQL text into one line, and removes its comments. Returns undefined if a quoted string or name contains a line
+ * break.
+ */
 export function onOneLine(text: string): string | undefined {
-  let [line, end] = ['', 0];
+  let line = '';
+  let end = 0;
   for (const { word, at } of tokensOf(text)) {
     line += at > end && line !== '' ? ` ${word}` : word;
     end = at + word.length;

@@ -1,17 +1,19 @@
 import type { Heartbeat } from './heartbeat.ts';
 
 /**
- * Whether this node may use its id. It is `claimed` if it may. It is `waiting` while an instance that used the id before may still be alive. It is `taken`
- * if another live node had the id first.
+ * Whether this node may use its id. It is `claimed` if it may. It is `waiting` while an instance that used the id
+ * before may still be alive. It is `taken` if another live node had the id first.
  */
 export type ClaimState = 'waiting' | 'claimed' | 'taken';
 
 /**
- * Decides whether a node may use its id. A starting node may find a heartbeat under its id, perhaps from its own previous process. A process writes one
- * heartbeat at a time, so at most one more can arrive after it has died. The id therefore counts as taken only after two more heartbeats have arrived.
+ * Decides whether a node may use its id. A starting node may find a heartbeat under its id, perhaps from its own
+ * previous process. A process writes one heartbeat at a time, so at most one more can arrive after it has died. The id
+ * therefore counts as taken only after two more heartbeats have arrived.
  *
- * Two nodes that start at the same moment both claim the id. The node whose first heartbeat is earlier in the topic keeps the id. The other node gives up once
- * it has seen two heartbeats of that rival. One is not enough, because a single late or forged record must not stop a live node.
+ * Two nodes that start at the same moment both claim the id. The node whose first heartbeat is earlier in the topic
+ * keeps the id. The other node gives up once it has seen two heartbeats of that rival. One is not enough, because a
+ * single late or forged record must not stop a live node.
  */
 export class Claim {
   state: ClaimState = 'waiting';
@@ -20,7 +22,10 @@ export class Claim {
   #waitedMs = 0;
   #changes = 0;
   #foreignOffset: number | undefined;
-  /** The last heartbeat of another process that claimed this id earlier. If a second heartbeat of that process arrives, this node gives up the id. */
+  /**
+   * The last heartbeat of another process that claimed this id earlier. If a second heartbeat of that process arrives,
+   * this node gives up the id.
+   */
   #rival: Heartbeat | undefined;
   /** The offset of this instance's first heartbeat, once Kafka has acknowledged it. */
   since: number | undefined;
@@ -31,8 +36,8 @@ export class Claim {
   }
 
   /**
-   * Decides again whether this node may use its id, and updates `state`. `own` is the last heartbeat under that id, whichever process wrote it.
-   * `elapsedMs` is the time since the last call.
+   * Decides again whether this node may use its id, and updates `state`. `own` is the last heartbeat under that id,
+   * whichever process wrote it. `elapsedMs` is the time since the last call.
    */
   observe(own: Heartbeat | undefined, elapsedMs: number): void {
     const foreign = own?.instance === this.#instance ? undefined : own;
@@ -62,11 +67,13 @@ export class Claim {
   }
 
   #compare(foreign: Heartbeat): void {
-    // `this.since` is the offset of this node's first heartbeat, or undefined until that is written. Ignore another process's heartbeats up to that offset.
-    // They may be from a process that has ended, and a live process will send more.
+    // `this.since` is the offset of this node's first heartbeat, or undefined until that is written. Ignore another
+    // process's heartbeats up to that offset. They may be from a process that has ended, and a live process will send
+    // more.
     if (this.since === undefined || foreign.offset <= this.since) return;
-    // If two processes have the same id, the one whose first heartbeat has the lower offset keeps it. A process reports that offset as `since` in its later
-    // heartbeats. So a heartbeat whose `since` is not below its own offset is forged, and is ignored.
+    // If two processes have the same id, the one whose first heartbeat has the lower offset keeps it. A process reports
+    // that offset as `since` in its later heartbeats. So a heartbeat whose `since` is not below its own offset is
+    // forged, and is ignored.
     const isOlder = foreign.since !== undefined && foreign.since < foreign.offset && foreign.since < this.since;
     if (!isOlder) return;
     if (this.#rival?.instance === foreign.instance && this.#rival.offset !== foreign.offset) this.state = 'taken';

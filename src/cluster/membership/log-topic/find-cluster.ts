@@ -36,8 +36,9 @@ interface Sighting {
 const failuresBeforeWarning = 5;
 
 /**
- * Returns those of `search.names` that are existing clusters. A cluster exists if its topic `NAME-members` has heartbeats. The cluster that this node was last
- * in comes first. The search retries until Kafka answers, because a guess could split a cluster. Returns undefined if `signal` aborts.
+ * Returns those of `search.names` that are existing clusters. A cluster exists if its topic `NAME-members` has
+ * heartbeats. The cluster that this node was last in comes first. The search retries until Kafka answers, because a
+ * guess could split a cluster. Returns undefined if `signal` aborts.
  */
 export async function findClusters(search: ClusterSearch, signal: AbortSignal): Promise<string[] | undefined> {
   const { clock, logger } = search;
@@ -56,8 +57,8 @@ export async function findClusters(search: ClusterSearch, signal: AbortSignal): 
 }
 
 /**
- * Returns the clusters that have heartbeats, starting with the one that this node was last in. Killed nodes leave their heartbeats behind. So if there are
- * several clusters and some still get new heartbeats, only those are returned.
+ * Returns the clusters that have heartbeats, starting with the one that this node was last in. Killed nodes leave their
+ * heartbeats behind. So if there are several clusters and some still get new heartbeats, only those are returned.
  */
 async function ranked(search: ClusterSearch, signal: AbortSignal): Promise<string[]> {
   // Kafka leaves out the topics that this user may not see.

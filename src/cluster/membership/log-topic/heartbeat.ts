@@ -22,8 +22,8 @@ export interface Signing {
 const valueLengthMax = 4_096;
 
 /**
- * Serializes a heartbeat. A signed one includes `read`, the position up to which the node has read the topic. Readers use that position to detect a
- * replayed heartbeat without relying on clocks.
+ * Serializes a heartbeat. A signed one includes `read`, the position up to which the node has read the topic. Readers
+ * use that position to detect a replayed heartbeat without relying on clocks.
  */
 export function formatHeartbeat(
   { id, instance, socket }: Self,
@@ -36,11 +36,13 @@ export function formatHeartbeat(
 }
 
 /**
- * Parses the record at `offset` as a heartbeat. Returns undefined for any other record, since anybody with access to the topic can write anything.
+ * Parses the record at `offset` as a heartbeat. Returns undefined for any other record, since anybody with access to
+ * the topic can write anything.
  *
- * With `signing`, it also returns undefined if the signature is invalid, and `replayed` if somebody has written an old heartbeat again. To detect that, a
- * signed heartbeat says how far its sender had read the topic. A position below `freshFrom` shows that the heartbeat is old. A position beyond the record's own
- * offset is impossible in this topic, so the heartbeat comes from a deleted topic of the same name.
+ * With `signing`, it also returns undefined if the signature is invalid, and `replayed` if somebody has written an old
+ * heartbeat again. To detect that, a signed heartbeat says how far its sender had read the topic. A position below
+ * `freshFrom` shows that the heartbeat is old. A position beyond the record's own offset is impossible in this topic,
+ * so the heartbeat comes from a deleted topic of the same name.
  */
 export function parseHeartbeat(
   key: string,
@@ -57,8 +59,8 @@ export function parseHeartbeat(
     if (since !== undefined && (!Number.isSafeInteger(since) || (since as number) < 0)) return undefined;
     if (signing !== undefined) {
       if (typeof signature !== 'string' || !isSame(signature, signatureOf(id, fields, signing))) return undefined;
-      // `read` is how far the sender had read the topic. If it is below `freshFrom`, the heartbeat is old. If it is beyond this record, the heartbeat was
-      // copied from a deleted topic of the same name.
+      // `read` is how far the sender had read the topic. If it is below `freshFrom`, the heartbeat is old. If it is
+      // beyond this record, the heartbeat was copied from a deleted topic of the same name.
       if (!((read as number) >= signing.freshFrom && (read as number) <= offset)) return 'replayed';
     }
     return { id, instance, since: since as number | undefined, offset };
@@ -67,7 +69,10 @@ export function parseHeartbeat(
   }
 }
 
-/** Signs all fields of a heartbeat except `signature`. JSON keeps the order of fields, so the sender and the reader sign the same text. */
+/**
+ * Signs all fields of a heartbeat except `signature`. JSON keeps the order of fields, so the sender and the reader sign
+ * the same text.
+ */
 function signatureOf(id: string, fields: object, { secret, topic }: Signing): string {
   return entrySignature(`${topic} ${id} ${JSON.stringify(fields)}`, secret);
 }

@@ -31,28 +31,37 @@ const lookEveryMs = 250;
 const expireAfterMs = 5_000;
 const claimWaitMs = 3 * heartbeatEveryMs;
 /**
- * The last heartbeat of a silent node, such as a killed one, is deleted from the topic after this time. A starting node cannot tell how old a heartbeat is. So
- * as long as the heartbeat exists, each starting node lists the silent node as alive for a few seconds.
+ * The last heartbeat of a silent node, such as a killed one, is deleted from the topic after this time. A starting node
+ * cannot tell how old a heartbeat is. So as long as the heartbeat exists, each starting node lists the silent node as
+ * alive for a few seconds.
  */
 const forgetAfterMs = 600_000;
 const nodesMax = 1_000;
-/** The most keys with invalid heartbeats that a node remembers, and the length to which keys are cut. Both keep a flooded topic from filling memory. */
+/**
+ * The most keys with invalid heartbeats that a node remembers, and the length to which keys are cut. Both keep a
+ * flooded topic from filling memory.
+ */
 const ignoredMax = 10_000;
 const keyLengthMax = 300;
-/** The most dead nodes whose last heartbeats this node deletes after each of its own heartbeats. Deleting more could delay its next heartbeat. */
+/**
+ * The most dead nodes whose last heartbeats this node deletes after each of its own heartbeats. Deleting more could
+ * delay its next heartbeat.
+ */
 const removedAtOnceMax = 16;
 const leaveWithinMs = 1_000;
 
 /**
- * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that leaves writes a tombstone. A node is alive
- * while its heartbeats arrive. Timestamps are ignored, because a node's clock may be hours off.
+ * Finds members by their heartbeats in a compacted topic. The key is a node's id, the value is JSON, and a node that
+ * leaves writes a tombstone. A node is alive while its heartbeats arrive. Timestamps are ignored, because a node's
+ * clock may be hours off.
  *
- * A node exits if heartbeats show that another live process had its id first. So an attacker could try to stop a node by replaying old heartbeats. With
- * CLUSTER_SECRET, that fails. Each heartbeat is signed, and includes its sender's read position in the topic. This node compares that with its own read
- * position of five to ten seconds ago, and ignores the heartbeat if the sender's is lower.
+ * A node exits if heartbeats show that another live process had its id first. So an attacker could try to stop a node
+ * by replaying old heartbeats. With CLUSTER_SECRET, that fails. Each heartbeat is signed, and includes its sender's
+ * read position in the topic. This node compares that with its own read position of five to ten seconds ago, and
+ * ignores the heartbeat if the sender's is lower.
  *
- * At worst, a replay keeps a departed node listed for ten more seconds. A starting node has no earlier position to compare with, so it may list a departed node
- * until the replayed heartbeat expires after five seconds.
+ * At worst, a replay keeps a departed node listed for ten more seconds. A starting node has no earlier position to
+ * compare with, so it may list a departed node until the replayed heartbeat expires after five seconds.
  *
  * Tombstones cannot be signed. A forged tombstone hides a node until its next heartbeat, a second later.
  */
@@ -67,22 +76,30 @@ export class LogMembership implements Membership {
   /** The keys whose last record is not a heartbeat, or lacks a valid signature. */
   readonly #ignored = new Set<string>();
   /**
-   * This node's read position in the topic as of a few seconds ago, used to detect replayed heartbeats. A signed heartbeat includes its sender's read position,
-   * and a live sender keeps up with the topic. So a heartbeat with a lower position is an old one that somebody has written again, and is ignored.
+   * This node's read position in the topic as of a few seconds ago, used to detect replayed heartbeats. A signed
+   * heartbeat includes its sender's read position, and a live sender keeps up with the topic. So a heartbeat with a
+   * lower position is an old one that somebody has written again, and is ignored.
    */
   #freshFrom = 0;
   /**
-   * This node's read position in the topic at the time `atMs`. A few seconds later, it becomes `#freshFrom`, the threshold for detecting replayed heartbeats.
+   * This node's read position in the topic at the time `atMs`. A few seconds later, it becomes `#freshFrom`, the
+   * threshold for detecting replayed heartbeats.
    */
   #mark: { readonly position: number; readonly atMs: number } | undefined;
   readonly #withdrawing = new AbortController();
   readonly #stopping = new AbortController();
   #self: Self | undefined;
   #claim: Claim | undefined;
-  /** When the last heartbeat of any node arrived, and when this node's own last one did. Both are times of the monotonic clock. */
+  /**
+   * When the last heartbeat of any node arrived, and when this node's own last one did. Both are times of the monotonic
+   * clock.
+   */
   #heardAtMs = Number.NEGATIVE_INFINITY;
   #ownHeardAtMs = Number.NEGATIVE_INFINITY;
-  /** The nodes that have been silent for longer than `forgetAfterMs`. Their last heartbeats are to be deleted from the topic. */
+  /**
+   * The nodes that have been silent for longer than `forgetAfterMs`. Their last heartbeats are to be deleted from the
+   * topic.
+   */
   readonly #dead = new Set<string>();
   /** Why Kafka refuses this node's heartbeats. */
   #heartbeatRefusal: string | undefined;
@@ -103,7 +120,8 @@ export class LogMembership implements Membership {
       recreates: true,
       memory: {
         apply: (records, lineage) => this.#apply(records, lineage),
-        // Publish the first list of members as soon as the topic has been read, because a starting node waits for that list.
+        // Publish the first list of members as soon as the topic has been read, because a starting node waits for that
+        // list.
         caughtUp: () => {
           if (!this.members.isListed) this.members.replace(this.#roster.alive(), this.#self!.id, this.#ignored.size);
         },
@@ -201,8 +219,9 @@ export class LogMembership implements Membership {
     if (id !== this.#self?.id) return;
     this.#own = heartbeat;
     if (instance === this.#self.instance) this.#ownHeardAtMs = this.#heardAtMs;
-    // A heartbeat with this node's id has arrived. Check immediately whether it shows that another process uses the same id. Only the latest heartbeat with
-    // this id is remembered, so this node's next heartbeat could replace it before the periodic check runs.
+    // A heartbeat with this node's id has arrived. Check immediately whether it shows that another process uses the
+    // same id. Only the latest heartbeat with this id is remembered, so this node's next heartbeat could replace it
+    // before the periodic check runs.
     if (this.#follower.lineage?.hasCaughtUp) this.#observe(this.#self, this.#claim!, 0);
   }
 
@@ -213,7 +232,8 @@ export class LogMembership implements Membership {
     while (!signal.aborted) {
       await pause(clock, lookEveryMs, signal);
       const nowMs = clock.monotonicMs();
-      // Cap the elapsed time. If this process was frozen, it read no heartbeats, and that must not count as silence of the other nodes.
+      // Cap the elapsed time. If this process was frozen, it read no heartbeats, and that must not count as silence of
+      // the other nodes.
       const elapsedMs = Math.min(nowMs - lookedAtMs, 2 * lookEveryMs);
       lookedAtMs = nowMs;
       const { lineage, refusal } = this.#follower;
@@ -221,8 +241,8 @@ export class LogMembership implements Membership {
       if (signal.aborted || refusal !== undefined || !lineage?.hasCaughtUp) continue;
       this.#complain(undefined);
       this.#warnOfIgnored();
-      // Count a node as silent only while heartbeats arrive, which shows that Kafka works. Heartbeats of any node will do, so that a node that is not allowed
-      // to write its own still notices who is gone.
+      // Count a node as silent only while heartbeats arrive, which shows that Kafka works. Heartbeats of any node will
+      // do, so that a node that is not allowed to write its own still notices who is gone.
       const areHeartbeatsArriving = nowMs - this.#heardAtMs < 3 * heartbeatEveryMs;
       for (const id of this.#roster.pass(areHeartbeatsArriving ? elapsedMs : 0)) if (id !== self.id) this.#dead.add(id);
       this.members.replace(this.#roster.alive(), self.id, this.#ignored.size);
@@ -267,8 +287,9 @@ export class LogMembership implements Membership {
   }
 
   /**
-   * Deletes the last heartbeats of nodes that have long been silent, so that a starting node does not treat those nodes as alive. Only the node with the lowest
-   * id writes these tombstones. If a deleted node comes back, its next heartbeat lists it again.
+   * Deletes the last heartbeats of nodes that have long been silent, so that a starting node does not treat those nodes
+   * as alive. Only the node with the lowest id writes these tombstones. If a deleted node comes back, its next
+   * heartbeat lists it again.
    */
   async #removeDead(self: Self): Promise<void> {
     const isFirst = [...this.members.ids].every((id) => self.id < id);
@@ -299,7 +320,10 @@ export class LogMembership implements Membership {
     await this.#options.log.stop();
   }
 
-  /** Logs one warning if the topic has records that are not valid heartbeats. The topic is then used for something else, or the nodes' secrets differ. */
+  /**
+   * Logs one warning if the topic has records that are not valid heartbeats. The topic is then used for something else,
+   * or the nodes' secrets differ.
+   */
   #warnOfIgnored(): void {
     const { secret, logger } = this.#options;
     const count = this.#ignored.size;

@@ -8,8 +8,9 @@ export interface RosterLimits {
 }
 
 /**
- * Tracks which nodes are alive. It uses the arrival times of heartbeats, and ignores the clocks of other nodes. A node's silence counts only while other
- * heartbeats arrive. If none arrive at all, Kafka is assumed to be down, and no node expires.
+ * Tracks which nodes are alive. It uses the arrival times of heartbeats, and ignores the clocks of other nodes. A
+ * node's silence counts only while other heartbeats arrive. If none arrive at all, Kafka is assumed to be down, and no
+ * node expires.
  */
 export class Roster {
   readonly #limits: RosterLimits;
@@ -20,7 +21,9 @@ export class Roster {
     this.#limits = limits;
   }
 
-  /** Records a heartbeat. If the roster is full, a new node replaces one that is no longer alive, or else is left out. */
+  /**
+   * Records a heartbeat. If the roster is full, a new node replaces one that is no longer alive, or else is left out.
+   */
   heard(id: string): void {
     const isKnown = this.#silentMs.delete(id);
     if (!isKnown && this.#silentMs.size >= this.#limits.nodesMax) {
@@ -40,8 +43,8 @@ export class Roster {
   }
 
   /**
-   * Advances the time for which each node has been silent by `elapsedMs`. The caller must leave out time in which no heartbeats arrived at all. Removes
-   * and returns the nodes that have now been silent for longer than `forgetAfterMs`.
+   * Advances the time for which each node has been silent by `elapsedMs`. The caller must leave out time in which no
+   * heartbeats arrived at all. Removes and returns the nodes that have now been silent for longer than `forgetAfterMs`.
    */
   pass(elapsedMs: number): readonly string[] {
     const forgotten: string[] = [];

@@ -2,11 +2,15 @@ import { connect, type Socket } from 'node:net';
 import type { Clock } from '../../../runtime/clock.ts';
 
 /*
- * Implements the parts of ZooKeeper's protocol that membership needs: sessions, ephemeral nodes and watches. Each message begins with its length. A reply
- * has the number of its request, and replies come in the order of the requests. A watch fires only once.
+ * Implements the parts of ZooKeeper's protocol that membership needs: sessions, ephemeral nodes and watches. Each
+ * message begins with its length. A reply has the number of its request, and replies come in the order of the requests.
+ * A watch fires only once.
  */
 
-/** The size limit of an incoming message. It is four times ZooKeeper's own limit (jute.maxbuffer), and enough for 100,000 members. */
+/**
+ * The size limit of an incoming message. It is four times ZooKeeper's own limit (jute.maxbuffer), and enough for
+ * 100,000 members.
+ */
 const messageBytesMax = 4 * 1024 * 1024;
 /** The size of a reply's header: request number, transaction and error. The server sends no shorter message. */
 const headerBytes = 16;
@@ -25,7 +29,10 @@ const changes: Readonly<Record<number, readonly ('data' | 'children')[]>> = {
 };
 
 export const refusals = { NO_NODE: -101, NO_AUTH: -102, NODE_EXISTS: -110 } as const;
-/** The error codes after which a connection is useless: connection lost, session expired, and session moved to another server. */
+/**
+ * The error codes after which a connection is useless: connection lost, session expired, and session moved to another
+ * server.
+ */
 const endings: readonly number[] = [-4, -112, -118];
 
 /** The server refused a request. */
@@ -110,7 +117,8 @@ export class Connection {
     this.#socket.on('error', (error) => this.#end(error));
     this.#socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     const { id = Buffer.alloc(8), password = Buffer.alloc(passwordBytes) } = session ?? {};
-    // Request a session. The first two fields are the protocol version and the last transaction that this client has seen, and both are 0.
+    // Request a session. The first two fields are the protocol version and the last transaction that this client has
+    // seen, and both are 0.
     this.#send(int(0), Buffer.alloc(8), int(sessionTimeoutMs), id, bytes(password));
     this.#awaitServer();
   }
@@ -156,7 +164,10 @@ export class Connection {
     return this.#create(path, Buffer.alloc(0), flags.persistent);
   }
 
-  /** Reads a node, or returns undefined if there is none. If it exists, `onChange` is called once, at its next change or when the connection ends. */
+  /**
+   * Reads a node, or returns undefined if there is none. If it exists, `onChange` is called once, at its next change or
+   * when the connection ends.
+   */
   read(path: string, onChange: () => void): Promise<Node | undefined> {
     this.#watches.set(`data ${path}`, onChange);
     const asked = this.#ask(operations.read, [text(path), watched], (fields) => ({
@@ -171,7 +182,10 @@ export class Connection {
     });
   }
 
-  /** Returns the names of a node's children. `onChange` is called once, at their next change or when the connection ends. */
+  /**
+   * Returns the names of a node's children. `onChange` is called once, at their next change or when the connection
+   * ends.
+   */
   children(path: string, onChange: () => void): Promise<string[]> {
     this.#watches.set(`children ${path}`, onChange);
     return this.#ask(operations.children, [text(path), watched], (fields) => {
@@ -246,7 +260,9 @@ export class Connection {
     }
   }
 
-  /** Parses the server's first message, which grants a session. A timeout of 0 in it means that the session has expired. */
+  /**
+   * Parses the server's first message, which grants a session. A timeout of 0 in it means that the session has expired.
+   */
   #begin(fields: Fields): void {
     fields.int();
     const timeoutMs = Math.max(0, fields.int());
@@ -262,7 +278,8 @@ export class Connection {
     const xid = fields.int();
     fields.take(8);
     const error = fields.int();
-    // Ignore replies to pings. Once the session is being closed, ignore all messages, because no request or watch is pending.
+    // Ignore replies to pings. Once the session is being closed, ignore all messages, because no request or watch is
+    // pending.
     if (xid === xids.ping || this.over.aborted) return;
     if (xid === xids.notification) {
       const kinds = changes[fields.int()];
@@ -326,7 +343,10 @@ export function isRefusal(error: unknown, ...codes: number[]): error is Zookeepe
 /** The server sent a message that violates ZooKeeper's protocol. */
 class BadMessage extends Error {}
 
-/** Reads the fields of a message in order, starting after its length prefix. Throws if a field extends beyond the message. */
+/**
+ * Reads the fields of a message in order, starting after its length prefix. Throws if a field extends beyond the
+ * message.
+ */
 class Fields {
   readonly #message: Buffer;
   #at = 4;

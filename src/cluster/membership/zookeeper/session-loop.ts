@@ -14,7 +14,10 @@ export interface SessionLoopOptions {
   readonly logger: Logger;
 }
 
-/** Keeps a ZooKeeper session open. It reconnects when a connection ends, and starts a new session if the old one has expired. */
+/**
+ * Keeps a ZooKeeper session open. It reconnects when a connection ends, and starts a new session if the old one has
+ * expired.
+ */
 export class SessionLoop {
   connection: Connection | undefined;
   readonly #options: SessionLoopOptions;
@@ -39,7 +42,10 @@ export class SessionLoop {
     this.#isDown = false;
   }
 
-  /** Calls `serve` with each connection. `serve` must resolve when its connection has ended. Resolves after `signal` aborts. */
+  /**
+   * Calls `serve` with each connection. `serve` must resolve when its connection has ended. Resolves after `signal`
+   * aborts.
+   */
   async run(serve: (connection: Connection) => Promise<void>, signal: AbortSignal): Promise<void> {
     const { hosts, sessionTimeoutMs, clock, logger } = this.#options;
     // Leaves time to try every server before the session expires.

@@ -9,7 +9,10 @@ import { type Connection, isRefusal, type Node, refusals } from './connection.ts
 import { SessionLoop } from './session-loop.ts';
 
 const leaveTimeoutMs = 1_000;
-/** How long to wait for a killed process's session to end, in session timeouts. It is more than 1 because ZooKeeper checks for expiry only periodically. */
+/**
+ * How long to wait for a killed process's session to end, in session timeouts. It is more than 1 because ZooKeeper
+ * checks for expiry only periodically.
+ */
 const sessionTimeoutsToWait = 1.5;
 
 export interface ZookeeperMembershipOptions {
@@ -32,29 +35,33 @@ export interface ZookeeperMembershipOptions {
 /** The most znodes whose signatures a node reads. The limit keeps an attacker from making nodes read millions. */
 const readMax = 4 * membersMax;
 
-/** An ephemeral znode by which this node registers in ZooKeeper. Its data is its name, or a signature if CLUSTER_SECRET is set. */
+/**
+ * An ephemeral znode by which this node registers in ZooKeeper. Its data is its name, or a signature if CLUSTER_SECRET
+ * is set.
+ */
 interface Entry {
   readonly path: string;
   readonly name: string;
   /** Set if another ZooKeeper session owns the znode. This node waits until `deadlineMs` for that session to end. */
   other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
   /**
-   * Whether another live node has registered under this path: its session still owned the znode after a killed process's session would have expired. It stays
-   * false if that znode lacks a valid signature, because anybody could have created it. This node then keeps waiting for the znode to vanish.
+   * Whether another live node has registered under this path: its session still owned the znode after a killed
+   * process's session would have expired. It stays false if that znode lacks a valid signature, because anybody could
+   * have created it. This node then keeps waiting for the znode to vanish.
    */
   isTaken?: boolean;
 }
 
 /**
- * One task of the membership, such as listing the members or registering this node. It returns the most milliseconds to wait before it runs again. It
- * calls `changed` when the data that it has read changes.
+ * One task of the membership, such as listing the members or registering this node. It returns the most milliseconds to
+ * wait before it runs again. It calls `changed` when the data that it has read changes.
  */
 type Step = (connection: Connection, changed: () => void) => Promise<number>;
 
 /**
- * Finds members in ZooKeeper. Each member has an ephemeral znode there, which vanishes when its session ends. With CLUSTER_SECRET, the znode's data is a
- * signature of its path and session, so a copied znode is invalid. Anybody who may write to ZooKeeper can still remove or replace znodes. That hides nodes from
- * each other, but does not stop them.
+ * Finds members in ZooKeeper. Each member has an ephemeral znode there, which vanishes when its session ends. With
+ * CLUSTER_SECRET, the znode's data is a signature of its path and session, so a copied znode is invalid. Anybody who
+ * may write to ZooKeeper can still remove or replace znodes. That hides nodes from each other, but does not stop them.
  */
 export class ZookeeperMembership implements Membership {
   readonly registry = 'zookeeper';
@@ -89,7 +96,8 @@ export class ZookeeperMembership implements Membership {
         if (server.isTaken) this.#options.onFatal(new FatalError(takenMessage(self.id)));
         return waitMs;
       },
-      // Register the Avro address only after the node's id. A second node with the same id then never publishes its address.
+      // Register the Avro address only after the node's id. A second node with the same id then never publishes its
+      // address.
       async (connection, changed) =>
         socket && this.#registeredOver === connection
           ? this.#register(socket, connection, changed)
@@ -114,8 +122,8 @@ export class ZookeeperMembership implements Membership {
   }
 
   /**
-   * Runs the `steps`, which list the members and register this node, until the connection ends. They all run again whenever a ZooKeeper watch fires, when the
-   * wait that a step asked for is over, and after a failure.
+   * Runs the `steps`, which list the members and register this node, until the connection ends. They all run again
+   * whenever a ZooKeeper watch fires, when the wait that a step asked for is over, and after a failure.
    */
   async #serve(connection: Connection, steps: readonly Step[]): Promise<void> {
     const { clock } = this.#options;
@@ -166,7 +174,8 @@ export class ZookeeperMembership implements Membership {
     const { ids } = this.members;
     const others = names.filter((name) => name !== ownId);
     const possible = others.filter((name) => canonicalHostPort(name) !== undefined);
-    // Only `readMax` znodes are read. Put the known members first, so that a flood of forged znodes cannot push them out.
+    // Only `readMax` znodes are read. Put the known members first, so that a flood of forged znodes cannot push them
+    // out.
     const inOrder = [...possible.filter((name) => ids.has(name)), ...possible.filter((name) => !ids.has(name))];
     const signed: string[] = [];
     let vanished = 0;
@@ -187,15 +196,18 @@ export class ZookeeperMembership implements Membership {
     );
   }
 
-  /** Whether the znode at `path` was signed with CLUSTER_SECRET for the session that owns it. Without CLUSTER_SECRET, every znode passes. */
+  /**
+   * Whether the znode at `path` was signed with CLUSTER_SECRET for the session that owns it. Without CLUSTER_SECRET,
+   * every znode passes.
+   */
   #isAuthentic(path: string, { data, owner }: Node): boolean {
     const { secret } = this.#options;
     return secret === undefined || isSame(data, signatureOf(path, owner, secret));
   }
 
   /**
-   * Creates this node's znode if it is missing. If another session owns the znode, waits for that session to end, and never deletes the znode. Returns the most
-   * milliseconds to wait before the next call.
+   * Creates this node's znode if it is missing. If another session owns the znode, waits for that session to end, and
+   * never deletes the znode. Returns the most milliseconds to wait before the next call.
    */
   async #register(entry: Entry, connection: Connection, changed: () => void): Promise<number> {
     const { secret, clock, logger } = this.#options;
@@ -203,8 +215,8 @@ export class ZookeeperMembership implements Membership {
     const node = await connection.read(path, changed);
     if (node === undefined) {
       await create(connection, path, secret === undefined ? name : signatureOf(path, connection.session.id, secret));
-      // Return a wait of 0 ms, so that the caller calls this method again immediately. That call finds out which session owns the znode now, and sets a watch
-      // on the znode.
+      // Return a wait of 0 ms, so that the caller calls this method again immediately. That call finds out which
+      // session owns the znode now, and sets a watch on the znode.
       return 0;
     }
     const { owner } = node;
@@ -212,12 +224,14 @@ export class ZookeeperMembership implements Membership {
       this.#registeredOver = connection;
       return Number.POSITIVE_INFINITY;
     }
-    // If the znode belongs to this node's previous session, wait without a deadline until that session expires. Deleting the znode is unsafe. It could expire
-    // just before the deletion, another node could register the same path, and the deletion would remove that node's znode.
+    // If the znode belongs to this node's previous session, wait without a deadline until that session expires.
+    // Deleting the znode is unsafe. It could expire just before the deletion, another node could register the same
+    // path, and the deletion would remove that node's znode.
     if (this.#session.isFormer(owner)) return Number.POSITIVE_INFINITY;
     const nowMs = clock.monotonicMs();
-    // Another ZooKeeper session owns the znode, so wait for that session to expire. Set a new deadline if the session differs from the one seen last time. Do
-    // so after a reconnect too, because a restarted server gives all sessions their full timeout again.
+    // Another ZooKeeper session owns the znode, so wait for that session to expire. Set a new deadline if the session
+    // differs from the one seen last time. Do so after a reconnect too, because a restarted server gives all sessions
+    // their full timeout again.
     if (other?.connection !== connection || !other.owner.equals(owner)) {
       logger.info(`another session holds ${path} in ZooKeeper; waiting for it to end`);
       const waitMs = connection.session.timeoutMs * sessionTimeoutsToWait;
@@ -238,9 +252,11 @@ export class ZookeeperMembership implements Membership {
     if (failure === this.#complaint) return;
     this.#complaint = failure;
     const { logger } = this.#options;
-    if (failure === undefined) logger.info('ZooKeeper accepts the requests of this node again');
-    else
+    if (failure === undefined) {
+      logger.info('ZooKeeper accepts the requests of this node again');
+    } else {
       logger.warn(`ZooKeeper refuses a request of this node (${failure}), so nodes may not find each other; retrying`);
+    }
   }
 
   async #endSession(): Promise<void> {
@@ -264,7 +280,10 @@ async function create(connection: Connection, path: string, data: string): Promi
   }
 }
 
-/** Creates a path in ZooKeeper, with its missing parents. It tries the full path first, because this client may lack the right to create the upper levels. */
+/**
+ * Creates a path in ZooKeeper, with its missing parents. It tries the full path first, because this client may lack the
+ * right to create the upper levels.
+ */
 async function makePath(connection: Connection, path: string): Promise<void> {
   try {
     await connection.createPersistent(path);
@@ -281,8 +300,8 @@ function parentOf(path: string): string {
 }
 
 /**
- * Signs a znode's path and the session that creates the znode. ZooKeeper itself reports which session owns a znode, so the signature is invalid if another
- * session copies it.
+ * Signs a znode's path and the session that creates the znode. ZooKeeper itself reports which session owns a znode, so
+ * the signature is invalid if another session copies it.
  */
 function signatureOf(path: string, session: Buffer, secret: string): string {
   return entrySignature(`${path} ${session.toString('hex')}`, secret);

@@ -64,8 +64,9 @@ export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
     );
   }
   if (!Array.isArray(keys) || !Array.isArray(writes)) throw invalid('"keys" and "writes" must be arrays.');
-  if (keys.length + writes.length > batchKeysMax)
+  if (keys.length + writes.length > batchKeysMax) {
     throw invalid(`A batch may have up to ${batchKeysMax} keys and writes.`);
+  }
   if (keyEncoding !== undefined && keyEncoding !== 'base64') {
     throw invalid('"keyEncoding" must be "base64"; leave it out when the keys are text.');
   }
@@ -78,10 +79,12 @@ export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
     keys: keys.map((key, i) => keyOf(key, `keys[${i}]`)),
     writes: writes.map((write: unknown, i): Write => {
       const place = `writes[${i}]`;
-      if (typeof write !== 'object' || write === null || Array.isArray(write))
+      if (typeof write !== 'object' || write === null || Array.isArray(write)) {
         throw invalid(`${place} must be an object.`);
+      }
       const jsons = memberTexts(writeTexts[i]!, writeMembers, place);
-      const [valueJson, headersJson] = [jsons.get('value'), jsons.get('headers')];
+      const valueJson = jsons.get('value');
+      const headersJson = jsons.get('headers');
       const {
         key,
         value,

@@ -29,8 +29,8 @@ interface BatchValues {
 }
 
 /**
- * Serves `POST /rpc/batch`. It performs the writes, and then reads the keys. Each write and each read succeeds or fails by itself, unless the writes
- * are atomic.
+ * Serves `POST /rpc/batch`. It performs the writes, and then reads the keys. Each write and each read succeeds or fails
+ * by itself, unless the writes are atomic.
  */
 export async function runBatch(call: Call<BatchValues>): Promise<void> {
   const { table, values, body, request } = call;
@@ -45,8 +45,9 @@ export async function runBatch(call: Call<BatchValues>): Promise<void> {
   else if (writes.length > 0 && keys.length > 0) await table.reads.checkKeys(keys);
   const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
   const found = await table.reads.getMany(keys, consistency, batchValueBytesMax).catch((error: unknown) => {
-    // The whole read has failed. If the batch has already performed writes, return the error as the result of every key to be read, instead of throwing it. An
-    // error for the whole request would tell the client that nothing was written.
+    // The whole read has failed. If the batch has already performed writes, return the error as the result of every key
+    // to be read, instead of throwing it. An error for the whole request would tell the client that nothing was
+    // written.
     if (written.length === 0 || !(error instanceof BitacoraError)) throw error;
     const reading = explained(error, request, table);
     return keys.map((): EachFound => ({ key: undefined, reading }));
@@ -112,7 +113,9 @@ function write(
   });
 }
 
-/** Returns the JSON of one key's error. If the key's bytes are unknown, the JSON shows the key as the client sent it. */
+/**
+ * Returns the JSON of one key's error. If the key's bytes are unknown, the JSON shows the key as the client sent it.
+ */
 function jsonProblem(
   format: TableFormat,
   key: Buffer | undefined,

@@ -26,8 +26,8 @@ export async function showHistory(call: Call<HistoryValues>): Promise<void> {
 }
 
 /**
- * Reads a page of a key's versions. In the result, `jsonOf` formats one version, and `closing` is the JSON text that ends the response after the last
- * version.
+ * Reads a page of a key's versions. In the result, `jsonOf` formats one version, and `closing` is the JSON text that
+ * ends the response after the last version.
  */
 export async function historyOf(table: TableApi, asked: Key, values: Omit<HistoryValues, 'key'>) {
   const { format } = table;
@@ -55,8 +55,11 @@ function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer,
   const place = membersOf({ partition, offset, time: new Date(timestampMs), timestamp: timestampMs });
   const shown = value === undefined ? '"deleted":true' : format.value.members(value.toString('latin1'), contentType);
   const facts = membersOf({
-    ...{ contentType: value && shownType(contentType), expiresAt: version.expiresAtMs, author },
-    ...{ current: version.isCurrent || undefined, lost },
+    contentType: value && shownType(contentType),
+    expiresAt: version.expiresAtMs,
+    author,
+    current: version.isCurrent || undefined,
+    lost,
     spelling: key.equals(counting) ? undefined : key.toString('base64'),
     bytes: withBytes ? value?.toString('base64') : undefined,
   });

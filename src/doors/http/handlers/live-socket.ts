@@ -13,7 +13,10 @@ const loadWs = packageOnDemand<typeof import('ws')>('ws');
 const firstMessageWithinMs = 10_000;
 /** The most bytes for the login line, which precedes the body in a WebSocket's first message. */
 const loginBytesMax = 32 * 1024;
-/** Limits all bytes that a socket receives. A limit per message is not enough, because a short fragment keeps its whole network buffer in memory. */
+/**
+ * Limits all bytes that a socket receives. A limit per message is not enough, because a short fragment keeps its whole
+ * network buffer in memory.
+ */
 const receivedBytesMax = 512 * 1024;
 const socketOptions = {
   noServer: true,
@@ -42,11 +45,12 @@ export function asksForLiveSocket(path: string, request: IncomingMessage): boole
 }
 
 /**
- * A WebSocket that carries one `POST /rpc/live` and its response. Browsers do not count it among their six connections to a host.
+ * A WebSocket that carries one `POST /rpc/live` and its response. Browsers do not count it among their six connections
+ * to a host.
  *
- * The server has no listener for `upgrade`, because node:http would then hand over every request that offers one, such as Java's `h2c`.
- * Instead, the handshake is an ordinary request whose response never finishes. So its connection is counted, checked for stalls and closed
- * like that of any stream.
+ * The server has no listener for `upgrade`, because node:http would then hand over every request that offers one, such
+ * as Java's `h2c`. Instead, the handshake is an ordinary request whose response never finishes. So its connection is
+ * counted, checked for stalls and closed like that of any stream.
  */
 export class LiveSocket {
   readonly #webSocket: WebSocket;
@@ -76,15 +80,17 @@ export class LiveSocket {
   }
 
   /**
-   * Accepts a WebSocket for live queries. It completes the handshake and waits for the first message, which has the client's login and queries. It then
-   * rewrites `request` into the equivalent `POST /rpc/live`, so that the usual handler can serve it.
+   * Accepts a WebSocket for live queries. It completes the handshake and waits for the first message, which has the
+   * client's login and queries. It then rewrites `request` into the equivalent `POST /rpc/live`, so that the usual
+   * handler can serve it.
    */
   static async accept(request: IncomingMessage, response: ServerResponse, api: ApiContext): Promise<void> {
-    // Refuse an http page that connects to an https node, unless its origin is allowed. `WebGuard` misses this case: Chromium sends no `Sec-Fetch-Site` with
-    // a WebSocket handshake, and the guard then compares only the host.
+    // Refuse an http page that connects to an https node, unless its origin is allowed. `WebGuard` misses this case:
+    // Chromium sends no `Sec-Fetch-Site` with a WebSocket handshake, and the guard then compares only the host.
     const isInsecurePage = request.headers.origin?.startsWith('http:') && originOf(api, request).startsWith('https:');
-    if (isInsecurePage && !response.hasHeader('Access-Control-Allow-Origin'))
+    if (isInsecurePage && !response.hasHeader('Access-Control-Allow-Origin')) {
       throw new BitacoraError('origin_not_allowed', 'Open the page with https, or name its origin in ALLOWED_ORIGINS.');
+    }
     const shutdown = new AbortController();
     api.watchers.add(shutdown);
     try {
@@ -99,13 +105,14 @@ export class LiveSocket {
 
   /** Sends the parts as one message, without copying them. */
   send(parts: readonly Chunk[]): void {
-    for (const [i, { bare }] of parts.entries())
+    for (const [i, { bare }] of parts.entries()) {
       this.#webSocket.send(bare, { binary: false, fin: i === parts.length - 1 });
+    }
   }
 
   /**
-   * Writes a prebuilt WebSocket frame (see `frameOf`) straight to the socket. Messages stay in order, because ws buffers no frames while compression
-   * is off.
+   * Writes a prebuilt WebSocket frame (see `frameOf`) straight to the socket. Messages stay in order, because ws
+   * buffers no frames while compression is off.
    */
   sendFrame({ framed }: Chunk): void {
     if (this.#webSocket.readyState === this.#webSocket.OPEN) this.#response.req.socket.write(framed);
@@ -148,16 +155,20 @@ export class LiveSocket {
     }
     this.body = message.subarray(lineEnd + 1);
     if (this.body.length > queryBodyLimit.bytesMax) throw new BodyTooLargeError(queryBodyLimit);
-    // A WebSocket client sends its token as the first line of its first message. Use that line as the header `Authorization`, unless the line is empty.
-    // For a web page of another origin, overwrite the header even with an empty line. Browsers add a saved password or a certificate to every WebSocket
-    // handshake, and such a page must not log in with those. CORS prevents that for ordinary requests, but does not apply to WebSockets.
+    // A WebSocket client sends its token as the first line of its first message. Use that line as the header
+    // `Authorization`, unless the line is empty. For a web page of another origin, overwrite the header even with an
+    // empty line. Browsers add a saved password or a certificate to every WebSocket handshake, and such a page must not
+    // log in with those. CORS prevents that for ordinary requests, but does not apply to WebSockets.
     const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
     if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
     request.method = 'POST';
   }
 }
 
-/** Builds the WebSocket frame of a text message under 64 KiB (RFC 6455, 5.2). Clients can share this frame, whereas ws would build one for each. */
+/**
+ * Builds the WebSocket frame of a text message under 64 KiB (RFC 6455, 5.2). Clients can share this frame, whereas ws
+ * would build one for each.
+ */
 export function frameOf(...parts: Buffer[]): Chunk {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   const header = Buffer.from(length < 126 ? [lastTextFrame, length] : [lastTextFrame, 126, length >> 8, length & 0xff]);
@@ -165,7 +176,10 @@ export function frameOf(...parts: Buffer[]): Chunk {
   return { framed, bare: framed.subarray(header.length) };
 }
 
-/** Completes the WebSocket handshake, and detaches node:http's parser from the connection. Throws `request_malformed` if the handshake is invalid. */
+/**
+ * Completes the WebSocket handshake, and detaches node:http's parser from the connection. Throws `request_malformed` if
+ * the handshake is invalid.
+ */
 function takeOver(request: IncomingMessage): WebSocket {
   const { socket } = request;
   const parsers = socket.listeners('data') as (() => void)[];
@@ -177,8 +191,9 @@ function takeOver(request: IncomingMessage): WebSocket {
   server.handleUpgrade(request, socket, Buffer.alloc(0), (accepted) => {
     webSocket = accepted;
   });
-  if (webSocket === undefined)
+  if (webSocket === undefined) {
     throw new BitacoraError('request_malformed', `This is no valid WebSocket handshake. ${reason}.`);
+  }
   for (const parse of parsers) socket.off('data', parse);
   return webSocket;
 }

@@ -24,8 +24,8 @@ const nameLengthMax = 200;
 /** A stream sends a heartbeat this often, because proxies close connections that stay silent for much longer. */
 const heartbeatEveryMs = 10_000;
 /**
- * A result up to this size is copied into one buffer together with the query's name. A longer result is sent in parts without copying, so that
- * clients share its bytes even if they name the query differently.
+ * A result up to this size is copied into one buffer together with the query's name. A longer result is sent in parts
+ * without copying, so that clients share its bytes even if they name the query differently.
  */
 const copiedBytesMax = 16 * 1024;
 /** A stream stops adding results to one socket write once this many bytes are buffered. */
@@ -46,8 +46,9 @@ interface Feed {
   /** The beginning of each line for this query, including the query's name. */
   readonly head: string;
   /**
-   * The cache key for this query's encoded output lines. It consists of the transport (HTTP or WebSocket) and the text that begins each line, which includes
-   * the query's name. Clients with the same key can be sent the same bytes for a result.
+   * The cache key for this query's encoded output lines. It consists of the transport (HTTP or WebSocket) and the text
+   * that begins each line, which includes the query's name. Clients with the same key can be sent the same bytes for a
+   * result.
    */
   readonly framingKey: string;
   readonly table: TableApi;
@@ -61,15 +62,19 @@ interface Encoded {
   /** The JSON member `result` or `error`. */
   readonly member: Chunk;
   /**
-   * Caches the complete output lines for this result, so that clients can share their bytes. There is one line for each combination of transport and query
-   * name. This memory does not count toward any limit, so it must not be held for long: the map is cleared in the next microtask.
+   * Caches the complete output lines for this result, so that clients can share their bytes. There is one line for each
+   * combination of transport and query name. This memory does not count toward any limit, so it must not be held for
+   * long: the map is cleared in the next microtask.
    */
   readonly lines: Map<string, Chunk>;
 }
 
 const encodings = new WeakMap<LiveOutcome, Encoded>();
 
-/** Serves `POST /rpc/live`, which streams the results of queries. If the stream ends, the client reconnects to any node and gets all results again. */
+/**
+ * Serves `POST /rpc/live`, which streams the results of queries. If the stream ends, the client reconnects to any node
+ * and gets all results again.
+ */
 export async function streamResults(call: Call<LiveValues>): Promise<void> {
   const stream = new ResultStream(call);
   const stopListening = abortWhenClientLeaves(call, stream.ending);
@@ -91,7 +96,10 @@ class ResultStream {
   readonly #socket: LiveSocket | undefined;
   readonly #format: typeof lines;
   readonly #feeds: Feed[] = [];
-  /** The index of the query whose result `#flush` sends first. It rotates, so that a query whose result changes constantly cannot starve the others. */
+  /**
+   * The index of the query whose result `#flush` sends first. It rotates, so that a query whose result changes
+   * constantly cannot starve the others.
+   */
   #nextFeed = 0;
   /** Whether the stream has begun and not yet ended. Checking the abort signal for each result would be slow. */
   #isOpen = false;
@@ -106,8 +114,9 @@ class ResultStream {
   async subscribe(): Promise<void> {
     const { api, values, request } = this.#call;
     const asked = await queriesOf(this.#call);
-    if (values.consistency === 'session' && asked.some(({ table }) => table.name !== asked[0]!.table.name))
+    if (values.consistency === 'session' && asked.some(({ table }) => table.name !== asked[0]!.table.name)) {
       throw invalid('Positions belong to one table. With consistency=session, open a stream for each table.');
+    }
     const consistency = consistencyOf(values.consistency, request, asked[0]!.table);
     const common = { consistency, options: pageOptions, gathers: asked.length > 1 };
     const pace = paced();
@@ -121,7 +130,8 @@ class ResultStream {
       };
       const onNews = this.#notify.bind(this, feed);
       const subscribing = table.queries.live(api.liveResults, { ...common, query, onNews });
-      // Wait for all attempts before an error fails the request. Otherwise, subscriptions that succeed later would never be closed.
+      // Wait for all attempts before an error fails the request. Otherwise, subscriptions that succeed later would
+      // never be closed.
       attempts.push(subscribing.then(subscribed, (error: unknown) => error));
       await pace();
     }
@@ -133,8 +143,8 @@ class ResultStream {
   async run(): Promise<void> {
     const { response } = this.#call;
     const { signal } = this.ending;
-    // Tell the client that its queries were accepted. Over HTTP, sending the response headers does that. A WebSocket has no such headers, so it gets an empty
-    // line.
+    // Tell the client that its queries were accepted. Over HTTP, sending the response headers does that. A WebSocket
+    // has no such headers, so it gets an empty line.
     if (this.#socket === undefined) openStream(this.#call, this.#format.contentType);
     else this.#writeParts(this.#format.heartbeat);
     this.#isOpen = !signal.aborted;
@@ -155,8 +165,8 @@ class ResultStream {
   }
 
   /**
-   * Checks every query and schedules the next heartbeat. This periodic check ends the stream of a client that has lost its rights, even if no result
-   * changes.
+   * Checks every query and schedules the next heartbeat. This periodic check ends the stream of a client that has lost
+   * its rights, even if no result changes.
    */
   #beat(): void {
     for (const feed of this.#feeds) feed.isDue = true;
@@ -178,7 +188,10 @@ class ResultStream {
     this.#flush();
   }
 
-  /** Sends the new results of all queries of the stream in one socket write, because each system call costs far more than copying the bytes. */
+  /**
+   * Sends the new results of all queries of the stream in one socket write, because each system call costs far more
+   * than copying the bytes.
+   */
   #flush(): void {
     if (!this.#mayWrite) return;
     const { response } = this.#call;
@@ -236,19 +249,23 @@ function memberOf(table: TableApi, { page, error }: LiveOutcome): string {
     .replace(/[\r\n]+/g, ' ')}`;
 }
 
-/** Parses the queries in the body. Throws for the first query that is invalid, or whose table the client may not read. */
+/**
+ * Parses the queries in the body. Throws for the first query that is invalid, or whose table the client may not read.
+ */
 async function queriesOf({ body, tables, values }: Call<LiveValues>): Promise<Asked[]> {
   const json = memberTexts(objectInBody(body ?? Buffer.alloc(0), example), ['queries'], 'the body').get('queries');
   const members = json?.startsWith('{') ? membersOf(json) : [];
-  if (members.length === 0 || members.length > liveQueriesMax)
+  if (members.length === 0 || members.length > liveQueriesMax) {
     throw invalid(`"queries" must be an object with 1 to ${liveQueriesMax} queries, as in ${example}.`);
+  }
   const asked: Asked[] = [];
   const pace = paced();
   for (const [name, member] of members) {
     if (name.length > nameLengthMax) throw invalid(`The name of a query may have up to ${nameLengthMax} characters.`);
     const place = `the query ${JSON.stringify(name)}`;
-    if (asked.some((each) => each.name === name))
+    if (asked.some((each) => each.name === name)) {
       throw new BitacoraError('parameter_repeated', `The body has ${place} twice; give each query its own name.`);
+    }
     if (!member.startsWith('{')) throw invalid(`The value of ${place} must be an object, as in ${example}.`);
     const texts = memberTexts(member, [...queryMembers, 'table'], place);
     try {

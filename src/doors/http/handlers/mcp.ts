@@ -9,7 +9,10 @@ export const mcpBodyLimit: BodyLimit = {
   detail: `A message of MCP may have up to ${queryBodyLimit.bytesMax} bytes.`,
 };
 
-/** Serves `POST /mcp`. It refuses a JSON-RPC batch, because all its messages together would count as only one request toward the user's limit. */
+/**
+ * Serves `POST /mcp`. It refuses a JSON-RPC batch, because all its messages together would count as only one request
+ * toward the user's limit.
+ */
 export async function serveMcp(call: Call): Promise<void> {
   const { api, tables: login, request, response } = call;
   const body = objectInBody(call.body ?? Buffer.alloc(0), '{"jsonrpc":"2.0","id":1,"method":"tools/list"}');

@@ -6,8 +6,8 @@ import { parseObject } from '../json.ts';
 import type { Call } from '../operation.ts';
 
 /**
- * The base size limit for the body of another node's request, such as writes that it forwards to this node as their owner. `groupsLimit` adds room for one
- * value of the largest size in base64.
+ * The base size limit for the body of another node's request, such as writes that it forwards to this node as their
+ * owner. `groupsLimit` adds room for one value of the largest size in base64.
  */
 const groupsBytes = 2 * 1024 * 1024;
 const bodyValuesMax = 100_000;

@@ -44,8 +44,9 @@ function sendJson(response: ServerResponse, json: object | string, status = 200)
 }
 
 /**
- * The routes for health, status and the console. Each names the permission that it needs, and `nothing` makes it public. A page is public for one of two
- * reasons: orchestrators or other nodes must read it without a login, or it has the same content in every installation.
+ * The routes for health, status and the console. Each names the permission that it needs, and `nothing` makes it
+ * public. A page is public for one of two reasons: orchestrators or other nodes must read it without a login, or it has
+ * the same content in every installation.
  */
 export const pages = {
   // This page ignores the state of Kafka, so that an orchestrator does not restart nodes during a Kafka outage.
@@ -71,8 +72,8 @@ export const pages = {
     },
     new Query({ strict }),
   ),
-  // This page needs no login, because "bitacora doctor" must read it without a token. That command gets the addresses of nodes from Kafka. Such an address
-  // could be forged, so sending a token there would be unsafe.
+  // This page needs no login, because "bitacora doctor" must read it without a token. That command gets the addresses
+  // of nodes from Kafka. Such an address could be forged, so sending a token there would be unsafe.
   ...page(
     '/health/node',
     'nodeFacts',
@@ -188,19 +189,19 @@ function readinessOf(table: Table, { changes }: ApiContext['tables']) {
   const { ready, skipped } = table.status();
   const { values, tombstones } = table.store.size;
   return {
-    ...{
-      topic: namedTopic(table),
-      next: changes.nextOf(name),
-      refuses: table.writes.isReadOnly ? 'read_only' : swapping,
-    },
-    // These members let "bitacora status" warn, without a login, that a table has no rows because all its records were skipped, for example for lack of a key.
-    // With SHARD, that command must know whether every shard is empty, so a node sends `empty` even if it has skipped nothing itself.
+    topic: namedTopic(table),
+    next: changes.nextOf(name),
+    refuses: table.writes.isReadOnly ? 'read_only' : swapping,
+    // These members let "bitacora status" warn, without a login, that a table has no rows because all its records were
+    // skipped, for example for lack of a key. With SHARD, that command must know whether every shard is empty, so a
+    // node sends `empty` even if it has skipped nothing itself.
     ...((skipped || table.shard) && { skipped, empty: ready && values + tombstones === 0 }),
   };
 }
 
 async function showNode({ tables, cluster, facts }: ApiContext, response: ServerResponse): Promise<void> {
-  // Wait at most a second for split keys. In a very large table, the search continues, and a later request gets its result.
+  // Wait at most a second for split keys. In a very large table, the search continues, and a later request gets its
+  // result.
   await unlessAborted(Promise.all(tables.all.map(({ splitKeys }) => splitKeys.find())), AbortSignal.timeout(1_000));
   const split = tables.all.flatMap(({ topic, splitKeys: { examples } }) =>
     examples.length > 0 ? [[topic, examples]] : [],
@@ -232,7 +233,10 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Server
   sendJson(response, shown);
 }
 
-/** Returns the table's ownership status. A read-only table never becomes an owner, so a missing right to the side topic is not reported for it. */
+/**
+ * Returns the table's ownership status. A read-only table never becomes an owner, so a missing right to the side topic
+ * is not reported for it.
+ */
 function ownershipOf({ writes: { ownership, isReadOnly } }: Table): Ownership {
   return isReadOnly ? { ...ownership, whyOldRecords: undefined } : ownership;
 }
@@ -244,7 +248,10 @@ function shardOf({ all, announced }: ApiContext['tables']) {
   return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
-/** The members of a table's description that only clients with the right `status` may see. All are undefined, so spreading this object removes them. */
+/**
+ * The members of a table's description that only clients with the right `status` may see. All are undefined, so
+ * spreading this object removes them.
+ */
 const withoutStatus = Object.fromEntries(
   ['topic', 'reason', 'lagMs', 'logAnswers', 'progress', 'ownership', 'hiddenOffsets', 'retention', 'swap'].map(
     (name) => [name, undefined],
@@ -269,7 +276,8 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
     const isPartial = own.rights.shown.isPrivate || !seesStatus(entry);
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
     const keys = await own.scans.rowCount();
-    // Let other requests run between tables, because sampling rows for the `timeFields` of many tables could stall the node.
+    // Let other requests run between tables, because sampling rows for the `timeFields` of many tables could stall the
+    // node.
     const turn = pace();
     if (turn !== undefined) await turn;
     const json = JSON.stringify({
@@ -280,11 +288,17 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
       types: typeListOf(table.format.value.types),
       readOnly: table.writes.isReadOnly || undefined,
-      ...{ state, ready, reason, keys },
+      state,
+      ready,
+      reason,
+      keys,
       ...own.queries.timeFields,
       // Omit these members for a client with partial rights, because they reveal facts about rows that it may not read.
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
-      ...{ lagMs: Math.round(lagMs), logAnswers, progress, ownership: ownershipOf(table) },
+      lagMs: Math.round(lagMs),
+      logAnswers,
+      progress,
+      ownership: ownershipOf(table),
       hiddenOffsets: status.hiddenOffsets,
       startedFrom: isPartial ? undefined : startedFrom,
       retention: retention && { ...retention, effect: retentionEffect(retention) },
@@ -311,22 +325,35 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
   sendJson(response, `{${head}"tables":[${described}]${tail}}`);
 }
 
-/** Whether a client with the right `status` sees the trouble. An empty table is a fact about rows, so the client must be able to read all of them. */
+/**
+ * Whether a client with the right `status` sees the trouble. An empty table is a fact about rows, so the client must be
+ * able to read all of them.
+ */
 function maySee(client: ClientTables, { code, table }: Trouble): boolean {
   return code !== 'table_empty' || !client.named(table, 'login').rights.shown.isPrivate;
 }
 
-/** Returns the description of a view in `/tables`, which looks like that of a read-only table. It reveals nothing about rows or fields that the view hides. */
+/**
+ * Returns the description of a view in `/tables`, which looks like that of a read-only table. It reveals nothing about
+ * rows or fields that the view hides.
+ */
 async function viewJson(own: TableApi, table: Table): Promise<string> {
   const { view, format, queries } = own;
   const { state, ready } = table.status();
   const times = ready ? await queries.timeFieldsOfView() : { timeFields: [] };
   const types = Object.entries(typeListOf(table.format.value.types) ?? {}).filter(([field]) => view!.shows(field));
   return JSON.stringify({
-    ...{ table: own.name, view: true, fields: view!.shown.names, topic: namedTopic(own), format: format.names },
+    table: own.name,
+    view: true,
+    fields: view!.shown.names,
+    topic: namedTopic(own),
+    format: format.names,
     ...(format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
     ...(types.length > 0 && { types: Object.fromEntries(types) }),
-    ...{ hasClaims: view!.hasClaims || undefined, readOnly: true, state, ready },
+    hasClaims: view!.hasClaims || undefined,
+    readOnly: true,
+    state,
+    ready,
     ...times,
     rights: own.rights.summary,
     relations: queries.relations && JSON.parse(queries.relations),

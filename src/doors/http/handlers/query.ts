@@ -54,9 +54,9 @@ function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts 
 }
 
 /**
- * Removes the nulls and empty values that generated clients send for unset members, such as `"sort":[]`. `"fields":[]` is special, because it is also
- * a valid request for values without fields. It is removed only if the query has `"count":true` or a `group`. Even an empty `group` is enough,
- * because it shows that the client sends empty defaults.
+ * Removes the nulls and empty values that generated clients send for unset members, such as `"sort":[]`. `"fields":[]`
+ * is special, because it is also a valid request for values without fields. It is removed only if the query has
+ * `"count":true` or a `group`. Even an empty `group` is enough, because it shows that the client sends empty defaults.
  */
 function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const takesFields = !texts.has('group') && texts.get('count') !== 'true';
@@ -70,7 +70,10 @@ function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, s
 
 export { members as queryMembers };
 
-/** Converts the JSON members of a query's body into the input of `parseQuery`. `givenPrefix` is the URL's parameter `prefix`. */
+/**
+ * Converts the JSON members of a query's body into the input of `parseQuery`. `givenPrefix` is the URL's parameter
+ * `prefix`.
+ */
 export function textsOf(texts: ReadonlyMap<string, string>, givenPrefix: Buffer | undefined): QueryTexts {
   const member = (name: string): unknown => (texts.has(name) ? JSON.parse(texts.get(name)!) : undefined);
   const [limit, after, prefix, count] = ['limit', 'after', 'prefix', 'count'].map(member);
@@ -79,8 +82,9 @@ export function textsOf(texts: ReadonlyMap<string, string>, givenPrefix: Buffer 
     throw new BitacoraError('parameter_repeated', '"prefix" is in the query and in the body; send it once.');
   }
   const include = texts.get('include');
-  if (include !== undefined && !/^[[{]/.test(include))
+  if (include !== undefined && !/^[[{]/.test(include)) {
     throw invalid('"include" must be an array of names, such as ["customer"], or an object.');
+  }
   return {
     where: texts.get('where'),
     group: texts.get('group'),
@@ -123,8 +127,8 @@ export interface QueryResponse {
 }
 
 /**
- * Answers a query synchronously, for the fast path. Returns undefined if the query asks for more than local consistency or for `types`, takes much
- * work, or has to wait.
+ * Answers a query synchronously, for the fast path. Returns undefined if the query asks for more than local consistency
+ * or for `types`, takes much work, or has to wait.
  */
 export function responseAtOnce(
   table: TableApi,
@@ -151,7 +155,8 @@ export function responseOf(
     if (shown !== '') shown += ',';
     shown += jsonEntry(table.format, key, stored, { topic, valueJson, more: includedMembers(included) });
   }
-  // `position` and `after` go into the JSON below without escaping, because neither can contain a character that needs it.
+  // `position` and `after` go into the JSON below without escaping, because neither can contain a character that needs
+  // it.
   const position = formatAllPositions(positions, topic);
   const body =
     `{"entries":[${shown}]` +

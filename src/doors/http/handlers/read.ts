@@ -28,7 +28,10 @@ interface Showing {
   readonly more?: string | undefined;
 }
 
-/** Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without a promise. */
+/**
+ * Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without
+ * a promise.
+ */
 export function readKey(
   call: Call<{ key: Buffer; consistency: Consistency['level']; headers: boolean; include: string | undefined }>,
 ): void | Promise<void> {
@@ -53,7 +56,8 @@ async function readWithHeaders(
   consistency: Consistency,
 ): Promise<void> {
   const { table } = call;
-  // Headers are read from Kafka. If compaction has removed the value's record, the key has a newer record, which a second, linearizable read finds.
+  // Headers are read from Kafka. If compaction has removed the value's record, the key has a newer record, which a
+  // second, linearizable read finds.
   for (const wanted of [consistency, { level: 'linearizable' } as const]) {
     const found = await read(wanted);
     const headers = await table.reads.headersOf(found);
@@ -81,7 +85,10 @@ export function moreOf({ included, tables, hints }: FoundIncluding): string | un
   return included && includedMembers(included) + positionsMember(tables) + hintsMember(hints);
 }
 
-/** `GET /rpc/cluster`: returns this node's value of a key to a peer, with headers that say how current it is. Keys and values are raw bytes. */
+/**
+ * `GET /rpc/cluster`: returns this node's value of a key to a peer, with headers that say how current it is. Keys and
+ * values are raw bytes.
+ */
 export function peekKey(call: Call<{ key: Buffer }>): void {
   const { key } = call.values;
   const reading = call.table.peers.peek(key);
@@ -107,7 +114,10 @@ export function consistencyOf(
   );
 }
 
-/** The response for a missing key. It is built only once, because it is the most frequent error, and the answer to most look-ups by peers. */
+/**
+ * The response for a missing key. It is built only once, because it is the most frequent error, and the answer to most
+ * look-ups by peers.
+ */
 const notFound = problemOf('key_not_found', 'No value is stored under this key.');
 
 function sendReading(
@@ -159,14 +169,15 @@ function showValue(
 ): { readonly etag: string; readonly fields: FieldText; readonly body: () => string | Buffer } {
   const version = versionText(found);
   const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers, more })}\n`;
-  // Build the part of the ETag that names the body's form, because a strong ETag must differ whenever the body does. The form is the representation, and
-  // whether the JSON has the record's headers. The JSON also has a member `source`, so a value from a peer gets the suffix `-peer`.
+  // Build the part of the ETag that names the body's form, because a strong ETag must differ whenever the body does.
+  // The form is the representation, and whether the JSON has the record's headers. The JSON also has a member `source`,
+  // so a value from a peer gets the suffix `-peer`.
   const form = headers === undefined ? representation : 'json-headers';
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
   const json = representation === 'json' && (!format.isPlain || more !== undefined) ? entryOf() : undefined;
   // Add a checksum to the ETag if the same version of a value can give different bodies:
-  // - `json` is set if the body is decoded, or has joined rows of other tables. A schema may arrive later, other nodes may use other formats, and the joined
-  // rows may change.
+  // - `json` is set if the body is decoded, or has joined rows of other tables. A schema may arrive later, other nodes
+  //   may use other formats, and the joined rows may change.
   // - With `keep: rows` or a view, even the raw value is derived from the record by settings that may change.
   const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
   const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
@@ -178,7 +189,10 @@ function showValue(
   };
 }
 
-/** The Content-Type of each representation. Raw values get `nosniff`, so that a browser never runs stored bytes as a page or a script. */
+/**
+ * The Content-Type of each representation. Raw values get `nosniff`, so that a browser never runs stored bytes as a
+ * page or a script.
+ */
 const typeFields: Readonly<Record<Representation, FieldText>> = {
   json: 'Content-Type: application/json; charset=utf-8\r\n',
   bytes: 'Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n',
@@ -186,10 +200,16 @@ const typeFields: Readonly<Record<Representation, FieldText>> = {
 };
 
 const accepts = packageOnDemand<typeof import('accepts')>('accepts');
-/** A longer Accept header is ignored. Browsers send about 200 characters, and parsing the 200,000 that fit would block the event loop for 100 ms. */
+/**
+ * A longer Accept header is ignored. Browsers send about 200 characters, and parsing the 200,000 that fit would block
+ * the event loop for 100 ms.
+ */
 const acceptLengthMax = 1_024;
 
-/** Chooses JSON unless the client prefers raw bytes or text. It also chooses JSON if Accept is too long or allows nothing (RFC 9110, 12.4.1). */
+/**
+ * Chooses JSON unless the client prefers raw bytes or text. It also chooses JSON if Accept is too long or allows
+ * nothing (RFC 9110, 12.4.1).
+ */
 export function representationOf(request: Pick<IncomingMessage, 'headers'>): Representation {
   const { accept } = request.headers;
   if (accept === undefined || accept === '*/*' || accept === 'application/json') return 'json';

@@ -9,8 +9,8 @@ import { ageFields, formatAllPositions, positionField, sinceMember } from '../se
 import { consistencyOf } from './read.ts';
 
 /**
- * The size limit of a scan's response, in characters of JSON. Once it is reached, no further page is read from the store. The limit counts JSON because
- * decoded values may be much larger than the stored ones.
+ * The size limit of a scan's response, in characters of JSON. Once it is reached, no further page is read from the
+ * store. The limit counts JSON because decoded values may be much larger than the stored ones.
  */
 const responseLengthMax = 16 * 1024 * 1024;
 
@@ -27,8 +27,8 @@ interface ScanValues {
 }
 
 /**
- * Serves `GET /rpc/scan`. Each page of the store is converted to JSON in its own turn of the event loop, so that a long scan does not delay other
- * requests.
+ * Serves `GET /rpc/scan`. Each page of the store is converted to JSON in its own turn of the event loop, so that a long
+ * scan does not delay other requests.
  */
 export async function scanKeys(call: Call<ScanValues>): Promise<void> {
   const { table, values, request } = call;

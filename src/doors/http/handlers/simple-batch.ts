@@ -9,9 +9,9 @@ const between = tokensOf('} ,');
 const closing = tokensOf('} ] }');
 
 /**
- * Parses a UTF-8 body that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It copies the bytes in one pass, and
- * `npm run bench -- load` measures what that saves. Returns undefined for any other body, including an invalid one, which `parseBatch` then
- * handles.
+ * Parses a UTF-8 body that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It copies
+ * the bytes in one pass, and `npm run bench -- load` measures what that saves. Returns undefined for any other body,
+ * including an invalid one, which `parseBatch` then handles.
  */
 export function simpleWrites(body: Buffer, writesMax: number): Write[] | undefined {
   const reader = new BodyReader(body);
@@ -29,7 +29,10 @@ export function simpleWrites(body: Buffer, writesMax: number): Write[] | undefin
 class BodyReader {
   readonly #body: Buffer;
   #at = 0;
-  /** Holds the bytes of all decoded strings. A buffer of the body's size is enough, because no string is longer than its JSON. */
+  /**
+   * Holds the bytes of all decoded strings. A buffer of the body's size is enough, because no string is longer than its
+   * JSON.
+   */
   #texts: Buffer | undefined;
   #textsEnd = 0;
 
@@ -41,7 +44,10 @@ class BodyReader {
     return skipSpace(this.#body, this.#at, this.#body.length) === this.#body.length;
   }
 
-  /** Consumes the tokens and returns true if they come next, ignoring whitespace. Otherwise returns false and consumes nothing. */
+  /**
+   * Consumes the tokens and returns true if they come next, ignoring whitespace. Otherwise returns false and consumes
+   * nothing.
+   */
   passes(tokens: readonly Buffer[]): boolean {
     const body = this.#body;
     let at = this.#at;
@@ -54,8 +60,8 @@ class BodyReader {
   }
 
   /**
-   * Reads a JSON string whose opening quote has been consumed. Returns its bytes, or undefined if it is invalid. 0x22 is a quote and 0x5c a
-   * backslash; named constants would slow the loop down.
+   * Reads a JSON string whose opening quote has been consumed. Returns its bytes, or undefined if it is invalid. 0x22
+   * is a quote and 0x5c a backslash; named constants would slow the loop down.
    */
   text(): Buffer | undefined {
     const body = this.#body;
@@ -79,7 +85,10 @@ class BodyReader {
     return undefined;
   }
 
-  /** Reads the current string with `JSON.parse`, because it has an escape other than a quote or a backslash. Returns undefined if it is invalid. */
+  /**
+   * Reads the current string with `JSON.parse`, because it has an escape other than a quote or a backslash. Returns
+   * undefined if it is invalid.
+   */
   #parseEscapedString(): Buffer | undefined {
     const start = this.#at - 1;
     this.#at = skipString(this.#body, start, this.#body.length);

@@ -6,8 +6,8 @@ import type { Call } from '../operation.ts';
 export function listSlowQueries({ api, table, tables, request, response }: Call): void {
   const lists = api.tables.all.map(({ name }) => tables.named(name, 'login').queries.slowest);
   if (lists.length > 0 && lists.every((list) => list === undefined)) {
-    // The client is not admin of any whole table, so refuse it. `checkAny` throws and also logs the refusal, but it lets an admin of a key prefix pass. The
-    // `throw` after it covers that case.
+    // The client is not admin of any whole table, so refuse it. `checkAny` throws and also logs the refusal, but it
+    // lets an admin of a key prefix pass. The `throw` after it covers that case.
     table.rights.checkAny('admin');
     throw new BitacoraError('access_denied', 'The list of slow queries needs the right admin to a whole table.');
   }

@@ -100,8 +100,8 @@ async function withSqlClient(call: Call, work: (asked: Asking) => Promise<void>)
     const isOfTable = error instanceof BitacoraError && asked.onlyTable !== undefined;
     const problem = isOfTable ? tableProblem(error, request, asked.onlyTable) : sqlProblem(error);
     if (problem === undefined) throw error;
-    // If the response has begun, break the connection. CSV has no place for an error, and the client must not take a partial result for a complete
-    // one.
+    // If the response has begun, break the connection. CSV has no place for an error, and the client must not take a
+    // partial result for a complete one.
     if (response.headersSent) return void response.destroy();
     api.responses.send(request, response, problem.status, problem.fields, problem.body);
   } finally {
@@ -120,7 +120,10 @@ function fieldsOf(result: SqlResult, isCsv: boolean): FieldText {
   return `Content-Type: text/csv; charset=utf-8\r\n${common}${firstNotices(notices, noticesInHeadersMax).map(noticeField).join('')}`;
 }
 
-/** Reads the statement from the body. A body that is not JSON is the SQL text, whatever its content type, because curl labels bodies as forms. */
+/**
+ * Reads the statement from the body. A body that is not JSON is the SQL text, whatever its content type, because curl
+ * labels bodies as forms.
+ */
 async function statementOf(
   { body = Buffer.alloc(0), request }: Call,
   { sql, client, signal }: Asking,
@@ -153,7 +156,10 @@ function parameterOf(item: string): string | null {
   return item === 'null' ? null : item.startsWith('"') ? text(JSON.parse(item), 'A parameter').toString() : item;
 }
 
-/** Returns a function that gives each table's consistency. If a statement reads several tables, each position applies to the table whose topic it names. */
+/**
+ * Returns a function that gives each table's consistency. If a statement reads several tables, each position applies to
+ * the table whose topic it names.
+ */
 function consistenciesOf({ values, request }: Call<SqlValues>): NonNullable<RunOptions['consistency']> {
   const { consistency: level } = values;
   if (level !== 'session') return () => ({ level });

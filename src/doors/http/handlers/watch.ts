@@ -45,8 +45,8 @@ const changesPerPage = 500;
 /** Decoded values may be far larger than the stored ones, so a page is sent in chunks of about this many characters. */
 const chunkLengthMax = 4 * 1024 * 1024;
 /**
- * An idle watch sends a `bookmark` event this often, which has no change but only the watcher's current position. Without it, proxies would close the silent
- * connection.
+ * An idle watch sends a `bookmark` event this often, which has no change but only the watcher's current position.
+ * Without it, proxies would close the silent connection.
  */
 const bookmarkEveryMs = 15_000;
 /** The minimum delay before `EventSource` reconnects. Each stream gets a random delay between this and twice this. */
@@ -59,11 +59,14 @@ interface EventFormat {
   /** Formats one event. `json` must be the text of a JSON object. */
   write(name: string, id: string, json: string): string;
   /**
-   * Returns the text that ends the response if the watch cannot continue, because the changes after the position `id` are no longer available. The client must
-   * then discard its entries and start over.
+   * Returns the text that ends the response if the watch cannot continue, because the changes after the position `id`
+   * are no longer available. The client must then discard its entries and start over.
    */
   lost(id: string): string;
-  /** Caches the first chunk of encoded events for each page of changes. Watchers of the same keys get the same page, so they can share these bytes. */
+  /**
+   * Caches the first chunk of encoded events for each page of changes. Watchers of the same keys get the same page, so
+   * they can share these bytes.
+   */
   readonly written: WeakMap<ChangePage, Promise<Events>>;
 }
 
@@ -80,19 +83,23 @@ const serverSentEvents: EventFormat = {
   // The delay is random, because ten thousand clients may reconnect when a node stops.
   opening: () => `retry: ${retryMsMin + Math.floor(Math.random() * retryMsMin)}\n\n`,
   write: (name, id, json) => `event: ${name}\nid: ${id}\ndata: ${json}\n\n`,
-  // The watcher has fallen too far behind, and must start over. Do not send the `reset` event now: a web page would clear its rows, and stay empty until it has
-  // reconnected. Only set a short delay for reconnecting. The next response then has `reset`, followed at once by all current entries.
+  // The watcher has fallen too far behind, and must start over. Do not send the `reset` event now: a web page would
+  // clear its rows, and stay empty until it has reconnected. Only set a short delay for reconnecting. The next response
+  // then has `reset`, followed at once by all current entries.
   lost: () => `retry: ${Math.floor(Math.random() * retryMsMin)}\n\n`,
   written: new WeakMap(),
 };
 
 /**
- * The `reset` event, which tells the client to discard its entries. It has no id, so a client that disconnects before the new entries arrive gets
- * another `reset` when it reconnects.
+ * The `reset` event, which tells the client to discard its entries. It has no id, so a client that disconnects before
+ * the new entries arrive gets another `reset` when it reconnects.
  */
 const reset = 'event: reset\ndata: {}\n\n';
 
-/** Serves `GET /rpc/watch`, which streams changes. If the stream has to end, the client reconnects to any node and continues after its last event. */
+/**
+ * Serves `GET /rpc/watch`, which streams changes. If the stream has to end, the client reconnects to any node and
+ * continues after its last event.
+ */
 export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   const { api, table, values, request, response } = call;
   const format = acceptsEvents(request) ? serverSentEvents : lines;
@@ -130,7 +137,8 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
     endStream(response);
   } catch (error) {
     const code = codeOf(error);
-    // For a temporary error, send `EventSource` a stream that ends at once. It reconnects after the end of a stream, but never after an error status.
+    // For a temporary error, send `EventSource` a stream that ends at once. It reconnects after the end of a stream,
+    // but never after an error status.
     const isPassing = code !== undefined && errorTable[code].status === 503 && format === serverSentEvents;
     if (code === undefined || !(response.headersSent || isPassing)) throw error;
     if (!response.headersSent) open();
@@ -146,7 +154,10 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
   }
 }
 
-/** Sends changes until the client disconnects or the node stops. A slow client gets the next page when it has read the one before. */
+/**
+ * Sends changes until the client disconnects or the node stops. A slow client gets the next page when it has read the
+ * one before.
+ */
 async function sendChanges(
   { api, table, response }: Call,
   format: EventFormat,
@@ -160,7 +171,8 @@ async function sendChanges(
   let isSynced = false;
   // The `synced` event names the node's shard, because the client gets no changes to keys outside it.
   const { shard } = table.facts;
-  // This is a function so that `completeSince` is current when it is sent. Old records may leave the table while the first events go out.
+  // This is a function so that `completeSince` is current when it is sent. Old records may leave the table while the
+  // first events go out.
   const coverage = (): string =>
     JSON.stringify({ shard: shard?.toString(), replicas: shard?.replicas, completeSince: table.facts.completeSince });
   for (let page = first; !signal.aborted; page = await next(page.position, isSynced ? bookmarkEveryMs : 0)) {
@@ -229,7 +241,10 @@ function watchOf({ key, prefix }: WatchValues, table: TableApi): Promise<NextCha
   throw new BitacoraError('parameter_invalid', 'Watch a "key" or a "prefix", not both.');
 }
 
-/** Returns where a watch starts. `Last-Event-ID` wins over `initial`, because `EventSource` reconnects with the same URL, even with `initial=true`. */
+/**
+ * Returns where a watch starts. `Last-Event-ID` wins over `initial`, because `EventSource` reconnects with the same
+ * URL, even with `initial=true`.
+ */
 function startOf({ headers }: IncomingMessage, initial: boolean): WatchRequest['after'] {
   const id = headers['last-event-id'];
   if (id !== undefined && id !== '') return parseWatchPosition(String(id));

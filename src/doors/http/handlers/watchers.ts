@@ -13,7 +13,10 @@ export class Watchers {
     metrics.counter('bitacora_watch_events_total', 'Changes sent to watchers.', () => this.events);
   }
 
-  /** Registers a stream, so that it is aborted when the node stops. Throws if the node is already stopping. Call `remove` when the stream ends. */
+  /**
+   * Registers a stream, so that it is aborted when the node stops. Throws if the node is already stopping. Call
+   * `remove` when the stream ends.
+   */
   add(watcher: AbortController): void {
     if (this.#isEnding) throw new BitacoraError('shutting_down', 'This node is shutting down. Watch another node.');
     this.#open.add(watcher);

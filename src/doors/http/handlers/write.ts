@@ -61,8 +61,8 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
 }
 
 /**
- * Serves `PATCH /rpc`, which changes a value's fields or its expiry. Without `ttlMs`, a request with a body keeps the expiry, and a request without a
- * body removes it.
+ * Serves `PATCH /rpc`, which changes a value's fields or its expiry. Without `ttlMs`, a request with a body keeps the
+ * expiry, and a request without a body removes it.
  */
 export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
   const { key: text, wait, ttlMs } = call.values;
@@ -95,7 +95,9 @@ function isRaw(contentType: string | undefined): boolean {
   return contentType !== undefined && /^application\/octet-stream *(;|$)/i.test(contentType);
 }
 
-/** Sends the response to a write. `Bitacora-Topic` tells a client that names no table which views must show the write. */
+/**
+ * Sends the response to a write. `Bitacora-Topic` tells a client that names no table which views must show the write.
+ */
 function sendWritten({ api, table, request, response }: Call, written: Written): void {
   const { partition, offset, timestampMs } = written;
   const topic = namedTopic(table);

@@ -52,8 +52,8 @@ export function checkTarget(url: string, request: IncomingMessage): void {
 
 /** Refuses a request that node:http could not parse or did not get in time. Such a request has no response object. */
 export function refuseMalformed(error: NodeJS.ErrnoException, socket: Socket): void {
-  // If an earlier request is still in progress, the client would take the error for that request's response. node:http keeps the current response
-  // in `_httpMessage`, and checks it for the same reason.
+  // If an earlier request is still in progress, the client would take the error for that request's response. node:http
+  // keeps the current response in `_httpMessage`, and checks it for the same reason.
   const { _httpMessage: current } = socket as Socket & { _httpMessage?: ServerResponse | null };
   const isResponding = current != null && (current.req.complete || current.headersSent);
   // A socket that is still in its TLS handshake cannot carry an HTTP error response, so it is just closed.

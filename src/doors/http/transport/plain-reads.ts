@@ -35,7 +35,10 @@ export interface Answered {
   readonly statusCode: number;
 }
 
-/** The result of looking up a key in memory, for a `GET /rpc?key=` that is answered without node:http. `key` is the key as it is stored. */
+/**
+ * The result of looking up a key in memory, for a `GET /rpc?key=` that is answered without node:http. `key` is the key
+ * as it is stored.
+ */
 export interface Recalled {
   readonly key: Buffer;
   readonly reading: Reading | undefined;
@@ -51,7 +54,10 @@ export interface Recalled {
 export interface PlainReadsOptions {
   readonly guard: WebGuard;
   readonly responses: ResponseWriter;
-  /** Returns the value from memory if the client may read it. If it returns undefined or throws, the request goes to node:http. */
+  /**
+   * Returns the value from memory if the client may read it. If it returns undefined or throws, the request goes to
+   * node:http.
+   */
   recall(read: PlainRead): Recalled | undefined;
   /** Answers a query at once. If it returns undefined or throws, or is absent, the request goes to node:http. */
   query?(query: PlainQuery): QueryResponse | undefined;
@@ -59,7 +65,10 @@ export interface PlainReadsOptions {
   count?(credentials: Credentials | undefined): void;
 }
 
-/** The parsed header fields that are needed to answer a request without node:http. `text` is the raw text of all fields, and serves as the cache key. */
+/**
+ * The parsed header fields that are needed to answer a request without node:http. `text` is the raw text of all fields,
+ * and serves as the cache key.
+ */
 interface Fields {
   readonly text: string;
   readonly credentials: Credentials | undefined;
@@ -71,7 +80,10 @@ const requestLine = /^GET (\/rpc\?[!$-~]+) HTTP\/1\.1\r\n/;
 const queryLine = /^(GET|POST) (\/rpc\/query(?:\?[!$-~]+)?) HTTP\/1\.1\r\n/;
 const lengthLine = /\r\ncontent-length: ([1-9]\d{0,3})(?=\r\n)/i;
 const fieldLine = /^([\w-]+):([\t -~]*)$/;
-/** Matches the header fields that do not affect the response. A request with a field that neither this pattern nor `#parse` knows is left to node:http. */
+/**
+ * Matches the header fields that do not affect the response. A request with a field that neither this pattern nor
+ * `#parse` knows is left to node:http.
+ */
 const ignoredFields =
   /^(x-[\w-]+|user-agent|content-type|accept-(encoding|language)|cache-control|pragma|sec-fetch-mode)$/;
 const path = '/rpc';
@@ -80,9 +92,9 @@ const answeredGet: Answered = { route: '/rpc/query', method: 'GET', statusCode: 
 const answeredPost: Answered = { route: '/rpc/query', method: 'POST', statusCode: 200 };
 
 /**
- * Answers the most frequent requests without node:http: reads of one value in memory, and short queries. node:http would take more than half of their
- * processor time (`npm run bench -- http`). This class handles only requests that it fully understands. It leaves other requests, errors, and requests
- * that arrive in pieces to node:http.
+ * Answers the most frequent requests without node:http: reads of one value in memory, and short queries. node:http
+ * would take more than half of their processor time (`npm run bench -- http`). This class handles only requests that it
+ * fully understands. It leaves other requests, errors, and requests that arrive in pieces to node:http.
  */
 export class PlainReads {
   readonly #options: PlainReadsOptions;
@@ -92,8 +104,8 @@ export class PlainReads {
   }
 
   /**
-   * Returns a function to call with each chunk from the socket. That function answers the chunk if it is exactly one request that needs no node:http. Otherwise
-   * it returns undefined.
+   * Returns a function to call with each chunk from the socket. That function answers the chunk if it is exactly one
+   * request that needs no node:http. Otherwise it returns undefined.
    */
   responder(socket: Socket): (bytes: Buffer) => Answered | undefined {
     /** Caches the last parsed header fields, because a client sends the same ones again and again. */
@@ -105,7 +117,8 @@ export class PlainReads {
     return (bytes) => {
       if (bytes.length > requestBytesMax) return undefined;
       try {
-        // Only requests that begin with "GET" or "POST /rpc/q" are answered here. Test the bytes for "G", or "P" and "q", so that others need not be decoded.
+        // Only requests that begin with "GET" or "POST /rpc/q" are answered here. Test the bytes for "G", or "P" and
+        // "q", so that others need not be decoded.
         if (bytes[0] !== 0x47 && (bytes[0] !== 0x50 || bytes[10] !== 0x71)) return undefined;
         const text = bytes.toString('latin1');
         const line = requestLine.exec(text);
@@ -186,23 +199,24 @@ export class PlainReads {
     if (headers.host === undefined) return undefined;
     this.#options.guard.checkHost(headers.host);
     const credentials = credentialsOf({ headers, socket });
-    // Leave requests of other nodes to node:http. They log in with a signature that is valid only briefly and for one path, whereas the result of this method
-    // is cached for the connection's later requests.
+    // Leave requests of other nodes to node:http. They log in with a signature that is valid only briefly and for one
+    // path, whereas the result of this method is cached for the connection's later requests.
     if (credentials !== undefined && 'signature' in credentials) return undefined;
     return { text, credentials, representation: representationOf({ headers }) };
   }
 }
 
 /**
- * Responses to queries are collected during a turn of the event loop, and then sent together, which is cheaper. They are sent early once this many have been
- * collected, so that the oldest does not wait too long.
+ * Responses to queries are collected during a turn of the event loop, and then sent together, which is cheaper. They
+ * are sent early once this many have been collected, so that the oldest does not wait too long.
  */
 const heldMax = 8;
 const held: Socket[] = [];
 
 /**
- * Holds back the socket's output until the end of this turn of the event loop, when all held sockets are flushed together. The turn's queries thus run back to
- * back, which keeps their code in the processor's cache. And a client with many connections wakes up once for several responses.
+ * Holds back the socket's output until the end of this turn of the event loop, when all held sockets are flushed
+ * together. The turn's queries thus run back to back, which keeps their code in the processor's cache. And a client
+ * with many connections wakes up once for several responses.
  */
 function holdUntilTurnEnds(socket: Socket): void {
   if (held.length === heldMax) release();

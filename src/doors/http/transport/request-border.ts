@@ -4,8 +4,8 @@ import { refuseMalformed } from './malformed.ts';
 
 const blankLine = '\r\n\r\n';
 /**
- * Input is passed to node:http in pieces of about this size. node:http creates the objects for all requests in a piece at once, which would block for
- * 50 ms with 64 KiB.
+ * Input is passed to node:http in pieces of about this size. node:http creates the objects for all requests in a piece
+ * at once, which would block for 50 ms with 64 KiB.
  */
 const pieceBytesMin = 8 * 1024;
 
@@ -34,11 +34,12 @@ function lacksChunks({ headers, rawTrailers }: IncomingMessage, bytes: Buffer): 
 }
 
 /**
- * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no byte of the next has arrived. Only then
- * may `PlainReads` answer the next request without node:http.
+ * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no
+ * byte of the next has arrived. Only then may `PlainReads` answer the next request without node:http.
  *
- * The class cannot always tell where a request ends, for example if its body is chunked or arrives in pieces. `isReached` then stays false until a request
- * without a body arrives, because a blank line marks the end of such a request.
+ * The class cannot always tell where a request ends, for example if its body is chunked or arrives in pieces.
+ * `isReached` then stays false until a request without a body arrives, because a blank line marks the end of such a
+ * request.
  */
 export class RequestBorder {
   readonly #socket: Socket;
@@ -46,7 +47,10 @@ export class RequestBorder {
   #isWhole = false;
   /** Whether the connection has received no byte yet, so that the next byte begins a request. */
   #isFresh = true;
-  /** The request that node:http is reading. It is forgotten once it is complete, so that an idle connection does not keep its URL and headers in memory. */
+  /**
+   * The request that node:http is reading. It is forgotten once it is complete, so that an idle connection does not
+   * keep its URL and headers in memory.
+   */
   #last: IncomingMessage | undefined;
   /** How many requests began in the bytes that were last passed to node:http. */
   #begun = 0;
@@ -58,8 +62,8 @@ export class RequestBorder {
   }
 
   /**
-   * Whether node:http is between two requests. It is false before the first request, because node:http must see that request to cancel its timeout for
-   * receiving headers.
+   * Whether node:http is between two requests. It is false before the first request, because node:http must see that
+   * request to cancel its timeout for receiving headers.
    */
   get isReached(): boolean {
     // node:http keeps the current response here.
@@ -74,18 +78,21 @@ export class RequestBorder {
   }
 
   /**
-   * Passes received bytes to node:http's parser, `parse`. Long input is cut into pieces of at least `pieceBytesMin`, each ending in a blank line. node:http can
-   * then pause the connection between pieces, instead of parsing all pipelined requests at once.
+   * Passes received bytes to node:http's parser, `parse`. Long input is cut into pieces of at least `pieceBytesMin`,
+   * each ending in a blank line. node:http can then pause the connection between pieces, instead of parsing all
+   * pipelined requests at once.
    */
   pass(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const socket = this.#socket;
     for (let at = 0; at < bytes.length && socket.writable; ) {
-      // End the piece after a blank line, which is where a request's headers end. node:http may pause the connection after any piece, if many requests are
-      // waiting. A request that was cut in the middle of its headers would time out during that pause.
+      // End the piece after a blank line, which is where a request's headers end. node:http may pause the connection
+      // after any piece, if many requests are waiting. A request that was cut in the middle of its headers would time
+      // out during that pause.
       const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
       const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
       at += this.#passPiece(bytes.subarray(at, end), parse);
-      // If node:http has paused the connection because many requests are waiting, put the remaining bytes back until it resumes.
+      // If node:http has paused the connection because many requests are waiting, put the remaining bytes back until it
+      // resumes.
       if (at < bytes.length && socket.isPaused()) {
         socket.unshift(bytes.subarray(at));
         return;
@@ -101,7 +108,8 @@ export class RequestBorder {
   #passPiece(piece: Buffer, parse: (piece: Buffer) => void): number {
     const wasWhole = this.#isWhole || this.#isFresh;
     this.#isFresh = false;
-    // Clear `#isWhole` before parsing. node:http may respond during `parse`, and the connection must not appear to be between two requests then.
+    // Clear `#isWhole` before parsing. node:http may respond during `parse`, and the connection must not appear to be
+    // between two requests then.
     this.#isWhole = false;
     this.#begun = 0;
     parse(piece);

@@ -4,28 +4,30 @@ import type { Clock } from '../../../runtime/clock.ts';
 import { nextTurn, turnMs } from '../../../runtime/turns.ts';
 
 /**
- * Each queued request is reported to node:http as this many pending bytes, to get backpressure. node:http pauses the connection at 16 or 64 KiB,
- * depending on its version.
+ * Each queued request is reported to node:http as this many pending bytes, to get backpressure. node:http pauses the
+ * connection at 16 or 64 KiB, depending on its version.
  */
 const waitingBytes = 1_024;
 
 /**
- * A node:http response that is queued behind earlier ones on a pipelined connection. Its undocumented method `_onPendingData` adds to the connection's count of
- * buffered response bytes. node:http stops reading requests while that count is high.
+ * A node:http response that is queued behind earlier ones on a pipelined connection. Its undocumented method
+ * `_onPendingData` adds to the connection's count of buffered response bytes. node:http stops reading requests while
+ * that count is high.
  */
 interface QueuedResponse {
   _onPendingData?(bytes: number): void;
 }
 
 /**
- * Runs the pipelined requests of a connection one at a time: each starts when the earlier responses have been sent. Otherwise a client that sends
- * thousands of requests at once would make the node hold all their responses in memory, and block other clients until they are computed.
+ * Runs the pipelined requests of a connection one at a time: each starts when the earlier responses have been sent.
+ * Otherwise a client that sends thousands of requests at once would make the node hold all their responses in memory,
+ * and block other clients until they are computed.
  */
 export class RequestTurns {
   readonly #clock: Clock;
   /**
-   * The connection whose request was started last. A connection that has started requests for `turnMs` in a row must yield, so that it cannot block the others.
-   * `#sinceMs` is the start of that period.
+   * The connection whose request was started last. A connection that has started requests for `turnMs` in a row must
+   * yield, so that it cannot block the others. `#sinceMs` is the start of that period.
    */
   #socket: Socket | undefined;
   #sinceMs = 0;
@@ -50,7 +52,8 @@ export class RequestTurns {
     queued._onPendingData?.(waitingBytes);
     this.#count(response.req.socket, 1);
     response.once('socket', (socket: Socket) => {
-      // Start the request only after this event handler has returned. Otherwise the calls for many pipelined requests would nest on the stack.
+      // Start the request only after this event handler has returned. Otherwise the calls for many pipelined requests
+      // would nest on the stack.
       process.nextTick(() => {
         queued._onPendingData?.(-waitingBytes);
         this.#count(socket, -1);

@@ -5,8 +5,8 @@ import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 
 /**
- * Header fields in wire format, each ending in CRLF, such as `Vary: Accept\r\n`. They are sent without validation, so callers must remove unprintable
- * characters from untrusted text.
+ * Header fields in wire format, each ending in CRLF, such as `Vary: Accept\r\n`. They are sent without validation, so
+ * callers must remove unprintable characters from untrusted text.
  */
 export type FieldText = string;
 
@@ -16,23 +16,27 @@ export interface ResponseWriterOptions {
   readonly keepAliveTimeoutMs: number;
 }
 
-/** How long an idle connection stays open. It exceeds the 60 s of common load balancers, so that the balancer closes the connection first. */
+/**
+ * How long an idle connection stays open. It exceeds the 60 s of common load balancers, so that the balancer closes the
+ * connection first.
+ */
 export const keepAliveTimeoutMs = 65_000;
 
 /**
- * The default `Cache-Control` field of responses. Without it, a proxy may return an old value or an old 404 (RFC 9111, 4.2.2). Unlike `no-store`, it
- * lets a client keep a value and revalidate it with its ETag.
+ * The default `Cache-Control` field of responses. Without it, a proxy may return an old value or an old 404 (RFC 9111,
+ * 4.2.2). Unlike `no-store`, it lets a client keep a value and revalidate it with its ETag.
  */
 export const noCache: FieldText = 'Cache-Control: no-cache\r\n';
 /**
- * Responses to pages of other origins get this field instead of `noCache`, so that the browser never caches them. Otherwise the web client would have to
- * bypass the browser's cache itself, which would repeat the CORS preflight for each request.
+ * Responses to pages of other origins get this field instead of `noCache`, so that the browser never caches them.
+ * Otherwise the web client would have to bypass the browser's cache itself, which would repeat the CORS preflight for
+ * each request.
  */
 const noStore: FieldText = 'Cache-Control: no-store\r\n';
 
 /**
- * The largest body that is written straight to the socket. Longer bodies go through node:http, whose overhead is small compared with the cost of
- * their bytes.
+ * The largest body that is written straight to the socket. Longer bodies go through node:http, whose overhead is small
+ * compared with the cost of their bytes.
  */
 const lengthMax = 16 * 1024;
 const statusLines = new Map<number, string>();
@@ -40,9 +44,10 @@ const statusLines = new Map<number, string>();
 /**
  * Sends a response with a single write to the socket, bypassing node:http where that is safe.
  *
- * node:http's `writeHead` and `end` check every field and write in three pieces. That takes a quarter of the processor time of a read from memory (`npm run
- * bench -- http`). This class writes the same bytes as one string, and then emits `finish` on the response, so that node:http goes on to the next request. It
- * emits `finish` only when the operating system has all the bytes, because node:http may close the connection as idle from then on.
+ * node:http's `writeHead` and `end` check every field and write in three pieces. That takes a quarter of the processor
+ * time of a read from memory (`npm run bench -- http`). This class writes the same bytes as one string, and then emits
+ * `finish` on the response, so that node:http goes on to the next request. It emits `finish` only when the operating
+ * system has all the bytes, because node:http may close the connection as idle from then on.
  *
  * The class leaves a response to node:http if:
  * - the response must wait for earlier ones on a pipelined connection (it has no socket yet);
@@ -63,7 +68,10 @@ export class ResponseWriter {
     this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveTimeoutMs / 1_000)}\r\n`;
   }
 
-  /** Sends a response. `body` is text (sent as UTF-8), bytes, or undefined for a status without a body. A HEAD request gets only the body's length. */
+  /**
+   * Sends a response. `body` is text (sent as UTF-8), bytes, or undefined for a status without a body. A HEAD request
+   * gets only the body's length.
+   */
   send(
     request: IncomingMessage,
     response: ServerResponse,
@@ -105,7 +113,10 @@ export class ResponseWriter {
     else socket.write(head + body, length === body.length ? 'latin1' : 'utf8');
   }
 
-  /** Returns the fields that node:http adds to every response, and the blank line that ends the head. The text is cached for a second. */
+  /**
+   * Returns the fields that node:http adds to every response, and the blank line that ends the head. The text is cached
+   * for a second.
+   */
   #connectionFields(): FieldText {
     const second = Math.floor(this.#clock.nowMs() / 1_000);
     if (second !== this.#second) {
@@ -137,14 +148,18 @@ function cachingOf(response: ServerResponse): FieldText {
   return response.hasHeader('Access-Control-Allow-Origin') ? noStore : noCache;
 }
 
-/** Returns the socket if the response can be written to it directly. Returns undefined if node:http has to send the response. */
+/**
+ * Returns the socket if the response can be written to it directly. Returns undefined if node:http has to send the
+ * response.
+ */
 function freeSocket(request: IncomingMessage, response: ServerResponse): Socket | undefined {
   const { socket } = response;
   if (!socket?.writable || socket.writableLength > 0) return undefined;
   const isFree =
     response.shouldKeepAlive &&
-    // A direct write to the socket would omit headers that were set with `setHeader`, so leave such a response to node:http. There are two such headers:
-    // `Connection` during shutdown, and the CORS header for web pages of allowed origins.
+    // A direct write to the socket would omit headers that were set with `setHeader`, so leave such a response to
+    // node:http. There are two such headers: `Connection` during shutdown, and the CORS header for web pages of allowed
+    // origins.
     !response.hasHeader('Connection') &&
     !response.hasHeader('Access-Control-Allow-Origin') &&
     // Leave HTTP/1.0 to node:http, because the connection has to be closed there to end a response without a length.

@@ -7,7 +7,9 @@ const checkEveryMs = 5_000;
 
 /** Undocumented fields of a node:net socket. */
 interface SocketWithHandle {
-  /** The number of bytes that the stream has passed to its native handle. Some may still be in the handle's write queue. */
+  /**
+   * The number of bytes that the stream has passed to its native handle. Some may still be in the handle's write queue.
+   */
   readonly _bytesDispatched?: number;
   readonly _handle?: { readonly writeQueueSize?: number } | null;
 }
@@ -18,8 +20,9 @@ interface Stalled {
 }
 
 /**
- * Closes connections whose client has stopped reading its response. node:http would keep such a connection and its response in memory forever. One
- * periodic check costs less than a timer for each socket, which every request would have to reset.
+ * Closes connections whose client has stopped reading its response. node:http would keep such a connection and its
+ * response in memory forever. One periodic check costs less than a timer for each socket, which every request would
+ * have to reset.
  */
 export class StalledConnections {
   readonly #sockets: ReadonlySet<Socket>;

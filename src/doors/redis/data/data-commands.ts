@@ -18,7 +18,10 @@ export const keylessCommands: readonly Command[] = [
   },
 ];
 
-/** The commands that work only on a `Keyspace`, without a connection or a table, by name. Scripts can call these commands. */
+/**
+ * The commands that work only on a `Keyspace`, without a connection or a table, by name. Scripts can call these
+ * commands.
+ */
 export const dataCommands: ReadonlyMap<string, Command> = new Map(
   [...stringCommands, ...keyCommands, ...hashCommands, ...keylessCommands].map((command) => [command.name, command]),
 );

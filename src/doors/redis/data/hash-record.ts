@@ -16,11 +16,15 @@ const fieldBytes = 64;
 const binaryMark = 'base64:';
 const notAscii = /[^\0-\x7f]/;
 const plainText = String.raw`"[^"\\\0-\x1f]*"`;
-/** Matches a JSON object that has only strings, and no escapes or white space between tokens. Most hashes match. It is six times as fast as `JSON.parse`. */
+/**
+ * Matches a JSON object that has only strings, and no escapes or white space between tokens. Most hashes match. It is
+ * six times as fast as `JSON.parse`.
+ */
 const plainObject = new RegExp(`^\\{${plainText}:${plainText}(?:,${plainText}:${plainText})*\\}$`);
 /**
- * Matches the field names for which the shortcut of searching a hash's raw JSON for `"name":"` is unsafe. A name that is `:` or `,`, or has a quote, could
- * match in the wrong place. A name that begins with `base64:` could match the encoded form of a binary name.
+ * Matches the field names for which the shortcut of searching a hash's raw JSON for `"name":"` is unsafe. A name that
+ * is `:` or `,`, or has a quote, could match in the wrong place. A name that begins with `base64:` could match the
+ * encoded form of a binary name.
  */
 const misleadingName = /^(?:[:,]$|base64:)|"/;
 
@@ -32,13 +36,19 @@ export function showsHash(view: ValueView): boolean {
   return view.hasContentType && isHash(view.copy(false));
 }
 
-/** Returns the bytes of a Redis string value, or undefined if the key has no value. Throws `wrongType` if the value is a hash. */
+/**
+ * Returns the bytes of a Redis string value, or undefined if the key has no value. Throws `wrongType` if the value is a
+ * hash.
+ */
 export function stringOf(item: Item | undefined): string | undefined {
   if (isHash(item)) throw wrongType;
   return item?.latin1;
 }
 
-/** Returns the value of one field of a hash, or undefined if the field is missing. It tries a text search first, to avoid parsing the whole hash. */
+/**
+ * Returns the value of one field of a hash, or undefined if the field is missing. It tries a text search first, to
+ * avoid parsing the whole hash.
+ */
 export function fieldOf(item: Item | undefined, name: string): string | undefined {
   const json = item === undefined || item.json !== undefined ? '' : item.latin1;
   const at = isPlain(json) && !misleadingName.test(name) ? json.lastIndexOf(`"${name}":"`) : -1;
@@ -47,9 +57,15 @@ export function fieldOf(item: Item | undefined, name: string): string | undefine
   return bytesOf(json.slice(start + 1, closingQuote(json, start)), isHash(item));
 }
 
-/** Presents the members of a JSON object as the fields of a Redis hash. Names and values are latin1 strings, with one character for each byte. */
+/**
+ * Presents the members of a JSON object as the fields of a Redis hash. Names and values are latin1 strings, with one
+ * character for each byte.
+ */
 export class Fields {
-  /** The stored JSON text of each member, by field name. A change of one field thus leaves the text of the others as it is. */
+  /**
+   * The stored JSON text of each member, by field name. A change of one field thus leaves the text of the others as it
+   * is.
+   */
   readonly #members = new Map<string, string>();
   readonly #isHash: boolean;
   #jsonBytes = 0;
@@ -84,7 +100,9 @@ export class Fields {
     return this.#members.has(name);
   }
 
-  /** Returns the value of a field. A value that is not a JSON string, such as a number, is returned as its JSON text. */
+  /**
+   * Returns the value of a field. A value that is not a JSON string, such as a number, is returned as its JSON text.
+   */
   get(name: string): string | undefined {
     const member = this.#members.get(name);
     if (member === undefined) return undefined;
@@ -121,13 +139,17 @@ function jsonOf(latin1: string): string {
   return JSON.stringify(isText ? latin1 : binaryMark + Buffer.from(latin1, 'latin1').toString('base64'));
 }
 
-/** Whether the JSON matches `plainObject`. Long texts are not tested, because millions of members would overflow the regular expression's stack. */
+/**
+ * Whether the JSON matches `plainObject`. Long texts are not tested, because millions of members would overflow the
+ * regular expression's stack.
+ */
 function isPlain(json: string): boolean {
   return json.length <= 4 * 1024 * 1024 && plainObject.test(json);
 }
 
 function isObject(json: string): boolean {
-  // `isValid` is fast, but it rejects deep nesting and invalid UTF-8, which a hash may have. So if it says no, the slower `JSON.parse` decides.
+  // `isValid` is fast, but it rejects deep nesting and invalid UTF-8, which a hash may have. So if it says no, the
+  // slower `JSON.parse` decides.
   if (!json.trimStart().startsWith('{')) return false;
   return isValid(documentOf(Buffer.from(json, 'latin1'))) || isJson(json);
 }

@@ -9,7 +9,9 @@ type Args = readonly Buffer[];
 
 const notAnInteger = new ErrorReply('ERR hash value is not an integer');
 const notAFloat = new ErrorReply('ERR hash value is not a float');
-/** HRANDFIELD with a negative count may ask for up to this many fields. That is about as many as one HMGET can ask for. */
+/**
+ * HRANDFIELD with a negative count may ask for up to this many fields. That is about as many as one HMGET can ask for.
+ */
 const drawsMax = 10_000;
 const writes = { needs: 'write', keys: oneKey } as const;
 
@@ -43,7 +45,8 @@ function fieldReader(name: string, reply: (value: string | undefined) => Reply):
 }
 
 function valuesOf(fields: Fields, names: readonly string[]): Reply[] {
-  // Decode each field only once. A request may name one large field many times, and a separate copy for each would take much memory.
+  // Decode each field only once. A request may name one large field many times, and a separate copy for each would take
+  // much memory.
   const values = new Map([...new Set(names)].map((name) => [name, fields.get(name) ?? null]));
   return names.map((name) => values.get(name) ?? null);
 }
@@ -68,8 +71,9 @@ function hscan(keys: Keyspace, [key, cursor, ...options]: Args): Reply {
 function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
   const count = countText === undefined ? 1 : Number(integerOf(countText));
   if (options.length > 1 || options.some((option) => nameOf(option) !== 'withvalues')) return syntaxError;
-  if (count < -drawsMax)
+  if (count < -drawsMax) {
     return new ErrorReply(`ERR value is out of range: a negative count may go down to -${drawsMax}`);
+  }
   const fields = keys.fields(key!);
   const left = fields.names;
   const drawn: string[] = [];
@@ -86,7 +90,10 @@ function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
   return Pairs.from(drawn.flatMap((name, i) => [name, values[i]!]));
 }
 
-/** Returns the fields of a hash that a command will change. Throws `wrongType` if the value is not marked as a hash, even if it is a JSON object. */
+/**
+ * Returns the fields of a hash that a command will change. Throws `wrongType` if the value is not marked as a hash,
+ * even if it is a JSON object.
+ */
 function fieldsToChange(keys: Keyspace, key: Buffer): Fields {
   const item = keys.get(key);
   if (item !== undefined && !isHash(item)) throw wrongType;
@@ -130,7 +137,8 @@ function hincrbyfloat(keys: Keyspace, args: Args): Reply {
 }
 
 function update(keys: Keyspace, [key, field]: Args, next: (value: string) => string | bigint): Reply {
-  const [fields, name] = [fieldsToChange(keys, key!), field!.toString('latin1')];
+  const fields = fieldsToChange(keys, key!);
+  const name = field!.toString('latin1');
   const value = next(fields.get(name) ?? '0');
   fields.set(name, String(value));
   keys.keepFields(key!);

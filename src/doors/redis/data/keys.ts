@@ -14,7 +14,10 @@ export interface ExpiryChange {
   readonly key: Buffer;
   /** The new expiry time. Undefined means that the value never expires, and 0 deletes the key. */
   readonly expiresAtMs: number | undefined;
-  /** The option of EXPIRE that makes the new expiry conditional: `nx`, `xx`, `gt`, `lt` or `xx lt`. It is undefined if there is no condition. */
+  /**
+   * The option of EXPIRE that makes the new expiry conditional: `nx`, `xx`, `gt`, `lt` or `xx lt`. It is undefined if
+   * there is no condition.
+   */
   readonly option: string | undefined;
 }
 
@@ -22,7 +25,10 @@ const never = Number.POSITIVE_INFINITY;
 /** The latest possible expiry. The record header that holds it has up to 15 digits. */
 const timeMsMax = 999_999_999_999_999;
 
-/** The condition under which each option of EXPIRE changes the expiry. `from` is the current expiry, and `to` is the new one. */
+/**
+ * The condition under which each option of EXPIRE changes the expiry. `from` is the current expiry, and `to` is the new
+ * one.
+ */
 export const expiryConditions: ReadonlyMap<string, (from: number, to: number) => boolean> = new Map([
   ['nx', (from: number) => from === never],
   ['xx', (from: number) => from !== never],
@@ -85,7 +91,8 @@ function del(keys: Keyspace, args: Args): number {
 }
 
 function rename(keys: Keyspace, [from, to]: Args, replaces: boolean): Reply {
-  const [item, there] = [keys.get(from!), keys.get(to!)];
+  const item = keys.get(from!);
+  const there = keys.get(to!);
   if (item === undefined) throw new ErrorReply('ERR no such key');
   if (from!.equals(to!) || (there !== undefined && !replaces)) return replaces ? ok : 0;
   keys.put(to!, keys.whole(from!));
@@ -126,8 +133,9 @@ export function timeOf(time: bigint, [unitMs, from]: TimeForm, nowMs: number, co
 
 export function expiryChangeOf(command: string, [key, time, ...given]: Args, nowMs: number): ExpiryChange {
   const unknownOption = given.find((option) => !/^(nx|xx|gt|lt)$/.test(nameOf(option)));
-  if (unknownOption !== undefined)
+  if (unknownOption !== undefined) {
     throw new ErrorReply(`ERR Unsupported option ${unknownOption.toString('utf8', 0, 128)}`);
+  }
   const options = new Set(given.map(nameOf));
   if (options.has('nx') && options.size > 1) {
     throw new ErrorReply('ERR NX and XX, GT or LT options at the same time are not compatible');
@@ -135,8 +143,8 @@ export function expiryChangeOf(command: string, [key, time, ...given]: Args, now
   if (options.has('gt') && options.has('lt')) {
     throw new ErrorReply('ERR GT and LT options at the same time are not compatible');
   }
-  // EXPIRE allows only two pairs of options: XX with GT, and XX with LT. `both` is the condition for such a pair. XX adds nothing to GT, because GT treats a
-  // key without an expiry as expiring at infinity, and so already skips it.
+  // EXPIRE allows only two pairs of options: XX with GT, and XX with LT. `both` is the condition for such a pair. XX
+  // adds nothing to GT, because GT treats a key without an expiry as expiring at infinity, and so already skips it.
   const both = options.has('gt') ? 'gt' : 'xx lt';
   const expiresAtMs = timeOf(integerOf(time!), expiryForms.get(command)!, nowMs, command);
   return { key: key!, expiresAtMs, option: options.size > 1 ? both : [...options][0] };

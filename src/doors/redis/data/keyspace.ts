@@ -16,18 +16,23 @@ interface Slot {
   stored: Item | undefined;
   /** The key's current value. While `isEdited` is true, its bytes are out of date. */
   item: Item | undefined;
-  /** The value parsed as a hash, kept so that many commands parse it only once. It is undefined if the value is not parsed. */
+  /**
+   * The value parsed as a hash, kept so that many commands parse it only once. It is undefined if the value is not
+   * parsed.
+   */
   fields: Fields | undefined;
   /** Whether `fields` has changed. The fields are turned back into JSON only when it is needed. */
   isEdited: boolean;
   /**
-   * Whether a field of this Redis hash has already been read by scanning the hash's JSON text, without parsing it. That shortcut is used only once. The next
-   * read parses the whole hash, and caches the result.
+   * Whether a field of this Redis hash has already been read by scanning the hash's JSON text, without parsing it. That
+   * shortcut is used only once. The next read parses the whole hash, and caches the result.
    */
   isSearched: boolean;
   writtenBytes: number;
   isChanged: boolean;
-  /** Whether the value has been deleted or replaced as a whole. Its record then loses the headers of other producers. */
+  /**
+   * Whether the value has been deleted or replaced as a whole. Its record then loses the headers of other producers.
+   */
   isReplaced: boolean;
 }
 
@@ -45,21 +50,35 @@ export interface Limits {
   readonly valueBytesMax?: number | undefined;
 }
 
-/** Limits the total size of the values that a transaction holds in memory. The limit applies separately to values read and to values to be written. */
+/**
+ * Limits the total size of the values that a transaction holds in memory. The limit applies separately to values read
+ * and to values to be written.
+ */
 export const valuesBytesMax = 4 * resultBytesMax;
-/** Limits the total size of the JSON texts whose parsed fields are cached. Parsed JSON can take twenty times the memory of its text. */
+/**
+ * Limits the total size of the JSON texts whose parsed fields are cached. Parsed JSON can take twenty times the memory
+ * of its text.
+ */
 const parsedBytesMax = 4 * 1024 * 1024;
 const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS. Pass all of its keys as KEYS');
 
-/** Holds the keys that a command or transaction works on. It collects their changes, so that each key gets one record however often it changes. */
+/**
+ * Holds the keys that a command or transaction works on. It collects their changes, so that each key gets one record
+ * however often it changes.
+ */
 export class Keyspace {
   readonly nowMs: number;
   readonly msMax: number;
-  /** The deadline of the transaction's scripts, by `performance.now()`. It is undefined until the first script starts. */
+  /**
+   * The deadline of the transaction's scripts, by `performance.now()`. It is undefined until the first script starts.
+   */
   endMs: number | undefined;
   readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
-  /** Finds a key's entry in `#slots`. The map is built on demand, because most commands have only one key and do not need it. */
+  /**
+   * Finds a key's entry in `#slots`. The map is built on demand, because most commands have only one key and do not
+   * need it.
+   */
   #byName: Map<string, Slot> | undefined;
   readonly #read: (key: Buffer) => Item | undefined;
   /** The keys that the running script has declared. */
@@ -67,8 +86,9 @@ export class Keyspace {
   #writtenBytes = 0;
   #parsedBytes = 0;
   /**
-   * An upper bound on the bytes of old JSON text that are kept alive by modified Redis hashes. A hash's parsed fields are slices of the JSON from which they
-   * were parsed, so that text cannot be freed until the hash is serialized again.
+   * An upper bound on the bytes of old JSON text that are kept alive by modified Redis hashes. A hash's parsed fields
+   * are slices of the JSON from which they were parsed, so that text cannot be freed until the hash is serialized
+   * again.
    */
   #sourceBytes = 0;
 
@@ -105,12 +125,16 @@ export class Keyspace {
     return wholeOf(this.#slot(key));
   }
 
-  /** Returns the value as the fields of a hash. Throws unless it is a JSON object. A caller that changes the fields must call `keepFields`. */
+  /**
+   * Returns the value as the fields of a hash. Throws unless it is a JSON object. A caller that changes the fields must
+   * call `keepFields`.
+   */
   fields(key: Buffer): Fields {
     const slot = this.#slot(key);
     if (slot.fields !== undefined) return slot.fields;
     const bytes = slot.item?.latin1.length ?? 0;
-    // A script can build a string far larger than any value of the table. Refuse to parse such a string as a hash, which would take too much memory.
+    // A script can build a string far larger than any value of the table. Refuse to parse such a string as a hash,
+    // which would take too much memory.
     if (bytes > this.#newHashBytesMax && slot.isChanged && !isHash(slot.item)) {
       throw new Refusal(
         `A new string of more than ${this.#newHashBytesMax} bytes cannot be read as a hash. Raise VALUE_BYTES_MAX.`,
@@ -134,7 +158,10 @@ export class Keyspace {
     return fieldOf(slot.item, name);
   }
 
-  /** Makes the edited fields the key's new value. Call this after changing the object that `fields` returned. A hash without fields is deleted. */
+  /**
+   * Makes the edited fields the key's new value. Call this after changing the object that `fields` returned. A hash
+   * without fields is deleted.
+   */
   keepFields(key: Buffer): void {
     const slot = this.#slot(key);
     if (slot.fields!.size === 0) this.put(key, undefined);
@@ -149,8 +176,8 @@ export class Keyspace {
   }
 
   /**
-   * Updates part of a key's entry: the content of a Redis string, or the expiry of a string or hash. Unlike a replacement of the value, it keeps whatever
-   * `change` does not name, including the record's headers.
+   * Updates part of a key's entry: the content of a Redis string, or the expiry of a string or hash. Unlike a
+   * replacement of the value, it keeps whatever `change` does not name, including the record's headers.
    */
   change(key: Buffer, change: Partial<Item>): void {
     const slot = this.#slot(key);
@@ -160,8 +187,8 @@ export class Keyspace {
   }
 
   /**
-   * Runs `work`, and makes any access to a key outside `keys` throw meanwhile. This enforces the rule that a Redis script may use only the keys that it has
-   * declared in KEYS.
+   * Runs `work`, and makes any access to a key outside `keys` throw meanwhile. This enforces the rule that a Redis
+   * script may use only the keys that it has declared in KEYS.
    */
   limitedTo<Result>(keys: readonly Buffer[], work: () => Result): Result {
     this.#allowed = new Set(keys.map((key) => this.#slot(key)));
@@ -186,7 +213,10 @@ export class Keyspace {
     return writes;
   }
 
-  /** Serializes the edited hashes to JSON to free memory. Parsed fields take more space than JSON, and also keep their whole source text in memory. */
+  /**
+   * Serializes the edited hashes to JSON to free memory. Parsed fields take more space than JSON, and also keep their
+   * whole source text in memory.
+   */
   #packEdited(): void {
     for (const slot of this.#slots) {
       const { item, fields, isEdited } = slot;

@@ -27,13 +27,17 @@ export function sumOf(a: bigint, b: bigint): bigint {
   return a + b;
 }
 
-/** Parses a decimal number into a fixed-point integer, in units of 10^-17. Sums of such numbers are exact, whereas Redis uses binary floating point. */
+/**
+ * Parses a decimal number into a fixed-point integer, in units of 10^-17. Sums of such numbers are exact, whereas Redis
+ * uses binary floating point.
+ */
 export function decimalOf(text: string, refusal = notAFloat): bigint {
   const parts = text.length > decimalBytesMax ? null : /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,3}))?$/i.exec(text);
   const [, sign, whole = '', fraction = '', exponent = '0'] = parts ?? [];
   if (whole + fraction === '') throw refusal;
   const shift = places + Number(exponent) - fraction.length;
-  const [digits, unit] = [BigInt(whole + fraction), 10n ** BigInt(Math.abs(shift))];
+  const digits = BigInt(whole + fraction);
+  const unit = 10n ** BigInt(Math.abs(shift));
   const size = shift >= 0 ? digits * unit : (digits + unit / 2n) / unit;
   return sign === '-' ? -size : size;
 }

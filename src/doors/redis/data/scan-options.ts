@@ -14,7 +14,8 @@ export interface ScanOptions {
 export function scanOptionsOf(args: readonly Buffer[], takesType: boolean): ScanOptions {
   const options: ScanOptions = { limit: 10 };
   for (let i = 0; i < args.length; i += 2) {
-    const [option, value] = [nameOf(args[i]!), args[i + 1]];
+    const option = nameOf(args[i]!);
+    const value = args[i + 1];
     if (value === undefined) throw syntaxError;
     if (option === 'match') options.glob = globOf(value);
     else if (option === 'type' && takesType) options.type = nameOf(value);

@@ -31,7 +31,10 @@ const timeForms: ReadonlyMap<string, TimeForm> = new Map<string, TimeForm>([
 ]);
 const plainSet = { expiresAtMs: undefined, onlyIf: undefined, returnsOld: false } as const;
 
-/** SET and its variants, which write one key and may return its old value. Each has its name, its arity, and a function that parses its arguments. */
+/**
+ * SET and its variants, which write one key and may return its old value. Each has its name, its arity, and a function
+ * that parses its arguments.
+ */
 export const swaps: readonly (readonly [name: string, arity: number, parse: (args: Args, nowMs: number) => Swap])[] = [
   ['set', -3, setOf],
   ['setnx', 3, ([key, value]) => ({ ...plainSet, key: key!, value: value!, onlyIf: 'absent' })],
@@ -92,7 +95,8 @@ function mget(keys: Keyspace, args: Args): Reply {
 }
 
 function getrange(keys: Keyspace, [key, from, to]: Args): Reply {
-  const [first, last] = [Number(integerOf(from!)), Number(integerOf(to!))];
+  const first = Number(integerOf(from!));
+  const last = Number(integerOf(to!));
   const text = stringOf(keys.get(key!)) ?? '';
   if (first < 0 && last < 0 && first > last) return '';
   const place = (index: number): number => Math.max(0, index < 0 ? text.length + index : index);
@@ -101,7 +105,8 @@ function getrange(keys: Keyspace, [key, from, to]: Args): Reply {
 
 /**
  * Parses the options of SET and GETEX. Returns the chosen option of each group, and the time argument if there is one.
- * `flags` maps each option that takes no value to its group. For example, NX and XX are both in `condition`, so a command cannot have both.
+ * `flags` maps each option that takes no value to its group. For example, NX and XX are both in `condition`, so a
+ * command cannot have both.
  */
 function optionsOf(
   args: Args,
@@ -129,7 +134,8 @@ function expiryOf(command: string, option: string, text: Buffer, nowMs: number):
 
 function setOf([key, value, ...options]: Args, nowMs: number): Swap {
   const { chosen, time } = optionsOf(options, { nx: 'condition', xx: 'condition', get: 'get', keepttl: 'expiry' });
-  const [expiry, condition] = [chosen.get('expiry'), chosen.get('condition')];
+  const expiry = chosen.get('expiry');
+  const condition = chosen.get('condition');
   const expiresAtMs = time && expiryOf('set', expiry!, time, nowMs);
   return {
     key: key!,

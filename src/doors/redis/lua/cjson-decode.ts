@@ -23,7 +23,8 @@ const unicodeEscape = /\\u(d[89ab][\da-f]{2})\\u(d[c-f][\da-f]{2})|\\u(?!d[89a-f
 
 /**
  * Implements `cjson.decode`. It builds the values directly in Lua, so that the script's time and memory limits apply.
- * `JSON.parse` is unsuitable: it cannot be interrupted, and it rejects input that cjson accepts, such as `0x1f`, `nan` and raw control characters.
+ * `JSON.parse` is unsuitable: it cannot be interrupted, and it rejects input that cjson accepts, such as `0x1f`, `nan`
+ * and raw control characters.
  */
 export function cjsonDecode(machine: Machine, state: number): number {
   if (machine.api.lua_gettop(state) !== 1) machine.raiseAbout(state, 1, 'expected 1 argument');
@@ -59,7 +60,8 @@ class Decoder {
 
   #value(first: string, depth: number): void {
     if (first === 'T_STRING' || first === 'T_NUMBER' || first === 'T_BOOLEAN' || first === 'T_NULL') return;
-    const [{ api }, state] = [this.#machine, this.#state];
+    const { api } = this.#machine;
+    const state = this.#state;
     const isObject = first === 'T_OBJ_BEGIN';
     if (!isObject) this.#expect(first, 'T_ARR_BEGIN', 'value');
     if (depth > depthMax || api.lua_checkstack(state, 4) === 0) {
@@ -90,9 +92,13 @@ class Decoder {
     this.#machine.raise(this.#state, `Expected ${description} but found ${token} at character ${this.#tokenAt + 1}`);
   }
 
-  /** Returns the name of the next token, or a text that says why it is invalid. The value of a string, number or literal is pushed on Lua's stack. */
+  /**
+   * Returns the name of the next token, or a text that says why it is invalid. The value of a string, number or literal
+   * is pushed on Lua's stack.
+   */
   #token(): string {
-    const [{ api }, state] = [this.#machine, this.#state];
+    const { api } = this.#machine;
+    const state = this.#state;
     if (this.#text.charCodeAt(this.#at) <= 0x20) this.#take(space);
     this.#tokenAt = this.#at;
     const first = this.#text[this.#at] ?? '\0';
@@ -133,8 +139,9 @@ class Decoder {
       const letter = this.#text[this.#at + 1]!;
       if (letter === 'u') {
         const digits = this.#take(unicodeEscape).split('\\u').slice(1);
-        if (digits.length === 0 || digits.some(({ length }) => length !== 4))
+        if (digits.length === 0 || digits.some(({ length }) => length !== 4)) {
           return this.#invalidAt(escapeAt, 'invalid unicode escape code');
+        }
         length += this.#bytes.write(String.fromCharCode(...digits.map((each) => Number.parseInt(each, 16))), length);
       } else if (Object.hasOwn(escapes, letter)) {
         this.#bytes[length++] = escapes[letter]!;

@@ -7,7 +7,10 @@ import { runScript } from './interpreter.ts';
 
 type Args = readonly Buffer[];
 
-/** The flags that a script may declare. Only `no-writes` has an effect. In Redis the others relax restrictions; here they are accepted and ignored. */
+/**
+ * The flags that a script may declare. Only `no-writes` has an effect. In Redis the others relax restrictions; here
+ * they are accepted and ignored.
+ */
 const knownFlags = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
 const noFlags: readonly string[] = [];
 const shebangBytesMax = 1_024;

@@ -27,7 +27,10 @@ const depthMax = 100;
 const itemBytes = 16;
 /** The pseudo-index of the table of global variables in Lua's C interface. */
 const globalsIndex = -10_002;
-/** In Redis, a script returns a RESP3 type as a table with one of these members, such as `{double=1.5}`. This node refuses such replies. */
+/**
+ * In Redis, a script returns a RESP3 type as a table with one of these members, such as `{double=1.5}`. This node
+ * refuses such replies.
+ */
 const typedForms = ['double', 'map', 'set', 'big_number', 'verbatim_string'];
 const badArgument = new ErrorReply('ERR Lua redis lib command arguments must be strings or integers');
 
@@ -45,7 +48,9 @@ class Interpreter {
   #replyBytes = 0;
 
   constructor() {
-    const [machine, api, main] = [this.#machine, this.#api, this.#state];
+    const machine = this.#machine;
+    const api = this.#api;
+    const main = this.#state;
     api.luaL_openlibs(main);
     for (const [library, name, wrapper] of wrappers) {
       this.#replace(library, name, (original) => (state) => wrapper(machine, state, () => original(state)));
@@ -77,7 +82,8 @@ class Interpreter {
   }
 
   run({ source, input, limit, call }: ScriptRun): Reply {
-    const [api, state] = [this.#api, this.#state];
+    const api = this.#api;
+    const state = this.#state;
     limit.endMs ??= performance.now() + limit.msMax;
     this.#machine.msMax = limit.msMax;
     this.#machine.endMs = limit.endMs;
@@ -91,15 +97,18 @@ class Interpreter {
         list.map((each) => each.toString('latin1')),
       );
     }
-    if (api.lua_pcall(state, input === undefined ? 1 : 3, 1, 0) !== 0)
+    if (api.lua_pcall(state, input === undefined ? 1 : 3, 1, 0) !== 0) {
       throw new Refusal('The script has made Lua fail.');
+    }
     this.#call = undefined;
     this.#replyBytes = 0;
     return this.#pop(state, 0);
   }
 
   #replace(library: string, name: string, make: (original: LuaFunction) => LuaFunction): void {
-    const [machine, api, state] = [this.#machine, this.#api, this.#state];
+    const machine = this.#machine;
+    const api = this.#api;
+    const state = this.#state;
     machine.pushText(state, library);
     api.lua_rawget(state, globalsIndex);
     machine.pushText(state, name);
@@ -119,7 +128,8 @@ class Interpreter {
     let bytes = 0;
     for (let i = 1; i <= count; i += 1) {
       const type = api.lua_type(state, i);
-      // Limit the total size. A script can pass one large string many times at no cost in Lua, but each argument is copied here.
+      // Limit the total size. A script can pass one large string many times at no cost in Lua, but each argument is
+      // copied here.
       if (type === types.string) bytes += this.#machine.lengthAt(state, i);
       if (bytes > valuesBytesMax) throw new Refusal(`A command of the script has more than ${valuesBytesMax} bytes.`);
       if (type === types.string) args.push(this.#machine.bytesAt(state, i));
@@ -131,7 +141,10 @@ class Interpreter {
     return 1;
   }
 
-  /** Runs MGET one key at a time, and pushes the values as a table. This saves memory: only Lua holds all the values, and it stores equal strings once. */
+  /**
+   * Runs MGET one key at a time, and pushes the values as a table. This saves memory: only Lua holds all the values,
+   * and it stores equal strings once.
+   */
   #pushValues(state: number, [name, ...keys]: readonly Buffer[]): void {
     this.#api.lua_createtable(state, keys.length, 0);
     for (const [i, key] of keys.entries()) {
@@ -139,8 +152,8 @@ class Interpreter {
       const reply = this.#call!([name!, key]);
       const isError = reply instanceof ErrorReply;
       this.#push(state, isError ? reply : (reply as readonly Reply[])[0]!);
-      // If reading one key fails, the whole MGET fails. The error is now on top of Lua's stack, so the script gets it instead of the partly filled list of
-      // values.
+      // If reading one key fails, the whole MGET fails. The error is now on top of Lua's stack, so the script gets it
+      // instead of the partly filled list of values.
       if (isError) return;
       this.#api.lua_rawseti(state, -2, i + 1);
     }
@@ -234,7 +247,10 @@ class Interpreter {
   }
 }
 
-/** Formats a Lua number as a command's argument. A 64-bit integer keeps all its digits, so that commands such as INCRBY accept it. */
+/**
+ * Formats a Lua number as a command's argument. A 64-bit integer keeps all its digits, so that commands such as INCRBY
+ * accept it.
+ */
 function argumentOf(number: number): string {
   if (!Number.isFinite(number)) return String(number).replace('Infinity', 'inf').toLowerCase();
   return String(Number.isInteger(number) && Math.abs(number) < 2 ** 63 ? BigInt(number) : number);
@@ -242,7 +258,10 @@ function argumentOf(number: number): string {
 
 const sum = new DataView(new ArrayBuffer(8));
 
-/** Converts a number to a 32-bit integer, as `bit.tobit` does in Redis. Adding 3 * 2^51 rounds the number and leaves it in the low 32 bits of the double. */
+/**
+ * Converts a number to a 32-bit integer, as `bit.tobit` does in Redis. Adding 3 * 2^51 rounds the number and leaves it
+ * in the low 32 bits of the double.
+ */
 function int32Of(number: number): number {
   sum.setFloat64(0, number + 3 * 2 ** 51);
   return sum.getInt32(4);

@@ -1,10 +1,11 @@
 import { type Machine, types } from './machine.ts';
 
-// C's `long` has 64 bits in Redis, but 32 in WebAssembly. These wrappers correct the functions of Lua's library that use a `long`.
+// C's `long` has 64 bits in Redis, but 32 in WebAssembly. These wrappers correct the functions of Lua's library that
+// use a `long`.
 
 /**
- * A wrapper for a function of Lua's library. It calls `original` to run the real function on the same stack, so error messages stay the same.
- * The wrapper and `original` both return the number of results.
+ * A wrapper for a function of Lua's library. It calls `original` to run the real function on the same stack, so error
+ * messages stay the same. The wrapper and `original` both return the number of results.
  */
 type Wrapper = (machine: Machine, state: number, original: () => number) => number;
 
@@ -32,7 +33,10 @@ function unsignedLongOf(number: number): bigint {
   return number >= 2 ** 63 ? BigInt(number) : BigInt.asUintN(64, longOf(number));
 }
 
-/** Returns a wrapper that clamps the arguments at `indexes`, which are positions in a string, to 32 bits. No string is that long, so results do not change. */
+/**
+ * Returns a wrapper that clamps the arguments at `indexes`, which are positions in a string, to 32 bits. No string is
+ * that long, so results do not change.
+ */
 function withPositions(...indexes: readonly number[]): Wrapper {
   return ({ api }, state, original) => {
     for (const index of indexes) {
@@ -59,19 +63,22 @@ function tonumber(machine: Machine, state: number, original: () => number): numb
 }
 
 /**
- * Wraps Lua's `string.format`, which handles only 32-bit integers in WebAssembly, so that it handles 64 bits as in Redis. If an integer argument is negative or
- * at least 2^31, the wrapper formats it itself, and changes its specifier, such as `%d`, to `%s`.
+ * Wraps Lua's `string.format`, which handles only 32-bit integers in WebAssembly, so that it handles 64 bits as in
+ * Redis. If an integer argument is negative or at least 2^31, the wrapper formats it itself, and changes its specifier,
+ * such as `%d`, to `%s`.
  */
 function format(machine: Machine, state: number, original: () => number): number {
   const { api } = machine;
   if (api.lua_type(state, 1) !== types.string) return original();
   const template = machine.textAt(state, 1);
-  let [changed, copied, index] = ['', 0, 1];
+  let changed = '';
+  let copied = 0;
+  let index = 1;
   for (const match of template.matchAll(conversion)) {
     machine.checkTime();
     const [whole, flags = '', width = '', precision, letter] = match;
-    // Stop at a format specifier that is malformed (the pattern then matches only the `%`), or for which no argument is left. The original `string.format`,
-    // which is called afterwards, reports the error.
+    // Stop at a format specifier that is malformed (the pattern then matches only the `%`), or for which no argument is
+    // left. The original `string.format`, which is called afterwards, reports the error.
     if (whole === '%' || index >= api.lua_gettop(state)) break;
     if (letter === undefined) continue;
     index += 1;

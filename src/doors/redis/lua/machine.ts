@@ -9,8 +9,9 @@ const pageBytes = 65_536;
 /** The number of function calls and loop iterations between two checks of the time limit. */
 const stepsAtOnce = 20_000;
 /**
- * Lua's WebAssembly code is instrumented to call an imported function at intervals, so that the time limit can be checked. This is that import's name.
- * We take over an existing import. This one fits because it returns an integer, and only Lua's library `os` needs its original function.
+ * Lua's WebAssembly code is instrumented to call an imported function at intervals, so that the time limit can be
+ * checked. This is that import's name. We take over an existing import. This one fits because it returns an integer,
+ * and only Lua's library `os` needs its original function.
  */
 const refillName = '_emscripten_get_now_is_monotonic';
 const scratchBytes = 4_096;
@@ -43,8 +44,9 @@ const wasm = Reflect.get(globalThis, 'WebAssembly') as {
 };
 
 /**
- * A tiny WebAssembly module that turns a JavaScript function into a WebAssembly function, so that C code can call it through a pointer.
- * It imports the function as `e.f` and exports it as `f`. The function takes one integer and returns one.
+ * A tiny WebAssembly module that turns a JavaScript function into a WebAssembly function, so that C code can call it
+ * through a pointer. It imports the function as `e.f` and exports it as `f`. The function takes one integer and returns
+ * one.
  */
 const adapter = Buffer.from('0061736d0100000001060160017f017f02070101650166000007050101660000', 'hex');
 /** The value that `longjmp` throws. Lua raises its errors with `longjmp`. */
@@ -59,9 +61,9 @@ function compile(): object {
 }
 
 /**
- * Runs Lua 5.1 in WebAssembly. The JavaScript of the package wasmoon is not loaded, because it can start processes.
- * So even a script that exploits a bug in Lua can reach only this machine's memory and the functions given to `pushFunction`.
- * After an exception, the machine must not be used again.
+ * Runs Lua 5.1 in WebAssembly. The JavaScript of the package wasmoon is not loaded, because it can start processes. So
+ * even a script that exploits a bug in Lua can reach only this machine's memory and the functions given to
+ * `pushFunction`. After an exception, the machine must not be used again.
  */
 export class Machine {
   readonly api: Api;
@@ -110,7 +112,9 @@ export class Machine {
     return this.#bytes;
   }
 
-  /** Copies the text, which has one character for each byte, into Lua's memory, and calls `use` with a pointer to it. */
+  /**
+   * Copies the text, which has one character for each byte, into Lua's memory, and calls `use` with a pointer to it.
+   */
   withText<Result>(text: string, use: (pointer: number) => Result): Result {
     const pointer = this.api.malloc(text.length + 1);
     this.bytes.write(text, pointer, 'latin1');
@@ -122,7 +126,8 @@ export class Machine {
 
   pushText(state: number, text: string): void {
     const { length } = text;
-    const [bytes, at] = [this.bytes, this.#scratch];
+    const bytes = this.bytes;
+    const at = this.#scratch;
     if (length > scratchBytes) {
       this.withText(text, (pointer) => this.api.lua_pushlstring(state, pointer, length));
       return;
@@ -164,7 +169,10 @@ export class Machine {
     this.api.lua_pushcclosure(state, index, 0);
   }
 
-  /** Returns the C function on top of Lua's stack as a JavaScript function. A call of it gets no stack frame of its own, so it sees its caller's arguments. */
+  /**
+   * Returns the C function on top of Lua's stack as a JavaScript function. A call of it gets no stack frame of its own,
+   * so it sees its caller's arguments.
+   */
   functionAtTop(state: number): (state: number) => number {
     return this.api.__indirect_function_table.get(this.api.lua_tocfunction(state, -1));
   }

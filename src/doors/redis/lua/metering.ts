@@ -1,4 +1,5 @@
-// Instruments a WebAssembly module so that long-running code can be interrupted. The constants come from WebAssembly's binary format.
+// Instruments a WebAssembly module so that long-running code can be interrupted. The constants come from WebAssembly's
+// binary format.
 
 const headerBytes = 8;
 const sections = { globals: 6, code: 10 } as const;
@@ -21,8 +22,9 @@ const noResult = 0x40;
 const counter = Buffer.of(0x7f, 1, op.int32, 1, op.end);
 
 /**
- * The supported ranges of opcodes, each with the number of integer operands that follow. An unknown opcode makes `metered` refuse the module. Bulk memory
- * instructions are omitted on purpose, because their running time cannot be limited.
+ * The supported ranges of opcodes, each with the number of integer operands that follow. An unknown opcode makes
+ * `metered` refuse the module. Bulk memory instructions are omitted on purpose, because their running time cannot be
+ * limited.
  */
 const operands: readonly (readonly [first: number, last: number, count: number])[] = [
   [0x00, 0x01, 0],
@@ -41,8 +43,9 @@ const operands: readonly (readonly [first: number, last: number, count: number])
 ];
 
 /**
- * Returns a copy of the module with a step counter, which is decremented at each call and loop iteration. The module must import no globals.
- * When the counter reaches zero, the code calls the imported function with the index `refill`. That function returns a new count, or throws.
+ * Returns a copy of the module with a step counter, which is decremented at each call and loop iteration. The module
+ * must import no globals. When the counter reaches zero, the code calls the imported function with the index `refill`.
+ * That function returns a new count, or throws.
  */
 export function metered(module: Buffer, refill: number): Buffer {
   const reader = new Reader(module, headerBytes);

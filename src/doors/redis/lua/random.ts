@@ -3,7 +3,10 @@ import type { Machine } from './machine.ts';
 
 const int32Max = 2 ** 31 - 1;
 
-/** Implements `math.random` and `math.randomseed`. A seed gives the same numbers as in Redis, which uses POSIX's `lrand48`. */
+/**
+ * Implements `math.random` and `math.randomseed`. A seed gives the same numbers as in Redis, which uses POSIX's
+ * `lrand48`.
+ */
 export class Random {
   readonly #machine: Machine;
   /** The generator's 48-bit state, or undefined if the script has set no seed. */

@@ -14,8 +14,8 @@ export const bitOperations: Readonly<Record<string, (a: number, b: number) => nu
 };
 
 /**
- * The Lua code that sets up the environment of scripts. It returns a function that runs a script, or only compiles it if no KEYS are passed.
- * Each run gets its own globals and libraries, so no script can change what another one does.
+ * The Lua code that sets up the environment of scripts. It returns a function that runs a script, or only compiles it
+ * if no KEYS are passed. Each run gets its own globals and libraries, so no script can change what another one does.
  */
 export const sandbox = String.raw`
 local command, sha1hex, decode, bitwise, null = ...

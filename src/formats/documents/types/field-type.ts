@@ -6,7 +6,9 @@ import { writeEpochTime, writeIsoTime } from './time-bytes.ts';
 export const typeNames = ['time', 'epoch_s', 'epoch_ms', 'epoch_us', 'epoch_ns', 'number'] as const;
 export type TypeName = (typeof typeNames)[number];
 
-/** For each type of Unix timestamp, the number of digits that count fractions of a second, such as 3 for milliseconds. */
+/**
+ * For each type of Unix timestamp, the number of digits that count fractions of a second, such as 3 for milliseconds.
+ */
 export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
   ['epoch_s', 0],
   ['epoch_ms', 3],
@@ -15,7 +17,8 @@ export const epochDigits: ReadonlyMap<TypeName, number> = new Map([
 ]);
 
 /**
- * The years 2000 to 2099, in seconds since 1970. The timestamps of these years in s, ms, µs and ns do not overlap, so the size of a timestamp reveals its unit.
+ * The years 2000 to 2099, in seconds since 1970. The timestamps of these years in s, ms, µs and ns do not overlap, so
+ * the size of a timestamp reveals its unit.
  */
 export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as const;
 
@@ -25,8 +28,8 @@ const numberText = /^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:e[+-]?\d{1,4})?)$/i;
 const yearZeroSeconds = 62_167_219_200;
 
 /**
- * Converts the values of one field to the type that the setting `types` gives it. Queries then treat them like times or numbers that a schema has
- * decoded. See docs/adr/0044-types.md.
+ * Converts the values of one field to the type that the setting `types` gives it. Queries then treat them like times or
+ * numbers that a schema has decoded. See docs/adr/0044-types.md.
  */
 export class FieldType implements ValueType {
   readonly name: TypeName;
@@ -54,8 +57,9 @@ export class FieldType implements ValueType {
     const converted = this.#converted;
     const to = converted.bytes;
     converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
-    if (converted.end === 0)
+    if (converted.end === 0) {
       converted.end = to.write(this.#convertUnusual(bytes.toString('latin1', at, end)) ?? '', 'latin1');
+    }
     // Put a zero byte after the value, because some parsers look one byte beyond its end.
     to[converted.end] = 0;
     converted.isTyped = this.isTime || document.isTyped;
@@ -63,11 +67,11 @@ export class FieldType implements ValueType {
   }
 
   /**
-   * Converts a filter's constant in the same way as the field's values, so that the two can be compared, and returns its JSON. For example, with the type
-   * `epoch_ms`, a Unix timestamp becomes an ISO 8601 time.
+   * Converts a filter's constant in the same way as the field's values, so that the two can be compared, and returns
+   * its JSON. For example, with the type `epoch_ms`, a Unix timestamp becomes an ISO 8601 time.
    *
-   * Set `isBound` for the operand of `$gt`, `$lt` and the like. In a field of Unix timestamps, the bound "2026" means that year instead of the timestamp 2026,
-   * and a huge bound means infinity.
+   * Set `isBound` for the operand of `$gt`, `$lt` and the like. In a field of Unix timestamps, the bound "2026" means
+   * that year instead of the timestamp 2026, and a huge bound means infinity.
    */
   constant(json: string, isBound: boolean): string {
     // A bound such as "2026" means that year, and not a number since 1970.
@@ -87,11 +91,12 @@ export class FieldType implements ValueType {
   }
 
   /**
-   * The slow path for values that `#writeUsual` cannot read. Returns the converted JSON, or undefined if the value does not fit
-   * the type. `json` may be invalid.
+   * The slow path for values that `#writeUsual` cannot read. Returns the converted JSON, or undefined if the value does
+   * not fit the type. `json` may be invalid.
    */
   #convertUnusual(json: string): string | undefined {
-    // Decode only the `\u` escapes of ASCII characters. No valid time or number needs another escape, so the code below refuses a text that still has one.
+    // Decode only the `\u` escapes of ASCII characters. No valid time or number needs another escape, so the code below
+    // refuses a text that still has one.
     const text = json
       .replace(/^"(.*)"$/, '$1')
       .replace(/\\u00([2-7][\dA-Fa-f])/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));
@@ -105,7 +110,10 @@ export class FieldType implements ValueType {
   }
 }
 
-/** Converts a Unix timestamp to the JSON of a time. Returns undefined if the time is finer than a nanosecond, or outside of the years 0 to 9999. */
+/**
+ * Converts a Unix timestamp to the JSON of a time. Returns undefined if the time is finer than a nanosecond, or outside
+ * of the years 0 to 9999.
+ */
 function epochJson(number: string, unitDigits: number): string | undefined {
   const { isNegative, digits, exponent } = partsOf(number);
   const length = exponent + 9 - unitDigits;

@@ -16,7 +16,10 @@ const itemsMax = 4;
 const valuesMax = 1_000;
 const nameLengthMax = 200;
 
-/** Visits the scalar values of a valid document in their order, each with its path. It skips some values of a large or deeply nested document. */
+/**
+ * Visits the scalar values of a valid document in their order, each with its path. It skips some values of a large or
+ * deeply nested document.
+ */
 export function visitLeaves(row: Document, visit: (field: string, document: Document, at: number) => void): void {
   let left = valuesMax;
   const enter = (field: string, document: Document, at: number, depth: number): void => {

@@ -1,8 +1,9 @@
 import { timeForms } from '../../times/time.ts';
 
 /*
- * Turns the usual spellings of times into the JSON that `comparableTimeJson` makes for queries. A column has millions of them, so these
- * functions use no pattern, string or BigInt. Each writes to the start of `to` and returns the end, or returns 0 for an unusual spelling.
+ * Turns the usual spellings of times into the JSON that `comparableTimeJson` makes for queries. A column has millions
+ * of them, so these functions use no pattern, string or BigInt. Each writes to the start of `to` and returns the end,
+ * or returns 0 for an unusual spelling.
  */
 
 const dateMark = timeForms.indexOf('date') + 1;
@@ -11,14 +12,18 @@ const zonedMark = timeForms.indexOf('zoned') + 1;
 const daySeconds = 86_400;
 const yearTenThousandSeconds = 253_402_300_800;
 const monthDays: readonly number[] = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-/** The Gregorian calendar repeats after 400 years, which have this many days. Years begin in March here, so that a leap day is the last day. */
+/**
+ * The Gregorian calendar repeats after 400 years, which have this many days. Years begin in March here, so that a leap
+ * day is the last day.
+ */
 const cycleDays = 146_097;
 const daysBefore1970 = 719_468;
 const nanosOfDigit: readonly number[] = [1e8, 1e7, 1e6, 1e5, 1e4, 1e3, 100, 10, 1];
 
 /**
- * Converts the ISO 8601 time in `bytes[start, end)` to the normalized JSON string that queries compare. The time is a date such as `2026-03-01`, optionally
- * with `T10:15:30`, a fraction and a zone. Writes the string to the start of `to`, and returns its length, or 0 for an unusual or invalid input.
+ * Converts the ISO 8601 time in `bytes[start, end)` to the normalized JSON string that queries compare. The time is a
+ * date such as `2026-03-01`, optionally with `T10:15:30`, a fraction and a zone. Writes the string to the start of
+ * `to`, and returns its length, or 0 for an unusual or invalid input.
  */
 export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buffer): number {
   if (end - start < 10 || bytes[start + 4] !== 0x2d || bytes[start + 7] !== 0x2d) return 0;
@@ -40,8 +45,9 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
   let at = start + 19;
   let nanos = 0;
   if (at < end && bytes[at] === 0x2e) {
-    for (at += 1; at < end && at < start + 29 && isDigit(bytes[at]!); at += 1)
+    for (at += 1; at < end && at < start + 29 && isDigit(bytes[at]!); at += 1) {
       nanos += (bytes[at]! - 0x30) * nanosOfDigit[at - start - 20]!;
+    }
     if (at === start + 20) return 0;
   }
   if (at === end) return writeTime(localMark, seconds, nanos, to, 0);
@@ -50,8 +56,9 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
 }
 
 /**
- * Converts the epoch time in `bytes[start, end)`, which may have a fraction, to the normalized JSON string that queries compare. Writes that string to the
- * start of `to`, and returns its length, or 0 for an unusual input. `unitDigits` gives the unit: 0 for seconds, 3 for milliseconds, and so on.
+ * Converts the epoch time in `bytes[start, end)`, which may have a fraction, to the normalized JSON string that queries
+ * compare. Writes that string to the start of `to`, and returns its length, or 0 for an unusual input. `unitDigits`
+ * gives the unit: 0 for seconds, 3 for milliseconds, and so on.
  */
 export function writeEpochTime(bytes: Buffer, start: number, end: number, unitDigits: number, to: Buffer): number {
   let point = start;
@@ -95,8 +102,8 @@ function daysOf(year: number, month: number, day: number): number {
 }
 
 /**
- * Writes a time at `start` as the JSON string that queries see, and returns the position after it. `mark` is the index of the time's form in `timeForms`,
- * plus 1. The year must be from 1 to 9999.
+ * Writes a time at `start` as the JSON string that queries see, and returns the position after it. `mark` is the index
+ * of the time's form in `timeForms`, plus 1. The year must be from 1 to 9999.
  */
 export function writeTime(mark: number, seconds: number, nanos: number, to: Buffer, start: number): number {
   const days = Math.floor(seconds / daySeconds) | 0;
@@ -121,7 +128,9 @@ export function writeTime(mark: number, seconds: number, nanos: number, to: Buff
   return end + 1;
 }
 
-/** Writes the byte `before` and then the number, padded with zeros to `digits` digits. Returns the position after them. */
+/**
+ * Writes the byte `before` and then the number, padded with zeros to `digits` digits. Returns the position after them.
+ */
 function writeDigits(before: number, number: number, digits: number, to: Buffer, start: number): number {
   to[start] = before;
   for (let at = start + digits, rest = number; at > start; at -= 1, rest = (rest / 10) | 0) to[at] = 0x30 + (rest % 10);

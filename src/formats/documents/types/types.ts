@@ -19,13 +19,17 @@ export function typesProblem(list: Readonly<Record<string, unknown>>): string | 
     const path = orError(() => Path.of(field));
     if (path instanceof BitacoraError) return path.detail.replace(/^The (.*)\.$/s, 'the $1');
     if (/\p{Cc}/u.test(field)) return `the field ${shown(field)} has a control character`;
-    if (!typeNames.includes(type as TypeName))
+    if (!typeNames.includes(type as TypeName)) {
       return `the type of ${shown(field)} must be one of ${typeNames.join(', ')}`;
+    }
   }
   return undefined;
 }
 
-/** Returns a format whose documents have these types. It does not modify `format`, because several tables may share that object. */
+/**
+ * Returns a format whose documents have these types. It does not modify `format`, because several tables may share that
+ * object.
+ */
 export function withTypes(format: Format, list: TypeList = {}): Format {
   const types: FieldTypes = new Map(Object.entries(list).map(([field, name]) => [field, new FieldType(name)]));
   if (types.size === 0) return format;
@@ -42,7 +46,10 @@ export function typeListOf(types: FieldTypes | undefined): TypeList | undefined 
   return types && Object.fromEntries([...types].map(([field, { name }]) => [field, name]));
 }
 
-/** Returns a text that lists the types of these paths, or undefined if none has a type. Snapshots and peers compare this text to detect different types. */
+/**
+ * Returns a text that lists the types of these paths, or undefined if none has a type. Snapshots and peers compare this
+ * text to detect different types.
+ */
 export function typesText(types: FieldTypes | undefined, paths: readonly Path[]): string | undefined {
   const typed = paths.flatMap((path) => {
     const type = path.typeIn(types);

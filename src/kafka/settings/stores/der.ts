@@ -4,7 +4,10 @@ const constructed = 0x20;
 const indefinite = 0x80;
 const depthMax = 32;
 
-/** One ASN.1 value, encoded in DER or in BER, which some programs use for key stores. Methods throw a `StoreError` if the bytes are malformed. */
+/**
+ * One ASN.1 value, encoded in DER or in BER, which some programs use for key stores. Methods throw a `StoreError` if
+ * the bytes are malformed.
+ */
 export class Der {
   readonly tag: number;
   /** The whole value, with its tag and length. */
@@ -39,7 +42,9 @@ export class Der {
     return children;
   }
 
-  /** Returns the descendant at a path of child indexes. For example, `at(1, 0)` is the first child of the second child. */
+  /**
+   * Returns the descendant at a path of child indexes. For example, `at(1, 0)` is the first child of the second child.
+   */
   at(...path: readonly number[]): Der {
     return path.reduce((parent: Der, index) => {
       const child = parent.children[index];

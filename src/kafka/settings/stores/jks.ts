@@ -7,10 +7,15 @@ const version = 2;
 const entryTags = { key: 1, certificate: 2 } as const;
 const digestBytes = 20;
 const dateBytes = 8;
-/** A fixed text that is part of a JKS checksum. Java hashes the password, then this text, and then the file's content. */
+/**
+ * A fixed text that is part of a JKS checksum. Java hashes the password, then this text, and then the file's content.
+ */
 const checksumWords = Buffer.from('Mighty Aphrodite');
 
-/** Reads Java's own format of key stores. Without a password, the file's checksum is not verified, as in Java. Throws a `StoreError`. */
+/**
+ * Reads Java's own format of key stores. Without a password, the file's checksum is not verified, as in Java. Throws a
+ * `StoreError`.
+ */
 export function readJks(bytes: Buffer, password: string | undefined): KeyStore {
   let at = 4;
   const take = (length: number): Buffer => {
@@ -43,8 +48,8 @@ export function readJks(bytes: Buffer, password: string | undefined): KeyStore {
 }
 
 /**
- * Decrypts a private key of a JKS store. The encrypted bytes have three parts: a salt, the masked key, and a digest that verifies the password. The
- * key is masked by XOR with a chain of digests that starts from the salt.
+ * Decrypts a private key of a JKS store. The encrypted bytes have three parts: a salt, the masked key, and a digest
+ * that verifies the password. The key is masked by XOR with a chain of digests that starts from the salt.
  */
 function decrypt(entry: Buffer, password = ''): KeyObject {
   const { bytes } = new Der(entry).at(1);

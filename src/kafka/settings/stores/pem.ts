@@ -2,7 +2,10 @@ import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { pemStart } from '../../../runtime/options/option-files.ts';
 import { type KeyStore, pemBlock, StoreError } from './key-store.ts';
 
-/** Reads PEM text, even if it has spaces or `\n` in place of its line breaks, as in a properties file. Throws a `StoreError`. */
+/**
+ * Reads PEM text, even if it has spaces or `\n` in place of its line breaks, as in a properties file. Throws a
+ * `StoreError`.
+ */
 export function readPem(text: string): KeyStore {
   const blocks = text
     .replaceAll('\\n', '\n')

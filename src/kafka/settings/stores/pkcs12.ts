@@ -4,8 +4,8 @@ import { Der } from './der.ts';
 import { type KeyStore, pemBlock, StoreError } from './key-store.ts';
 
 /*
- * Parses PKCS12 files (RFC 7292). The TLS option `pfx` of Node.js cannot be used instead. It refuses a trust store, which has no key, and it would
- * trust the certificate authorities in a key store.
+ * Parses PKCS12 files (RFC 7292). The TLS option `pfx` of Node.js cannot be used instead. It refuses a trust store,
+ * which has no key, and it would trust the certificate authorities in a key store.
  */
 
 const pkcs = '1.2.840.113549.1';
@@ -38,7 +38,10 @@ const ciphers: Readonly<Record<string, readonly [name: string, keyBytes: number]
 };
 const purposes = { key: 1, iv: 2, mac: 3 } as const;
 const sequenceTag = 0x30;
-/** The most iterations of password hashing that a file may ask for. Many more would keep this process busy. keytool uses 10,000. */
+/**
+ * The most iterations of password hashing that a file may ask for. Many more would keep this process busy. keytool uses
+ * 10,000.
+ */
 const iterationsMax = 1_000_000;
 
 /** Reads a PKCS12 store. Without a password, the file's checksum is not verified, as in Java. Throws a `StoreError`. */
@@ -84,7 +87,8 @@ function decrypt(algorithm: Der, bytes: Buffer, password = ''): Der {
     // Check the content too, because one in 256 wrong passwords gives a valid padding.
     if (value.tag === sequenceTag && value.encoded.length === plain.length) return value;
   } catch {
-    // Decrypting has failed with invalid padding or content. That means a wrong password, so fall through to the error that says so.
+    // Decrypting has failed with invalid padding or content. That means a wrong password, so fall through to the error
+    // that says so.
   }
   throw new StoreError('password');
 }
@@ -110,7 +114,10 @@ interface Secret {
   readonly iterations: number;
 }
 
-/** Derives a key from a password (RFC 7292, appendix B.2). Returns `length` bytes, or by default as many as the hash has. */
+/**
+ * Derives a key from a password (RFC 7292, appendix B.2). Returns `length` bytes, or by default as many as the hash
+ * has.
+ */
 function derive(hash: string, purpose: number, { password, salt, iterations }: Secret, length?: number): Buffer {
   const blockBytes = hash === 'sha1' || hash === 'sha256' ? 64 : 128;
   const repeated = (bytes: Buffer): Buffer => Buffer.alloc(Math.ceil(bytes.length / blockBytes) * blockBytes, bytes);

@@ -15,7 +15,10 @@ export interface Password {
 
 const magics = { jks: 'feedfeed', jceks: 'cececece' } as const;
 
-/** A file with certificates or a key, in any supported format. The setting may also hold PEM text instead of a path. Methods throw a `FatalError`. */
+/**
+ * A file with certificates or a key, in any supported format. The setting may also hold PEM text instead of a path.
+ * Methods throw a `FatalError`.
+ */
 export class TlsFile {
   /** The file's text, or undefined if the file is binary or the PEM was given in place of a path. */
   readonly text: string | undefined;
@@ -25,7 +28,10 @@ export class TlsFile {
   readonly #passwords: readonly Password[];
   #store: KeyStore | undefined;
 
-  /** `name` is the name of the setting. `passwords` are those of the store and of its key. If only one is set, it is used for both. */
+  /**
+   * `name` is the name of the setting. `passwords` are those of the store and of its key. If only one is set, it is
+   * used for both.
+   */
   constructor(name: string, value: string, ...passwords: readonly [store: Password, key?: Password]) {
     this.#name = name;
     this.#passwords = passwords as readonly Password[];
@@ -44,11 +50,14 @@ export class TlsFile {
     }
   }
 
-  /** Returns this file's decrypted private key, and the key's certificate chain from `certFile`. Both are in PEM format. */
+  /**
+   * Returns this file's decrypted private key, and the key's certificate chain from `certFile`. Both are in PEM format.
+   */
   identity(certFile: TlsFile = this): { readonly cert: string; readonly key: string } {
     const key = this.#key();
     const certificates = certFile.certificates();
-    // Build the chain from the key's certificate up through its issuers. A store may list certificates in any order, and may have unrelated ones.
+    // Build the chain from the key's certificate up through its issuers. A store may list certificates in any order,
+    // and may have unrelated ones.
     const chain: X509Certificate[] = [];
     let next = certificates.find((each) => each.checkPrivateKey(key));
     while (next !== undefined && !chain.includes(next)) {
@@ -105,8 +114,8 @@ export class TlsFile {
   }
 
   /**
-   * Calls `use` with the first password that is set, and converts its errors into messages for users. `locked` names the protected thing in such a
-   * message, such as "its key".
+   * Calls `use` with the first password that is set, and converts its errors into messages for users. `locked` names
+   * the protected thing in such a message, such as "its key".
    */
   #unlock<T>(passwords: readonly Password[], use: (password: string | undefined) => T, locked: string): T {
     const given = passwords.find(({ text }) => text !== undefined);

@@ -11,9 +11,10 @@ import { ownCostsOf, ownEntryCount } from './own-sample.ts';
 import { entriesOf, indexesOf, isSorted, type Stretch, type Stretches, stretchesOf } from './stretches.ts';
 
 /**
- * Plans a query that finds its rows through the table's indexes. By default it chooses the index with the fewest entries to read. The response names that
- * index, which would tell a client with limited rights something about rows that it may not see. So for a named view the index is chosen by fixed rules, and
- * for a client that is limited to key prefixes by a sample of the client's own rows.
+ * Plans a query that finds its rows through the table's indexes. By default it chooses the index with the fewest
+ * entries to read. The response names that index, which would tell a client with limited rights something about rows
+ * that it may not see. So for a named view the index is chosen by fixed rules, and for a client that is limited to key
+ * prefixes by a sample of the client's own rows.
  */
 export const throughIndexes: AccessPath = (search) => {
   const { query } = search;
@@ -33,8 +34,9 @@ export const throughIndexes: AccessPath = (search) => {
 };
 
 /**
- * Returns a function that ranks the candidate indexes for a named view. It uses fixed rules instead of index sizes, because the response names the chosen
- * index, and must reveal nothing about hidden rows. In order of importance, it prefers an index that:
+ * Returns a function that ranks the candidate indexes for a named view. It uses fixed rules instead of index sizes,
+ * because the response names the chosen index, and must reveal nothing about hidden rows. In order of importance, it
+ * prefers an index that:
  * 1. begins with a field that the view compares with the client's claims,
  * 2. has more fields that the filter compares for equality,
  * 3. is in the query's sort order.
@@ -47,15 +49,16 @@ function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) =>
 }
 
 /**
- * Plans a later page of a sorted query through the `PagingIndex`, a temporary index on the sort field. Without it, each page would examine all matches again.
- * The index is internal, so the response does not report it.
+ * Plans a later page of a sorted query through the `PagingIndex`, a temporary index on the sort field. Without it, each
+ * page would examine all matches again. The index is internal, so the response does not report it.
  */
 export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   const { query, best } = search;
   const { rows, paging, format } = search.parts;
   const [field] = query.order.fields;
-  if (field === undefined || query.after === undefined || best === undefined || query.index !== undefined)
+  if (field === undefined || query.after === undefined || best === undefined || query.index !== undefined) {
     return undefined;
+  }
   if (query.view.isPrivate || !query.view.hasAllKeys) return undefined;
   if (rows.idEnd <= costs.fewRows || costToBeat <= costs.fewRows * costs.jump) return undefined;
   const index = paging?.forPage(field.path.name);
@@ -69,7 +72,10 @@ export const throughPagingIndex: AccessPath = (search, costToBeat) => {
  * query creates one and calls few of its methods.
  */
 class IndexOffer implements Offer {
-  /** The index's name for the response. It is undefined if the plan uses the `PagingIndex`, the internal index for clients that page through a sort. */
+  /**
+   * The index's name for the response. It is undefined if the plan uses the `PagingIndex`, the internal index for
+   * clients that page through a sort.
+   */
   readonly index: string | undefined;
   readonly #stretches: Stretches;
   readonly #search: Search;
@@ -89,8 +95,9 @@ class IndexOffer implements Offer {
 
   expectedRows(examined: number): number {
     const { best, query } = this.#search;
-    // Return 0 for a count or a grouping (`best` is undefined), so that the planner never switches to a full scan: `cost` has already counted all entries in
-    // the index ranges. The exception is a client that may see only some rows (`isPrivate`), because its plans get a fixed cost.
+    // Return 0 for a count or a grouping (`best` is undefined), so that the planner never switches to a full scan:
+    // `cost` has already counted all entries in the index ranges. The exception is a client that may see only some rows
+    // (`isPrivate`), because its plans get a fixed cost.
     if (best === undefined && !query.view.isPrivate) return 0;
     this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
     return best === undefined ? this.#entries : Math.min(examined, this.#entries);
@@ -105,15 +112,17 @@ class IndexOffer implements Offer {
     const { indexes, paging } = search.parts;
     const own = search.query.view.hasAllKeys ? undefined : new OwnEntries(this.#stretches, search);
     const walks: Walk[] = [];
-    // First visit the rows that have changed since they were indexed, because the index could miss them. `this.index` is undefined if the plan reads the
-    // internal `PagingIndex`, which has its own list of such rows. The table's other indexes share one list, the backlog.
+    // First visit the rows that have changed since they were indexed, because the index could miss them. `this.index`
+    // is undefined if the plan reads the internal `PagingIndex`, which has its own list of such rows. The table's other
+    // indexes share one list, the backlog.
     if (this.index === undefined) walks.push(listWalk(paging!.changed));
     else if (indexes.backlog.size > 0) walks.push(listWalk(indexes.backlog.ids));
-    // Read each index range (`stretch`), unless its section of the index is empty. An index has separate sections for rows with single values, rows with
-    // arrays, and rows that could not be indexed, and usually fills only one. If a row enters an empty section during the query, it is handled like any other
-    // changed row.
-    for (const stretch of this.#stretches)
+    // Read each index range (`stretch`), unless its section of the index is empty. An index has separate sections for
+    // rows with single values, rows with arrays, and rows that could not be indexed, and usually fills only one. If a
+    // row enters an empty section during the query, it is handled like any other changed row.
+    for (const stretch of this.#stretches) {
       if (stretch.index.texts.mayBeginWith(stretch.from.charCodeAt(0))) walks.push(indexWalk(stretch, search, own));
+    }
     return own?.beside(chained(walks)) ?? chained(walks);
   }
 }
@@ -147,8 +156,8 @@ function indexWalk(stretch: Stretch, { query, best }: Search, own: OwnEntries | 
         : sortedAfter === undefined
           ? ''
           : shortText(text, sortedAfter.length, length - idBytes);
-      // Check after each row that the index still exists. Examining a row may add values to the column cache, and the memory budget may then evict this index,
-      // if it is the temporary `PagingIndex`.
+      // Check after each row that the index still exists. Examining a row may add values to the column cache, and the
+      // memory budget may then evict this index, if it is the temporary `PagingIndex`.
       if (examine(id, first) && index.isBuilt) return true;
       if (descends) to = shortText(text, 0, length);
       else from = `${shortText(text, 0, length)}\0`;

@@ -7,15 +7,18 @@ import type { Search } from '../search.ts';
 import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 
 /**
- * A query that is limited to key prefixes must skip the index entries of all other rows. Each time that it has skipped this many, it spends some time on
- * building a small index of only the rows within its prefixes (see `OwnEntries`).
+ * A query that is limited to key prefixes must skip the index entries of all other rows. Each time that it has skipped
+ * this many, it spends some time on building a small index of only the rows within its prefixes (see `OwnEntries`).
  */
 const turnEntries = 256;
-/** Adding one entry to the small index that `OwnEntries` builds takes as long as skipping this many entries in the table's index. */
+/**
+ * Adding one entry to the small index that `OwnEntries` builds takes as long as skipping this many entries in the
+ * table's index.
+ */
 const copyCost = 8;
 /**
- * The table's index also has entries for rows outside a query's key prefixes, which the query must skip. If it skips more than this many for each row that it
- * finds, it builds a small index of only the rows within its prefixes.
+ * The table's index also has entries for rows outside a query's key prefixes, which the query must skip. If it skips
+ * more than this many for each row that it finds, it builds a small index of only the rows within its prefixes.
  */
 const othersPerOwn = 16;
 /** Reading this many bytes of a row takes as long as skipping one index entry. */
@@ -25,26 +28,28 @@ const copyBytesMax = 2 * 1024 * 1024;
 const list = new TextList();
 
 /**
- * Speeds up a query that is limited to key prefixes, when most entries that it reads in the table's index belong to rows outside the prefixes. While the query
- * skips those entries, this class builds a small index of only the rows within the prefixes. Once the small index is complete, the query continues there.
+ * Speeds up a query that is limited to key prefixes, when most entries that it reads in the table's index belong to
+ * rows outside the prefixes. While the query skips those entries, this class builds a small index of only the rows
+ * within the prefixes. Once the small index is complete, the query continues there.
  *
- * Both indexes yield the query's rows in the same order, so the client cannot notice the switch. Otherwise it could infer that many rows are hidden from it.
- * Rows that change meanwhile are handled by the query, not by this class.
+ * Both indexes yield the query's rows in the same order, so the client cannot notice the switch. Otherwise it could
+ * infer that many rows are hidden from it. Rows that change meanwhile are handled by the query, not by this class.
  */
 export class OwnEntries {
   readonly #stretches: Stretches;
   readonly #search: Search;
   /**
-   * `#copies` maps each of the table's indexes to a small index with only the rows within the query's key prefixes. `#keys` iterates over those rows. Both are
-   * created when the build begins.
+   * `#copies` maps each of the table's indexes to a small index with only the rows within the query's key prefixes.
+   * `#keys` iterates over those rows. Both are created when the build begins.
    */
   #copies: Map<FieldIndex, SortedTexts> | undefined;
   #keys: Walk | undefined;
   #state: 'copying' | 'whole' | 'given up' = 'copying';
   /**
-   * How much work may now be spent on building a small index of only the rows within the query's key prefixes. The unit is the work of skipping one entry in
-   * the table's index. Each entry that the query skips, because its row is outside the prefixes, adds 1. Each row within the prefixes subtracts `othersPerOwn`,
-   * so nothing is built while the query finds rows often enough.
+   * How much work may now be spent on building a small index of only the rows within the query's key prefixes. The unit
+   * is the work of skipping one entry in the table's index. Each entry that the query skips, because its row is outside
+   * the prefixes, adds 1. Each row within the prefixes subtracts `othersPerOwn`, so nothing is built while the query
+   * finds rows often enough.
    */
   #credit = 0;
 
@@ -58,8 +63,9 @@ export class OwnEntries {
   }
 
   /**
-   * Wraps `walk`, the query's iteration over the table's index. Whenever the query has skipped enough entries outside its key prefixes, the wrapper interrupts
-   * the iteration, and continues to build the small index of the rows within the prefixes.
+   * Wraps `walk`, the query's iteration over the table's index. Whenever the query has skipped enough entries outside
+   * its key prefixes, the wrapper interrupts the iteration, and continues to build the small index of the rows within
+   * the prefixes.
    */
   beside(walk: Walk): Walk {
     return (examine) => {
@@ -83,8 +89,8 @@ export class OwnEntries {
   }
 
   /**
-   * Continues to build the small indexes of the rows within the query's key prefixes, until the work allowed by `#credit` is used up. Returns false if the
-   * query has to pause.
+   * Continues to build the small indexes of the rows within the query's key prefixes, until the work allowed by
+   * `#credit` is used up. Returns false if the query has to pause.
    */
   #takeTurn(): boolean {
     const { rows, format } = this.#search.parts;
@@ -103,14 +109,18 @@ export class OwnEntries {
     return goesOn;
   }
 
-  /** Adds a row to the small indexes that this class builds. Returns the work done, in units of skipping one entry in the table's index. */
+  /**
+   * Adds a row to the small indexes that this class builds. Returns the work done, in units of skipping one entry in
+   * the table's index.
+   */
   #copyRow(id: number, reader: DocumentReader): number {
     const entry = this.#search.parts.rows.valueOf(id);
     if (entry === undefined) return 1;
     const document = documentIn(reader, entry);
-    // If a row's schema was missing when the table's index added the row, the row's entry is in the index's section `unindexed`. The smaller copy of the index
-    // that is built here must have the same entry, so that both yield rows in the same order. The row may be decodable by now, so the only way to tell is to
-    // look for that entry in the table's index.
+    // If a row's schema was missing when the table's index added the row, the row's entry is in the index's section
+    // `unindexed`. The smaller copy of the index that is built here must have the same entry, so that both yield rows
+    // in the same order. The row may be decodable by now, so the only way to tell is to look for that entry in the
+    // table's index.
     const unindexed = reader.decodes ? sections.unindexed + uint32Text(id) : undefined;
     let cost = 0;
     let copiedBytes = 0;

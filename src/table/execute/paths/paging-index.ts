@@ -17,19 +17,20 @@ export interface PagingIndexOptions extends IndexParts, Pick<Basics, 'logger'> {
 /** The index is built after this many follow-up pages of one sort, which suggest that a client is reading all pages. */
 const pagesMin = 4;
 /**
- * The index is dropped if no query has used it for this long. Writes then no longer have to update it. A table has only one such index, so dropping it also
- * lets another sort field get one.
+ * The index is dropped if no query has used it for this long. Writes then no longer have to update it. A table has only
+ * one such index, so dropping it also lets another sort field get one.
  */
 const idleMs = 30_000;
 /**
- * Rows that have changed wait in a list until they are indexed again, and each page has to examine all of them. The index is dropped if that list grows longer
- * than this.
+ * Rows that have changed wait in a list until they are indexed again, and each page has to examine all of them. The
+ * index is dropped if that list grows longer than this.
  */
 const changedMax = 10_000;
 
 /**
- * A temporary index on the sort field that a client is paging through, so that each page need not scan all rows. A table has at most one, as a cache. When a
- * row changes, the index entry for its old value is not removed. A query must therefore filter and sort each row that it finds by the row's current value.
+ * A temporary index on the sort field that a client is paging through, so that each page need not scan all rows. A
+ * table has at most one, as a cache. When a row changes, the index entry for its old value is not removed. A query must
+ * therefore filter and sort each row that it finds by the row's current value.
  */
 export class PagingIndex implements Cache {
   /** The ids of changed rows whose new values are not indexed yet. */
@@ -51,7 +52,10 @@ export class PagingIndex implements Cache {
     return this.#index?.bytes ?? 0;
   }
 
-  /** Notes a request for a follow-up page of a sort by this field. Returns the index, or undefined if the page has to do without one. */
+  /**
+   * Notes a request for a follow-up page of a sort by this field. Returns the index, or undefined if the page has to do
+   * without one.
+   */
   forPage(field: string): FieldIndex | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     const isIdle = nowMs - this.oldestUseMs > idleMs;
@@ -63,15 +67,16 @@ export class PagingIndex implements Cache {
     }
     this.oldestUseMs = nowMs;
     this.#pages += 1;
-    // Build the index only at exactly the `pagesMin`th follow-up page of this sort. If the index is later dropped, for lack of memory or after too many
-    // changes, further pages do not rebuild it. The page count restarts after a long pause, or with another sort field.
+    // Build the index only at exactly the `pagesMin`th follow-up page of this sort. If the index is later dropped, for
+    // lack of memory or after too many changes, further pages do not rebuild it. The page count restarts after a long
+    // pause, or with another sort field.
     if (this.#pages === pagesMin) this.#open(field);
     return this.#index?.isBuilt ? this.#index : undefined;
   }
 
   /**
-   * Drops the whole index. The name comes from the interface `Cache`, for which the index is a single part. A running query notices the drop, because `isBuilt`
-   * becomes false.
+   * Drops the whole index. The name comes from the interface `Cache`, for which the index is a single part. A running
+   * query notices the drop, because `isBuilt` becomes false.
    */
   dropOldest(): void {
     this.#index?.clear();
@@ -120,13 +125,17 @@ export class PagingIndex implements Cache {
     this.#isWorking = false;
   }
 
-  /** Does one turn of work: indexes the changed rows, and then continues to build the index. If the build returns a promise, the caller must await it. */
+  /**
+   * Does one turn of work: indexes the changed rows, and then continues to build the index. If the build returns a
+   * promise, the caller must await it.
+   */
   #addSome(index: FieldIndex): Promise<unknown> | undefined {
     const { rows, format, memory, clock } = this.#options;
     const reader = new DocumentReader(format);
     const documentOf = (entry: EntryCursor): Document | NoDocument => {
       const document = documentIn(reader, entry);
-      // Treat a value that cannot be decoded like one whose schema is missing, because decoding may succeed later. Every page then checks that row.
+      // Treat a value that cannot be decoded like one whose schema is missing, because decoding may succeed later.
+      // Every page then checks that row.
       return document === 'not JSON' && reader.decodes ? 'lacking' : document;
     };
     const budget = new WorkBudget(clock);

@@ -13,16 +13,21 @@ export interface Stretch {
   /** The number of the index's leading fields that the filter compares for equality. */
   readonly fixed: number;
   /**
-   * Set if the entries of this range are in the order of the query's first sort field. It is the text that precedes that field's value in each entry. For
-   * example, take an index on `status` and `time`, and a query for `status = "open"` that sorts by `time`. All entries of the range then begin with the encoded
-   * "open", followed by the time.
+   * Set if the entries of this range are in the order of the query's first sort field. It is the text that precedes
+   * that field's value in each entry. For example, take an index on `status` and `time`, and a query for
+   * `status = "open"` that sorts by `time`. All entries of the range then begin with the encoded "open", followed by
+   * the time.
    */
   readonly sortedAfter: string | undefined;
-  /** Whether all rows in this index range match the filter. A row must still be tested if its value is not JSON or has changed since it was indexed. */
+  /**
+   * Whether all rows in this index range match the filter. A row must still be tested if its value is not JSON or has
+   * changed since it was indexed.
+   */
   readonly hasOnlyMatches: boolean;
   /**
-   * Whether the query's first sort field is the index's last field, and the filter compares all earlier fields for equality. An index entry then ends with the
-   * sort field's value and the row id, so the value can be taken from the entry without reading the row.
+   * Whether the query's first sort field is the index's last field, and the filter compares all earlier fields for
+   * equality. An index entry then ends with the sort field's value and the row id, so the value can be taken from the
+   * entry without reading the row.
    */
   readonly endsWithSort: boolean;
 }
@@ -30,7 +35,10 @@ export interface Stretch {
 /** A list of index ranges that together have an entry for every matching document. */
 export type Stretches = readonly Stretch[];
 
-/** Limits how many index ranges a query gets by combining the values of several `$in` conditions. The branches of an `$or` share this limit. */
+/**
+ * Limits how many index ranges a query gets by combining the values of several `$in` conditions. The branches of an
+ * `$or` share this limit.
+ */
 const beginningsMax = 4_000;
 const entryBytes = 12;
 const unindexedEnd = successor(sections.unindexed);
@@ -106,9 +114,9 @@ export function entriesOf(stretches: Stretches): number {
 function costsBySize(choices: readonly Stretches[], limit: number): number[] {
   const sizes = choices.map(entriesOf);
   const smallest = Math.min(...sizes);
-  // A candidate plan costs the number of index entries in its ranges (`size`). If it is in the query's sort order, reading stops after `limit` matches, so only
-  // the fraction `limit / matches` of its entries is read. Every candidate covers all matches, so the number of matches is estimated by the smallest
-  // candidate's size.
+  // A candidate plan costs the number of index entries in its ranges (`size`). If it is in the query's sort order,
+  // reading stops after `limit` matches, so only the fraction `limit / matches` of its entries is read. Every candidate
+  // covers all matches, so the number of matches is estimated by the smallest candidate's size.
   return sizes.map((size, i) => (isSorted(choices[i]!) ? Math.min(size, (limit * size) / smallest) : size));
 }
 
@@ -120,8 +128,9 @@ function stretchesIn(
   combinationsMax: number,
 ): Stretches | undefined {
   let beginnings = [''];
-  // Whether adding a field's values, as from an `$in`, would give too many index ranges. Each value is combined with each item of `beginnings`, the values of
-  // the index's earlier fields, so the two lengths multiply. A single list is never too long, because the filter's own limits keep it short.
+  // Whether adding a field's values, as from an `$in`, would give too many index ranges. Each value is combined with
+  // each item of `beginnings`, the values of the index's earlier fields, so the two lengths multiply. A single list is
+  // never too long, because the filter's own limits keep it short.
   const areTooMany = ({ length }: readonly unknown[]): boolean =>
     length > 1 && beginnings.length > 1 && length * beginnings.length > combinationsMax;
   let fixed = 0;
@@ -167,8 +176,9 @@ function stretchesIn(
 }
 
 /**
- * Whether the index ranges alone guarantee all conditions, so that rows need not be tested. A condition is guaranteed if it is the only one on one of the
- * index's first `fixed` fields. It is also guaranteed if it is in `next`, the conditions on the index field after those.
+ * Whether the index ranges alone guarantee all conditions, so that rows need not be tested. A condition is guaranteed
+ * if it is the only one on one of the index's first `fixed` fields. It is also guaranteed if it is in `next`, the
+ * conditions on the index field after those.
  */
 function coversAllConditions(
   all: readonly Condition[],
@@ -190,7 +200,8 @@ function intersection(these: readonly TextRange[], those: readonly TextRange[]):
   const ranges = new Map<string, TextRange>();
   for (const [ownFrom, ownTo] of these) {
     for (const [otherFrom, otherTo] of those) {
-      const [from, to] = [ownFrom > otherFrom ? ownFrom : otherFrom, ownTo < otherTo ? ownTo : otherTo];
+      const from = ownFrom > otherFrom ? ownFrom : otherFrom;
+      const to = ownTo < otherTo ? ownTo : otherTo;
       if (from < to) ranges.set(`${from.length} ${from}${to}`, [from, to]);
     }
   }

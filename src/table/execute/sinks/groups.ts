@@ -90,8 +90,8 @@ async function groupPage(
 }
 
 /**
- * Replaces the end of a long text with a hash. A group's values go into the cursor for the next page, which must stay short. The hash keeps different values
- * different.
+ * Replaces the end of a long text with a hash. A group's values go into the cursor for the next page, which must stay
+ * short. The hash keeps different values different.
  */
 function shortened(text: string): string {
   if (text.length <= textBytesMax) return text;

@@ -60,9 +60,9 @@ export class PageSink implements Sink<QueryResult> {
     const first = field?.textOf(document) ?? '';
     const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
     const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
-    // Returning false counts the row in the result's `notJson`. A row that does not get onto the page normally skips that check, so the count depends on the
-    // order in which rows are read. That order may depend on rows that are hidden from the client. So always check the row if the client may see only some rows
-    // (`isPrivate`).
+    // Returning false counts the row in the result's `notJson`. A row that does not get onto the page normally skips
+    // that check, so the count depends on the order in which rows are read. That order may depend on rows that are
+    // hidden from the client. So always check the row if the client may see only some rows (`isPrivate`).
     if (place === undefined || !this.best.admits(place)) return !view.isPrivate || isJson(document);
     return isJson(document) && this.#add(id, place);
   }
@@ -85,7 +85,9 @@ export class PageSink implements Sink<QueryResult> {
     this.best.remove(id);
   }
 
-  /** Builds the page by copying matches until they reach `pageBytesMax`. The query's `pinned`, if any, gets the rest. */
+  /**
+   * Builds the page by copying matches until they reach `pageBytesMax`. The query's `pinned`, if any, gets the rest.
+   */
   result({ index, examined, notJson, undecodedField, positions }: QueryFacts): QueryResult {
     const { pinned } = this.#query;
     const entries: QueryEntry[] = [];

@@ -14,8 +14,8 @@ interface Entry {
 }
 
 /**
- * Defines the tests that compare nodes with a database. `serve` starts a node over a topic. A field that is known to differ must differ,
- * so that the lists of differences stay true. A node gets one in `strideOf(mode)` questions.
+ * Defines the tests that compare nodes with a database. `serve` starts a node over a topic. A field that is known to
+ * differ must differ, so that the lists of differences stay true. A node gets one in `strideOf(mode)` questions.
  */
 export function describeAnswers(
   database: Database,
@@ -120,21 +120,24 @@ class Judge {
         compare(keyField, `the row of the key ${key}`, value?.id ?? decodeError ?? status, id);
         if (value?.id !== id) continue;
         const [expected, actual] = this.#database.comparable(this.#table, row, value);
-        for (const field of Object.keys({ ...expected, ...actual }))
+        for (const field of Object.keys({ ...expected, ...actual })) {
           compare(field, field, actual[field], expected[field]);
+        }
       }
     }
-    for (const key of absentKeys)
+    for (const key of absentKeys) {
       compare(keyField, `the status of the key ${key}`, (await this.#ask(`?${new URLSearchParams({ key })}`))[0], 404);
+    }
     const [, { entries }] = await this.#ask<{ entries: Entry[] }>('/scan?order=key&limit=1000');
     compare(keyField, 'the number of rows', entries.length, rows.length);
-    if (keyOrder)
+    if (keyOrder) {
       compare(
         keyField,
         'the order of keys',
         entries.map(({ value }) => value?.id),
         keyOrder,
       );
+    }
     return faults;
   }
 
@@ -145,8 +148,9 @@ class Judge {
       const [status, page] = await this.#ask<{ entries: Entry[]; detail?: string }>('/query', { method: 'POST', body });
       const actual = status === 200 ? page.entries.map(({ value }) => value?.id).join() : page.detail;
       const expected = ids.filter((id) => !this.#unknown.has(id)).join();
-      if (actual !== expected)
+      if (actual !== expected) {
         faults.push({ field: fields[0]!, text: `${body}\n  ${asked}\n  node:     ${actual}\n  database: ${expected}` });
+      }
     }
     return faults;
   }

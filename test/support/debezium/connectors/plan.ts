@@ -14,8 +14,8 @@ export interface Plan {
 const randomChanges = 80;
 
 /**
- * A connector reads a snapshot and its log with different code. So `fixedCount` rows come by each way and never change: the `nth` of
- * them has the `nth` value of each column. The other slots change at random.
+ * A connector reads a snapshot and its log with different code. So `fixedCount` rows come by each way and never change:
+ * the `nth` of them has the `nth` value of each column. The other slots change at random.
  */
 export function planChanges(random: Random, slotCount: number, fixedCount: number): Plan {
   const fixed = (first: number): Change[] =>
@@ -23,7 +23,9 @@ export function planChanges(random: Random, slotCount: number, fixedCount: numbe
   const live = new Set<number>();
   const anySlot = (): number => 2 * fixedCount + random.below(slotCount - 2 * fixedCount - 1);
   const next = (): Change => {
-    const [slot, to, choice] = [anySlot(), anySlot(), random.below(10)];
+    const slot = anySlot();
+    const to = anySlot();
+    const choice = random.below(10);
     if (!live.has(slot)) {
       live.add(slot);
       return { op: 'insert', slot };

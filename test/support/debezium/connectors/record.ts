@@ -50,8 +50,9 @@ export async function record(kafka: Kafka, databases: readonly Database[], seed:
 
     // Once a connector has written a part of its snapshot, it gets later changes from the database's log.
     await withAdmin(kafka, async (admin) => {
-      for (const { topic } of topics)
+      for (const { topic } of topics) {
         await whileConnectRuns(async () => (await admin.fetchTopicOffsets(topic))[0]!.high !== '0');
+      }
     });
     await Promise.all(sources.map((source) => source.change()));
 

@@ -39,8 +39,9 @@ export function describeIncludes(shop: () => Shop): void {
       nodes.set(keep, await ShopNode.start(shop(), keep));
       results.push(await LiveResults.open(nodes.get(keep)!, shop().liveQuestions));
     }
-    for await (const round of shop().rounds())
+    for await (const round of shop().rounds()) {
       rounds.push({ ...round, shown: await Promise.all(results.map((each) => each.after(round))) });
+    }
     answers = await shop().answers();
   });
 
@@ -60,10 +61,12 @@ export function describeIncludes(shop: () => Shop): void {
       /\$included/,
       /"cut":\["\w+"/,
       /"cut":\["\w+\./,
-    ])
+    ]) {
       expect(texts.filter((text) => pattern.test(text)).length, String(pattern)).to.be.above(5);
-    for (const [i, { liveAnswers }] of rounds.slice(1).entries())
+    }
+    for (const [i, { liveAnswers }] of rounds.slice(1).entries()) {
       expect(liveAnswers, `live answers of round ${i + 1}`).to.not.deep.equal(rounds[i]!.liveAnswers);
+    }
   });
 
   for (const [k, keep] of keeps.entries()) {
@@ -79,8 +82,9 @@ export function describeIncludes(shop: () => Shop): void {
 
       it('has the rows of json_agg in live results after each round of changes', () => {
         for (const [r, { shown, liveAnswers }] of rounds.entries()) {
-          for (const [i, question] of shop().liveQuestions.entries())
+          for (const [i, question] of shop().liveQuestions.entries()) {
             expect(shown[k]![i], `round ${r}, ${JSON.stringify(question)}`).to.deep.equal(liveAnswers[i]);
+          }
         }
       });
     });
@@ -126,8 +130,9 @@ class LiveResults {
   static async open(node: ShopNode, questions: readonly Question[]): Promise<LiveResults> {
     const queries = questions.map((question, i) => [i, bodyOf(question)]);
     const streams: LiveStream[] = [];
-    while (queries.length > 0)
+    while (queries.length > 0) {
       streams.push(await LiveStream.open(node.node.port, Object.fromEntries(queries.splice(0, queriesPerStream))));
+    }
     return new LiveResults(node, streams);
   }
 
@@ -150,8 +155,9 @@ class LiveResults {
         return event !== undefined && verdicts.get(event);
       });
     // One difference fails the test, so later rounds need not wait.
-    if (!this.#hasDiffered)
+    if (!this.#hasDiffered) {
       await until(areEqual, { what: 'live results', timeoutMs: settleWithinMs }).catch(ignoreTimeout);
+    }
     this.#hasDiffered ||= !areEqual();
     return liveAnswers.map((_, i) => shown(i));
   }

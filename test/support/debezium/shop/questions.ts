@@ -20,8 +20,9 @@ const plainColumns = (table: TableName): string[] =>
 
 function randomWhere(random: Random, table: TableName): Where {
   const { columns } = tables[table];
-  if (jsonColumn in columns && random.below(5) === 0)
+  if (jsonColumn in columns && random.below(5) === 0) {
     return { [`${jsonColumn}.weight`]: { [random.pick(['$lt', '$gte'])]: 2 + random.below(6) } };
+  }
   const name = random.pick(plainColumns(table));
   const { type, value } = columns[name]!;
   const constant = (): string | number => (type === 'integer' ? Number(value(random)) : value(random));

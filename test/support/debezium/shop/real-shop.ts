@@ -63,8 +63,9 @@ export class RealShop implements Shop {
   async *rounds(): AsyncIterable<Round> {
     yield await this.#round(randomTransactions(this.#random, tableNames, 600));
     // A live result must also follow if nothing changes but a table that it includes.
-    for (const table of [...tableNames, ...tableNames])
+    for (const table of [...tableNames, ...tableNames]) {
       yield await this.#round(randomTransactions(this.#random, [table], 12));
+    }
   }
 
   answers(): Promise<Answer[]> {
@@ -131,8 +132,9 @@ export class RealShop implements Shop {
       for (const table of tableNames) {
         const hasAllRecords = async (): Promise<boolean> => {
           await this.#connect!.check();
-          for (const { partition, high } of await admin.fetchTopicOffsets(this.topics[table]))
+          for (const { partition, high } of await admin.fetchTopicOffsets(this.topics[table])) {
             ends[table][partition] = Number(high);
+          }
           return ends[table].reduce((sum, end) => sum + end) >= counts[table];
         };
         await until(hasAllRecords, { timeoutMs: followTimeoutMs });

@@ -10,7 +10,10 @@ import { jsonColumn, tableNames } from './tables.ts';
 
 export type Keep = 'all' | 'rows';
 
-/** A node with the three tables of a shop. It returns JSON columns as `keep: rows` has them, so that all responses compare. */
+/**
+ * A node with the three tables of a shop. It returns JSON columns as `keep: rows` has them, so that all responses
+ * compare.
+ */
 export class ShopNode {
   readonly node: InProcessNode;
   readonly #keep: Keep;

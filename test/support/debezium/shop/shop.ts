@@ -12,7 +12,9 @@ export interface Round {
   readonly liveAnswers: readonly Answer[];
 }
 
-/** The three topics of a database, and what the database says about its rows. The topics begin with Debezium's snapshot. */
+/**
+ * The three topics of a database, and what the database says about its rows. The topics begin with Debezium's snapshot.
+ */
 export interface Shop {
   readonly kafka: Kafka;
   readonly topics: ByTable<string>;

@@ -1,4 +1,5 @@
-// Three related tables. Values come from small sets, so that foreign keys mostly find a row. PostgreSQL does not enforce them, so some dangle.
+// Three related tables. Values come from small sets, so that foreign keys mostly find a row. PostgreSQL does not
+// enforce them, so some dangle.
 import { createHash } from 'node:crypto';
 import type { Random } from '../../protocol/mutations.ts';
 

@@ -8,7 +8,10 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { FirstRecords } from '../../../../src/table/replica/first-records.ts';
 import { Tenure } from '../../../../src/table/write/tenure.ts';
 
-/** The owner does not look for records that came between an operation and its batch. That check alone keeps it from a wrong reply. */
+/**
+ * The owner does not look for records that came between an operation and its batch. That check alone keeps it from a
+ * wrong reply.
+ */
 export function ignoreGaps(): void {
   FirstRecords.prototype.applied = () => {};
 }

@@ -1,4 +1,5 @@
-// A bug for the checker to find: an operation that writes nothing gets its reply at once, although it has read a write that Kafka may refuse.
+// A bug for the checker to find: an operation that writes nothing gets its reply at once, although it has read a write
+// that Kafka may refuse.
 import '../steered-competing-owners.ts';
 import { OperationBatch } from '../../../../src/table/write/operation-batch.ts';
 

@@ -1,4 +1,5 @@
-// A bug for the checker to find: a node runs a forwarded write however late it reads it, and takes the partition back for it.
+// A bug for the checker to find: a node runs a forwarded write however late it reads it, and takes the partition back
+// for it.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode } from '../../../../src/runtime/errors.ts';
 import { Router } from '../../../../src/table/write/router.ts';

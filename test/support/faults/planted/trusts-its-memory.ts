@@ -1,4 +1,5 @@
-// A bug for the checker to find: an owner runs operations without having read what earlier owners wrote. Nodes read slowly, so that it shows.
+// A bug for the checker to find: an owner runs operations without having read what earlier owners wrote. Nodes read
+// slowly, so that it shows.
 import '../steered-competing-owners.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { apis } from '../../../../src/kafka/connection/apis.ts';

@@ -1,4 +1,5 @@
-// A bug for the checker to find: plain writes go to Kafka directly, although the partition has an owner, which does not notice them.
+// A bug for the checker to find: plain writes go to Kafka directly, although the partition has an owner, which does not
+// notice them.
 import { Homes } from '../../../../src/table/homes.ts';
 import type { OwnedWrite } from '../../../../src/table/protocol/operation.ts';
 import { Writes } from '../../../../src/table/write/writes.ts';

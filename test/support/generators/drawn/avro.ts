@@ -51,14 +51,17 @@ function time(draws: Draws): Avro {
 }
 
 function decimal(draws: Draws): Avro {
-  const [scale, size] = [draws.scale(), draws.either([4, 8], [0, 1, 16])];
+  const scale = draws.scale();
+  const size = draws.either([4, 8], [0, 1, 16]);
   const logical = { logicalType: 'decimal', precision: draws.either([9, 38], [0, 2]), scale };
   const ofConnect = { 'connect.name': decimalName, 'connect.parameters': { scale: String(scale) } };
   const digits = (draws: Draws): string => draws.unscaled();
-  if (draws.oneIn(4))
+  if (draws.oneIn(4)) {
     return leaf({ type: 'fixed', name: draws.typeName(), size, ...logical }, (draws) => draws.unscaled(size));
-  if (!draws.isOdd())
+  }
+  if (!draws.isOdd()) {
     return textOf({ type: 'bytes', ...draws.pick([logical, ofConnect, { ...logical, ...ofConnect }]) }, digits);
+  }
   const { schema, bytes } = record(draws, [
     ['scale', leaf('int', (draws) => draws.zigzag(draws.scale()))],
     ['value', textOf('bytes', digits)],
@@ -68,7 +71,11 @@ function decimal(draws: Draws): Avro {
 
 const scalars: readonly ((draws: Draws) => Avro)[] = [
   ...[...primitives, int, long, string, string].map((type) => () => type),
-  ...[time, time, time, decimal, decimal],
+  time,
+  time,
+  time,
+  decimal,
+  decimal,
   (draws) => textOf({ type: 'string', 'connect.name': timeTextName(draws) }, (draws) => draws.timeText()),
   (draws) =>
     textOf(
@@ -105,7 +112,8 @@ function union(branches: readonly Avro[], choose = (draws: Draws): number => dra
 function blocks(draws: Draws, item: () => string): string {
   const block = (): string => {
     const items = draws.upTo(3, item);
-    const [count, bytes] = [items.length, items.join('')];
+    const count = items.length;
+    const bytes = items.join('');
     if (count === 0 || !draws.isOdd()) return count === 0 ? '' : draws.zigzag(count) + bytes;
     return draws.zigzag(-count) + draws.zigzag(bytes.length + draws.pick([0, 0, 0, 1])) + bytes;
   };
@@ -117,12 +125,13 @@ function anyType(draws: Draws, levels: number): Avro {
   if (choice === 0) return avroRecord(draws, levels - 1);
   if (choice > 2) return draws.isOdd() && draws.oneIn(4) ? nothing : draws.pick(scalars)(draws);
   const item = optional(draws, anyType(draws, levels - 1));
-  if (choice === 1 || draws.oneIn(2))
+  if (choice === 1 || draws.oneIn(2)) {
     return {
       schema: { type: 'array', items: item.schema },
       paths: item.paths,
       bytes: (draws) => blocks(draws, () => item.bytes(draws)),
     };
+  }
   const entry = (draws: Draws): string =>
     counted(draws, draws.either(['a', 'b', 'id'], ['a.b', utf8('é"'), '\xff'])) + item.bytes(draws);
   return {
@@ -142,13 +151,14 @@ export function avroRecord(draws: Draws, levels = 2, name = draws.typeName()): A
   const names = draws.fieldNames(levels === 2, ['a.b', 'a.id', 'é', '$record']);
   const fields = names.map((name): Field => [name, optional(draws, anyType(draws, levels))]);
   if (draws.isOdd()) fields.push([draws.pick(names), draws.pick(primitives)]);
-  if (draws.isOdd())
+  if (draws.isOdd()) {
     fields.push([
       'next',
       union([nothing, { schema: name, paths: names, bytes: (draws) => type.bytes(draws) }], (draws) =>
         Number(draws.oneIn(4)),
       ),
     ]);
+  }
   if (levels > 0 && draws.oneIn(6)) {
     const sharedName = draws.typeName();
     const shared = avroRecord(draws, 0, sharedName);

@@ -50,59 +50,55 @@ const oddTexts = [
     '007',
     '1772360130123',
   ].map(utf8),
-  ...[
-    '{"a":1,"b":{"a":"x"}}',
-    ' {"id":[1,2]}',
-    '[1]',
-    '{"a":',
-    'd',
-    'true',
-    placeholder,
-    base64(placeholder),
-    'x'.repeat(5_000),
-  ],
+  '{"a":1,"b":{"a":"x"}}',
+  ' {"id":[1,2]}',
+  '[1]',
+  '{"a":',
+  'd',
+  'true',
+  placeholder,
+  base64(placeholder),
+  'x'.repeat(5_000),
   // These are not UTF-8: a lone byte, a cut character, an overlong one, a surrogate, and one beyond Unicode.
-  ...[
-    '\x80',
-    'a\xc3',
-    '\xe2\x82',
-    '\xc0\xaf',
-    '\xe0\x80\xaf',
-    '\xed\xa0\x80',
-    '\xf0\x8f\xbf\xbf',
-    '\xf4\x90\x80\x80',
-    'abcdefg\xff',
-  ],
+  '\x80',
+  'a\xc3',
+  '\xe2\x82',
+  '\xc0\xaf',
+  '\xe0\x80\xaf',
+  '\xed\xa0\x80',
+  '\xf0\x8f\xbf\xbf',
+  '\xf4\x90\x80\x80',
+  'abcdefg\xff',
 ];
 const oddTimeTexts = [
-  ...[
-    '2026-03-01',
-    '2026-02-30T00:00:00Z',
-    '2024-02-29T23:59:60Z',
-    '2026-03-01 10:15:30',
-    '2026-03-01T24:00:00Z',
-    '2026-03-01t10:15:30z',
-  ],
-  ...[
-    '0000-01-01T00:00:00+14:00',
-    '9999-12-31T23:59:59.999999999-12:00',
-    '+010000-01-01T00:00:00Z',
-    '2026-03-01T10:15:30.1234567891Z',
-  ],
-  ...[
-    '2026-03-01T10:15Z',
-    '2026-03-01T10:15:30.Z',
-    '10:15:30Z',
-    '10:15:30.5',
-    'infinity',
-    '-infinity',
-    '0001-01-01 BC',
-  ],
+  '2026-03-01',
+  '2026-02-30T00:00:00Z',
+  '2024-02-29T23:59:60Z',
+  '2026-03-01 10:15:30',
+  '2026-03-01T24:00:00Z',
+  '2026-03-01t10:15:30z',
+  '0000-01-01T00:00:00+14:00',
+  '9999-12-31T23:59:59.999999999-12:00',
+  '+010000-01-01T00:00:00Z',
+  '2026-03-01T10:15:30.1234567891Z',
+  '2026-03-01T10:15Z',
+  '2026-03-01T10:15:30.Z',
+  '10:15:30Z',
+  '10:15:30.5',
+  'infinity',
+  '-infinity',
+  '0001-01-01 BC',
 ];
 /** The limits of integers and doubles, of four-digit years and of a day, and Debezium's numbers for infinite times. */
 const edges = [
   ...[0n, 7n, 15n, 28n, 31n, 32n, 35n, 49n, 52n, 53n, 63n, 64n].map((bits) => 2n ** bits),
-  ...[10n ** 15n, 10n ** 16n, 719_528n, 2_932_897n, 2_147_472_692n, 622_191_234n, 625_821_272n],
+  10n ** 15n,
+  10n ** 16n,
+  719_528n,
+  2_932_897n,
+  2_147_472_692n,
+  622_191_234n,
+  625_821_272n,
   ...[1n, 10n ** 3n, 10n ** 6n, 10n ** 9n].flatMap((unit) => [
     86_400n * unit,
     253_402_300_800n * unit,
@@ -139,7 +135,10 @@ const insertions = [
 export const oddities = ['shape', 'meaning', 'text', 'number', 'spelling'] as const;
 type Oddity = (typeof oddities)[number];
 
-/** Draws the parts of schemas and values. Usual draws are what real topics have. Odd ones also have what is rare, or not allowed. */
+/**
+ * Draws the parts of schemas and values. Usual draws are what real topics have. Odd ones also have what is rare, or not
+ * allowed.
+ */
 export class Draws {
   readonly random: Random;
   /** One of so many choices is odd. With 0, none is. */
@@ -260,14 +259,16 @@ export class Draws {
     const choice = this.below(5);
     if (choice === 0) return bytes.slice(0, at);
     if (choice === 1) return bytes + this.pick(insertions);
-    if (choice === 2)
+    if (choice === 2) {
       return bytes.slice(0, from) + mutated(Buffer.from(bytes.slice(from), 'latin1'), this.random).toString('latin1');
+    }
     return bytes.slice(0, at) + this.pick(insertions) + bytes.slice(at + this.below(2));
   }
 
   /** An odd varint has more bytes than it needs. */
   varint(value: bigint | number): string {
-    let [rest, bytes] = [BigInt.asUintN(64, BigInt(value)), ''];
+    let rest = BigInt.asUintN(64, BigInt(value));
+    let bytes = '';
     for (; rest > 127n; rest >>= 7n) bytes += String.fromCharCode(Number(rest & 127n) | 128);
     const padding = this.isOdd('spelling') && this.oneIn(4) ? `${'\x80'.repeat(this.pick([0, 0, 3, 4, 8, 9]))}\0` : '';
     return bytes + String.fromCharCode(Number(rest) | (padding === '' ? 0 : 128)) + padding;

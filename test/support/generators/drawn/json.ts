@@ -26,13 +26,19 @@ const oddNumbers =
     ' ',
   );
 const oddValues = [
-  ...['"NaN"', '"-Infinity"', '"12.50"', '"\\ud800"', '"\\ud83c\\udf0a"', '"\\u0001x"', '{}', '[]', 'true'],
-  ...[
-    `"${placeholder}"`,
-    `["${placeholder}"]`,
-    `[${[...Buffer.from(placeholder)]}]`,
-    `{"${placeholder}":"${placeholder}"}`,
-  ],
+  '"NaN"',
+  '"-Infinity"',
+  '"12.50"',
+  '"\\ud800"',
+  '"\\ud83c\\udf0a"',
+  '"\\u0001x"',
+  '{}',
+  '[]',
+  'true',
+  `"${placeholder}"`,
+  `["${placeholder}"]`,
+  `[${[...Buffer.from(placeholder)]}]`,
+  `{"${placeholder}":"${placeholder}"}`,
 ];
 /** These members may change what a whole row means. */
 const signs: readonly Member[] = [
@@ -90,8 +96,9 @@ function leaf(schema: object, jsonSchema: object, bytes: Json['bytes']): Json {
 }
 
 function numberJson(draws: Draws, usual: bigint | number): string {
-  if (draws.isOdd('number'))
+  if (draws.isOdd('number')) {
     return draws.oneIn(2) ? draws.pick(oddNumbers) : `${usual}${draws.pick(['.0', 'e1', 'e-3', '00', '.000001'])}`;
+  }
   return Number.isFinite(Number(usual)) ? String(usual) : `"${usual}"`;
 }
 
@@ -115,10 +122,11 @@ function time(draws: Draws): Json {
 }
 
 function decimal(draws: Draws): Json {
-  const [parameters, isNumeric] = [{ scale: String(draws.scale()) }, draws.oneIn(4)];
+  const parameters = { scale: String(draws.scale()) };
+  const isNumeric = draws.oneIn(4);
   const digits = (draws: Draws): string =>
     quoted(draws, draws.isOdd('number') ? base64(draws.unscaled()).replace(/=|A$/, '') : base64(draws.unscaled()));
-  if (draws.isOdd())
+  if (draws.isOdd()) {
     return named(
       leaf({ type: 'struct' }, { type: 'object' }, (draws) =>
         objectOf(draws, () => [
@@ -128,6 +136,7 @@ function decimal(draws: Draws): Json {
       ),
       variableDecimalName,
     );
+  }
   const bytes = isNumeric ? (draws: Draws) => numberJson(draws, draws.below(1e6) / 100) : digits;
   return named(
     leaf({ type: 'bytes', parameters }, { type: 'number', 'connect.parameters': parameters }, bytes),
@@ -138,7 +147,10 @@ function decimal(draws: Draws): Json {
 const timeText = text((draws) => draws.timeText());
 const scalars: readonly ((draws: Draws) => Json)[] = [
   ...[string, string, string, integer(16), integer(32), integer(64), integer(64)].map((type) => () => type),
-  ...[time, time, decimal, decimal],
+  time,
+  time,
+  decimal,
+  decimal,
   (draws) =>
     leaf({ type: draws.pick(['double', 'float']) }, { type: 'number' }, (draws) => numberJson(draws, draws.double())),
   () => leaf({ type: 'boolean' }, { type: 'boolean' }, (draws) => String(draws.oneIn(2))),

@@ -41,7 +41,18 @@ const [int32, int64, uint32, uint64] = ['int32', 'int64', 'uint32', 'uint64'].ma
   varint(type, (draws) => integerOf(draws, type, Number(type.slice(-2)))),
 ) as [Proto, Proto, Proto, Proto];
 const scalars: readonly Proto[] = [
-  ...[string, string, string, int32, int32, int64, int64, uint32, uint64, double, float, bool],
+  string,
+  string,
+  string,
+  int32,
+  int32,
+  int64,
+  int64,
+  uint32,
+  uint64,
+  double,
+  float,
+  bool,
   ...([32, 64] as const).flatMap((bits) => [
     leaf(`sint${bits}`, 0, (draws) => draws.zigzag(draws.integer(bits))),
     fixed(`fixed${bits}`, bits),
@@ -69,9 +80,12 @@ const timestamp = known(
   varint('', (draws) => draws.time('moment', 0, 64)),
   nanos,
 );
-const [digits, scale] = [leaf('', 2, (draws) => draws.unscaled()), varint('', (draws) => draws.scale())];
+const digits = leaf('', 2, (draws) => draws.unscaled());
+const scale = varint('', (draws) => draws.scale());
 const knownTypes: readonly Proto[] = [
-  ...[timestamp, timestamp, timestamp],
+  timestamp,
+  timestamp,
+  timestamp,
   ...Object.entries({
     Int32: int32,
     Int64: int64,
@@ -98,7 +112,9 @@ const imports = [
   ...['timestamp', 'wrappers', 'duration', 'struct', 'empty', 'field_mask', 'any'].map(
     (name) => `google/protobuf/${name}`,
   ),
-  ...['google/type/date', 'google/type/timeofday', 'confluent/type/decimal'],
+  'google/type/date',
+  'google/type/timeofday',
+  'confluent/type/decimal',
 ];
 
 function tagged(draws: Draws, number: number, wireType: number, bytes: string): string {
@@ -114,10 +130,11 @@ function occurrences(draws: Draws, { number, type, label, count }: Field): strin
     return draws.upTo(2, () => one(known('', key, type)));
   }
   if (label === 'repeated' && (type.wireType === 2 || draws.isOdd())) return draws.upTo(3, one);
-  if (label === 'repeated')
+  if (label === 'repeated') {
     return draws.upTo(draws.isOdd() ? 3 : 1, () =>
       tagged(draws, number, 2, draws.upTo(3, () => type.bytes(draws)).join('')),
     );
+  }
   return Array.from({ length: draws.isOdd() ? draws.below(3) : (count ?? Number(!draws.oneIn(4))) }, () => one());
 }
 
@@ -211,7 +228,10 @@ class ProtoFile {
   }
 }
 
-/** Returns a file whose first message is `drawn.Row`. For Debezium, that is the envelope, and the paths are those of its row. */
+/**
+ * Returns a file whose first message is `drawn.Row`. For Debezium, that is the envelope, and the paths are those of its
+ * row.
+ */
 export function protobufRow(draws: Draws, dialect: 'connect' | 'debezium' | undefined): Drawn<string> {
   const file = new ProtoFile(draws, dialect !== undefined);
   const row = file.row(2, dialect === 'debezium' ? 'Value' : 'Row');

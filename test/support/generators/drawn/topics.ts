@@ -81,11 +81,13 @@ function inRegistry(language: Language, dialect: Dialect, usual: readonly Framin
     const base = isApicurio ? 'apis/ccompat/v7/' : '';
     for (const path in registry.answers) delete registry.answers[path];
     for (const [i, { schema }] of schemas.entries()) {
-      const [id, own] = [i + 1, `apis/registry/v2/ids/globalIds/${i + 1}`];
+      const id = i + 1;
+      const own = `apis/registry/v2/ids/globalIds/${i + 1}`;
       const answer = registered(schema, { id, schemaType: types[i] });
       const paths = [`schemas/ids/${id}`, `schemas/guids/00000000-0000-0000-0000-00000000000${id}`];
-      for (const path of i === 0 ? [...paths, 'subjects/t-value/versions/latest'] : paths)
+      for (const path of i === 0 ? [...paths, 'subjects/t-value/versions/latest'] : paths) {
         registry.answers[base + path] = answer;
+      }
       registry.answers[own] = (response: ServerResponse) => void response.end(schema);
       registry.answers[`${own}/references`] = [];
     }

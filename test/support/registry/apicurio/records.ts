@@ -7,7 +7,9 @@ import { startReadyNode } from '../../nodes/http-node.ts';
 import { silentLogger } from '../../rigs/kafka-log.ts';
 import { putIn } from '../../rigs/table-writes.ts';
 
-/** A record as Serdes.java prints and reads it, with bytes in hex. records.json has what it wrote to an empty registry. */
+/**
+ * A record as Serdes.java prints and reads it, with bytes in hex. records.json has what it wrote to an empty registry.
+ */
 export interface HexRecord {
   readonly topic: string;
   readonly key: string;

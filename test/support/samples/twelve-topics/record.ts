@@ -1,4 +1,5 @@
-// Runs the real serializers, and writes records.json: node --import ./test/support/typescript/register.mjs test/support/samples/twelve-topics/record.ts
+// Runs the real serializers, and writes records.json: node --import ./test/support/typescript/register.mjs
+// test/support/samples/twelve-topics/record.ts
 import { writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { runWell } from '../../conformance/program.ts';

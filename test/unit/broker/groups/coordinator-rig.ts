@@ -167,7 +167,10 @@ export class CoordinatorRig {
     this.coordinator.completeTransaction(producer.producerId, producer.producerEpoch, commit);
   }
 
-  /** All that can be asked of it, to be compared over a restart: groups that never were more than a name do not outlive it. */
+  /**
+   * All that can be asked of it, to be compared over a restart: groups that never were more than a name do not outlive
+   * it.
+   */
   state(): object {
     return this.coordinator
       .list()

@@ -235,8 +235,9 @@ class World {
       known.size === this.#waiting.size && [...this.#waiting].every((each) => known.has(each)),
       'somebody waits of whom the group does not know',
     );
-    if (known.size > 0 && this.#underWay === 0)
+    if (known.size > 0 && this.#underWay === 0) {
       assert.notEqual(this.#group.nextDeadlineMs, undefined, 'a wait without end');
+    }
   }
 }
 

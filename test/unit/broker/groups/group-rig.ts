@@ -28,8 +28,8 @@ export interface JoinOptions extends Partial<Omit<JoinRequest, 'protocols'>> {
 }
 
 /**
- * A group, and clients that talk to it, as a transcript: each call says what one client does, and what comes of it is a line. Member
- * ids are the client's name and a number.
+ * A group, and clients that talk to it, as a transcript: each call says what one client does, and what comes of it is a
+ * line. Member ids are the client's name and a number.
  */
 export class GroupRig {
   readonly #clients = new Map<string, Client>();

@@ -138,8 +138,8 @@ interface Client {
 }
 
 /**
- * What some clients ask of one coordinator, and what it says, put so that two coordinators can be compared: member ids are named after
- * the client that was given them, in their order.
+ * What some clients ask of one coordinator, and what it says, put so that two coordinators can be compared: member ids
+ * are named after the client that was given them, in their order.
  */
 export class GroupTalk {
   readonly #groupId: string;
@@ -178,7 +178,10 @@ export class GroupTalk {
     return step.do === 'fetch' || step.do === 'describe' || step.do === 'list';
   }
 
-  /** A client that waits asks nothing else of the kind; and Kafka never answers the sync of a member that has left meanwhile. */
+  /**
+   * A client that waits asks nothing else of the kind; and Kafka never answers the sync of a member that has left
+   * meanwhile.
+   */
   canTake(step: Step): boolean {
     if (step.do === 'join' || step.do === 'sync') return this.#clients[step.client]!.waitsIn === undefined;
     if (step.do === 'leave') return this.#clients[step.client]!.waitsIn !== 'sync';

@@ -117,7 +117,9 @@ describe('requests about quotas', () => {
   });
 
   describe('DescribeClientQuotas', () => {
-    const [exact, byDefault, any] = [0, 1, 2];
+    const exact = 0;
+    const byDefault = 1;
+    const any = 2;
     const describeAll = async (
       components: readonly (readonly [type: string, matchType: number | undefined, match?: string | null])[],
       strict = false,

@@ -63,8 +63,12 @@ describe('access to the embedded broker', () => {
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'bitacora-access-'));
     file = new AccessFile({
-      ...{ guest: [], reader: ['read'], writer: ['write'], admin: ['admin'] },
-      ...{ partly: ['read:t/some:', 'write:t/some:'], other: ['read:other', 'write:other'] },
+      guest: [],
+      reader: ['read'],
+      writer: ['write'],
+      admin: ['admin'],
+      partly: ['read:t/some:', 'write:t/some:'],
+      other: ['read:other', 'write:other'],
     });
     const set = { brokerPort: 0, dataDir: folder, brokerFlush: 'none', acceptDataLoss: false } as const;
     const options = embeddedBroker({ ...set, accessFile: file.path });
@@ -146,7 +150,8 @@ describe('access to the embedded broker', () => {
         return { ...Object.fromEntries(operations), cluster: clusterAuthorizedOperations.toString(2) };
       };
       // Bits: READ 3, WRITE 4, DESCRIBE 8, DESCRIBE_CONFIGS 10; IDEMPOTENT_WRITE 12.
-      const [reads, writes] = ['10100001000', '10100010000'];
+      const reads = '10100001000';
+      const writes = '10100010000';
       expect(await seen('guest')).to.deep.equal({ cluster: '0' });
       expect(await seen('reader')).to.deep.equal({ t: reads, other: reads, cluster: '0' });
       expect(await seen('writer')).to.deep.equal({ t: writes, other: writes, cluster: '1000000000000' });
@@ -206,8 +211,13 @@ describe('access to the embedded broker', () => {
     const token = tokenOf('reader');
     for (const message of [`\0reader\0${token}`, `reader\0reader\0${token}`]) expect(await logIn(message)).to.equal(0);
     for (const message of [
-      ...[`\0reader\0${token}x`, `\0writer\0${token}`, `writer\0reader\0${token}`, `\0\0${token}`],
-      ...[`reader\0${token}`, `\0reader\0${token}\0`, ''],
+      `\0reader\0${token}x`,
+      `\0writer\0${token}`,
+      `writer\0reader\0${token}`,
+      `\0\0${token}`,
+      `reader\0${token}`,
+      `\0reader\0${token}\0`,
+      '',
     ]) {
       expect(await logIn(message), JSON.stringify(message)).to.equal(58);
     }

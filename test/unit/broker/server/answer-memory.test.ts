@@ -4,7 +4,8 @@ import { AnswerMemory } from '../../../../src/broker/server/answer-memory.ts';
 describe('memory for answers', () => {
   it('is given as asked while there is enough', () => {
     const memory = new AnswerMemory({ bytesMax: 1_000, leastBytes: 10 });
-    const [one, other] = [memory.reserve(400), memory.reserve(600)];
+    const one = memory.reserve(400);
+    const other = memory.reserve(600);
     expect([one.bytes, one.isShort, other.bytes, other.isShort]).to.deep.equal([400, false, 600, false]);
     expect(memory.usedBytes).to.equal(1_000);
   });
@@ -12,7 +13,9 @@ describe('memory for answers', () => {
   it('is given by what is left, and a little when nothing is', () => {
     const memory = new AnswerMemory({ bytesMax: 1_000, leastBytes: 10 });
     memory.reserve(900);
-    const [short, least, small] = [memory.reserve(400), memory.reserve(400), memory.reserve(5)];
+    const short = memory.reserve(400);
+    const least = memory.reserve(400);
+    const small = memory.reserve(5);
     expect([short.bytes, short.isShort]).to.deep.equal([100, true]);
     expect([least.bytes, least.isShort]).to.deep.equal([10, true]);
     expect([small.bytes, small.isShort]).to.deep.equal([5, false]);

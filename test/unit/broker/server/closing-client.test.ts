@@ -32,12 +32,13 @@ describe('a client that goes while its first request is carried out', () => {
       },
     });
     server = new BrokerServer({
-      ...{
-        handlers: new Map([[listGroupsApi.request.apiKey, listGroups]]),
-        connectionsMax: 2,
-        requestBytesMax: () => 1_000,
-      },
-      ...{ access: brokerAccess(), faults: new Faults(logger), clock: new FakeClock(), logger },
+      handlers: new Map([[listGroupsApi.request.apiKey, listGroups]]),
+      connectionsMax: 2,
+      requestBytesMax: () => 1_000,
+      access: brokerAccess(),
+      faults: new Faults(logger),
+      clock: new FakeClock(),
+      logger,
     });
     const address = { hosts: ['127.0.0.1'], port: 0, advertisedHost: 'localhost' };
     port = (await server.listen({ ...address, requiresLogin: false })).advertisedPort;

@@ -32,8 +32,13 @@ describe('a login', () => {
     const access = brokerAccess(file.path);
     const handlers = [saslHandshake, saslAuthenticate(access)].map((each) => [each.request.apiKey, each] as const);
     server = new BrokerServer({
-      ...{ handlers: new Map(handlers), connectionsMax: 2, requestBytesMax: () => 1_000 },
-      ...{ access, faults: new Faults(logger), clock, logger },
+      handlers: new Map(handlers),
+      connectionsMax: 2,
+      requestBytesMax: () => 1_000,
+      access,
+      faults: new Faults(logger),
+      clock,
+      logger,
     });
     const address = { hosts: ['127.0.0.1'], port: 0, advertisedHost: 'localhost' };
     const { advertisedPort } = await server.listen({ ...address, requiresLogin: true });

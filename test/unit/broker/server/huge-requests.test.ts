@@ -32,7 +32,11 @@ const attacks = {
     createTopicsApi.request,
     {
       topics: partitions.map(({ partition }) => ({
-        ...{ name: `a topic ${partition}`, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] },
+        name: `a topic ${partition}`,
+        numPartitions: 1,
+        replicationFactor: 1,
+        assignments: [],
+        configs: [],
       })),
       timeoutMs: 1_000,
     },
@@ -46,7 +50,9 @@ const attacks = {
   Fetch: requestFrame(
     fetchApi.request,
     {
-      ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 1_000 },
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxBytes: 1_000,
       topics: [
         { topic: 'none', partitions: partitions.map((each) => ({ ...each, fetchOffset: 0, partitionMaxBytes: 1 })) },
       ],
@@ -85,9 +91,10 @@ describe('a request of many small parts', () => {
       expect(await client.next(50_000)).not.to.equal(undefined);
     };
 
-    if (checksLimits)
+    if (checksLimits) {
       it(`does not hold up other clients (${name}, ${Math.round(frame.length / 1024)} KB) [limits]`, () =>
         withstands(send));
+    }
 
     it(`is read, handled and answered a few parts in each turn (${name})`, async () => {
       const stepsPerTurn = 500;

@@ -25,7 +25,8 @@ describe('the memory of unfinished requests', () => {
       this.steer();
     }
     steer(): void {
-      const [heldBytes, missingBytes] = [this.#held * mebibyte, this.#missing * mebibyte];
+      const heldBytes = this.#held * mebibyte;
+      const missingBytes = this.#missing * mebibyte;
       this.mayRead = memory.hold(this, { heldBytes, missingBytes, arrivedBytes: heldBytes });
     }
     close(): void {

@@ -17,7 +17,8 @@ import { until } from '../../../support/until.ts';
 async function selfSigned(): Promise<TlsMaterial> {
   const folder = await mkdtemp(join(tmpdir(), 'bitacora-tls-'));
   try {
-    const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
+    const cert = join(folder, 'cert.pem');
+    const key = join(folder, 'key.pem');
     const kind = ['-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2'];
     await promisify(execFile)('openssl', ['req', ...kind, '-subj', '/CN=localhost', '-keyout', key, '-out', cert]);
     return { cert: await readFile(cert, 'utf8'), key: await readFile(key, 'utf8') };
@@ -46,8 +47,13 @@ describe('a client of a TLS listener that says nothing', function () {
 
   beforeEach(async () => {
     server = new BrokerServer({
-      ...{ handlers: new Map(), connectionsMax: 2, requestBytesMax: () => 1_000 },
-      ...{ access: brokerAccess(), faults: new Faults(logger), clock: systemClock, logger },
+      handlers: new Map(),
+      connectionsMax: 2,
+      requestBytesMax: () => 1_000,
+      access: brokerAccess(),
+      faults: new Faults(logger),
+      clock: systemClock,
+      logger,
     });
     const address = { hosts: ['127.0.0.1'], port: 0, advertisedHost: 'localhost' };
     port = (await server.listen({ ...address, tls, requiresLogin: false })).advertisedPort;

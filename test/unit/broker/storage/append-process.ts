@@ -5,8 +5,9 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { append, compacted, defaults, quiet } from './log-rig.ts';
 
 /**
- * Run by tests as a process of its own: appends `bytes` at a time to the log in a folder, and prints each offset once it is flushed,
- * until an append fails. Then it prints what that left behind, and ends. With `compact` it compacts the log now and then.
+ * Run by tests as a process of its own: appends `bytes` at a time to the log in a folder, and prints each offset once
+ * it is flushed, until an append fails. Then it prints what that left behind, and ends. With `compact` it compacts the
+ * log now and then.
  */
 const [folder, bytes, segmentBytes, policy] = process.argv.slice(2) as [string, string, string, string?];
 const log = await PartitionLog.open({

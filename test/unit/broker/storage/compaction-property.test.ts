@@ -146,8 +146,9 @@ async function expectEveryOffset(log: PartitionLog, records: readonly Found[]): 
     );
   }
   const headers = await headersOf(log);
-  for (const [index, header] of headers.entries())
+  for (const [index, header] of headers.entries()) {
     expect(header.baseOffset).to.be.above(headers[index - 1]?.lastOffset ?? -1);
+  }
 }
 
 async function removeAllButLogs(folder: string): Promise<void> {

@@ -84,7 +84,8 @@ describe('partition log of a process that ends badly', () => {
     onPosixOnly(this);
     this.timeout(60_000);
     const folder = await rig.folder();
-    // The shell's limit on the size of files stands in for a full disk: the write in question ends half-way, the next one fails.
+    // The shell's limit on the size of files stands in for a full disk: the write in question ends half-way, the next
+    // one fails.
     const command = 'ulimit -f 1024; exec "$0" "$@"';
     const args = ['-c', command, process.execPath, ...typeScriptFlags, program, folder, '100000', '10000000'];
     const child = spawn('bash', args, { stdio: ['ignore', 'pipe', 'inherit'] });

@@ -37,7 +37,8 @@ describe('retention by the fullness of the disk', () => {
   });
 
   it('leaves a log alone whose topic is deleted meanwhile, and goes on when one cannot be deleted from', async () => {
-    const [removed, last] = [await rig.fresh({ segmentBytes: 200 }), await rig.fresh({ segmentBytes: 200 })];
+    const removed = await rig.fresh({ segmentBytes: 200 });
+    const last = await rig.fresh({ segmentBytes: 200 });
     for (const each of [removed, last]) for (let index = 0; index < 10; index += 1) append(each, [`value ${index}`]);
     const broken = {
       ...log('broken', 'delete', [1]),

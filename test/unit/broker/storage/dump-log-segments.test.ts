@@ -24,7 +24,8 @@ describe("files of a partition, read by Kafka's DumpLogSegments [Java]", () => {
       const files = names.filter((name) => name.endsWith(suffix)).map((name) => join(folder, name));
       if (files.length === 0) continue;
       const { stdout, stderr } = await tools.run('kafka.tools.DumpLogSegments', [
-        ...['--files', files.join(',')],
+        '--files',
+        files.join(','),
         ...(suffix === '.log' ? ['--deep-iteration', '--print-data-log'] : []),
       ]);
       // Its complaints go to the standard error output.

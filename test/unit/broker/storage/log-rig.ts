@@ -122,7 +122,10 @@ export async function headersOf(
   }
 }
 
-/** All records that are not markers, read in answers of some size; with read_committed without those of aborted transactions. */
+/**
+ * All records that are not markers, read in answers of some size; with read_committed without those of aborted
+ * transactions.
+ */
 export async function recordsOf(
   log: PartitionLog,
   {
@@ -139,8 +142,9 @@ export async function recordsOf(
     const open = new Set<number>();
     for (let at = 0; at < records.length; ) {
       const header = readHeader(records, at);
-      for (const { producerId } of aborted.filter(({ firstOffset }) => firstOffset <= header.lastOffset))
+      for (const { producerId } of aborted.filter(({ firstOffset }) => firstOffset <= header.lastOffset)) {
         open.add(producerId);
+      }
       aborted.splice(0, aborted.length, ...aborted.filter(({ firstOffset }) => firstOffset > header.lastOffset));
       if (header.isControl) open.delete(header.producerId);
       else if (!(header.isTransactional && open.has(header.producerId))) {

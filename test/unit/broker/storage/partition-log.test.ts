@@ -102,8 +102,9 @@ describe('partition log', () => {
       append(log, ['a', 'b', 'c']);
       log.deleteRecordsBefore(1);
       const limits = { maxBytes: 1_000, minOneBatch: true, isolation: 'read_uncommitted' } as const;
-      for (const offset of [-1, 0, 4])
+      for (const offset of [-1, 0, 4]) {
         expect(await failureOf(() => log.read(offset, limits))).to.equal('OFFSET_OUT_OF_RANGE');
+      }
       expect((await log.read(3, limits)).records).to.have.length(0);
     });
 
@@ -174,13 +175,15 @@ describe('partition log', () => {
     await log.read(0, limits);
     for (let index = 0; index < 60; index += 1) append(log, [`${index}`, `${index}`], { timestampMs: index });
     const cached = [];
-    for (let offset = 0; offset < 120; offset += 1)
+    for (let offset = 0; offset < 120; offset += 1) {
       cached.push((await log.read(offset, limits)).records.toString('hex'));
+    }
     // The first tells that nobody has read since the time before, the second that nobody will.
     for (let round = 0; round < 2; round += 1) await log.retain(rig.clock.nowMs());
     for (const [offset, hex] of cached.entries()) {
       const { records } = await log.read(offset, limits);
-      const [from, other] = [records.toString('hex'), hex];
+      const from = records.toString('hex');
+      const other = hex;
       // A read from a file ends with its segment.
       expect(from.startsWith(other) || other.startsWith(from)).to.equal(true);
       expect(from).to.not.equal('');
@@ -241,8 +244,9 @@ describe('partition log', () => {
   it('deletes segments by the time of their latest record, and by size, but never what a newer one needs', async () => {
     const log = await rig.fresh({ segmentBytes: 120, retentionMs: hourMs, retentionBytes: -1 });
     const nowMs = rig.clock.nowMs();
-    for (const ageMs of [3, 2, 0.5, 2, 0].map((hours) => hours * hourMs))
+    for (const ageMs of [3, 2, 0.5, 2, 0].map((hours) => hours * hourMs)) {
       append(log, ['x'.repeat(40)], { timestampMs: nowMs - ageMs });
+    }
     expect(await log.retain(nowMs)).to.include({ segments: 2 });
     expect([log.logStartOffset, log.endOffset]).to.deep.equal([2, 5]);
     log.configure({ ...log.config, retentionMs: -1, retentionBytes: log.sizeBytes - 1 });
@@ -304,8 +308,9 @@ describe('partition log', () => {
     const first = await rig.open(folder, { segmentBytes: 120 }, 'none', 3);
     expect(first.endOffsetForEpoch(3)).to.deep.equal({ leaderEpoch: 3, endOffset: 0 });
     const write = (log: typeof first, leaderEpoch: number) => {
-      for (let index = 0; index < 2; index += 1)
+      for (let index = 0; index < 2; index += 1) {
         log.append(batchOf(['x'.repeat(40)]), { leaderEpoch, origin: 'client' });
+      }
     };
     write(first, 3);
     await first.close();
@@ -348,8 +353,9 @@ describe('partition log', () => {
     const config = { ...compacted, segmentBytes: 400, minCleanableDirtyRatio: 0.5 };
     const log = await rig.fresh(config);
     const write = (count: number) => {
-      for (let index = 0; index < count; index += 1)
+      for (let index = 0; index < count; index += 1) {
         append(log, [`k${index % 20}:v`], { timestampMs: rig.clock.nowMs() });
+      }
     };
     expect(log.isDirtyEnough(rig.clock.nowMs())).to.equal(false);
     write(60);

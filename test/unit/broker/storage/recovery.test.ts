@@ -17,8 +17,9 @@ describe('recovery of a partition log', () => {
 
   const fill = async (count: number, config = small): Promise<void> => {
     const log = await rig.open(folder, config);
-    for (let index = 0; index < count; index += 1)
+    for (let index = 0; index < count; index += 1) {
       append(log, [`key${index % 3}:value ${index}`], { timestampMs: 1_000 + index });
+    }
     await log.close();
   };
 

@@ -188,7 +188,8 @@ describe('requests about transactions', () => {
         for (const version of versionsOf(make(rig.coordinator))) {
           codes.push((await askFor(version, { producerId: 0, producerEpoch: 0 })).errorCode);
         }
-        const [old, now] = [codeOf('INVALID_PRODUCER_EPOCH'), codeOf('PRODUCER_FENCED')];
+        const old = codeOf('INVALID_PRODUCER_EPOCH');
+        const now = codeOf('PRODUCER_FENCED');
         expect(codes).to.deep.equal([old, old, now, now, now]);
       });
 

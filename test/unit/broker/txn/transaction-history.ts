@@ -52,8 +52,8 @@ type Entry = { readonly attempt: Attempt } | { readonly marker: Marker };
 const retriable = ['CONCURRENT_TRANSACTIONS', 'NOT_COORDINATOR', 'NOT_ENOUGH_REPLICAS'];
 
 /**
- * Clients, two for each transactional id, that do as the protocol has them do against a broker that crashes, whose log refuses and
- * whose partitions take no markers. `check` looks at what is in the partitions when all is over.
+ * Clients, two for each transactional id, that do as the protocol has them do against a broker that crashes, whose log
+ * refuses and whose partitions take no markers. `check` looks at what is in the partitions when all is over.
  */
 export class History {
   readonly rig: TransactionRig;
@@ -247,10 +247,14 @@ export class History {
     }
   }
 
-  /** Nothing is left to such a client but to begin anew. Whoever is the last to have been let in must not be told so without reason. */
+  /**
+   * Nothing is left to such a client but to begin anew. Whoever is the last to have been let in must not be told so
+   * without reason.
+   */
   #leave(client: Client, error: string): void {
-    if (error !== 'PRODUCER_FENCED' && error !== 'INVALID_PRODUCER_EPOCH')
+    if (error !== 'PRODUCER_FENCED' && error !== 'INVALID_PRODUCER_EPOCH') {
       expect(error).to.equal('INVALID_PRODUCER_ID_MAPPING');
+    }
     client.producer = undefined;
     client.attempt = undefined;
   }

@@ -12,8 +12,8 @@ export const minuteMs = 60_000;
 export const timeoutMs = minuteMs;
 
 /**
- * A coordinator over a log and partitions that do what a test says. Producers are written as `id/epoch`, partitions as `topic-0`,
- * so that a test reads as a transcript; what is written where goes into `transcript`.
+ * A coordinator over a log and partitions that do what a test says. Producers are written as `id/epoch`, partitions as
+ * `topic-0`, so that a test reads as a transcript; what is written where goes into `transcript`.
  */
 export class TransactionRig {
   readonly clock = new FakeClock();

@@ -8,7 +8,9 @@ import { until } from '../../../support/until.ts';
 describe('the question of load --sync', () => {
   async function ask(environment: NodeJS.ProcessEnv) {
     const terminal = () => Object.assign(new PassThrough(), { isTTY: true });
-    const [stdin, screen, clock] = [terminal(), terminal(), new FakeClock()];
+    const stdin = terminal();
+    const screen = terminal();
+    const clock = new FakeClock();
     const interrupted = () => new AbortController().signal;
     const context = { environment, stdin, output: new Output(screen), note: () => {}, interrupted };
     const outcome = confirmDeletions('It would delete all', false, context, clock).then(

@@ -21,7 +21,8 @@ describe('bitacora query, with a scripted node', () => {
     await once(server.listen(0, '127.0.0.1'), 'listening');
   });
   beforeEach(() => {
-    [responses, filters] = [[], []];
+    responses = [];
+    filters = [];
   });
   after(() => server.close().closeAllConnections());
 

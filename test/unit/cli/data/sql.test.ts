@@ -47,8 +47,9 @@ describe('bitacora sql', () => {
     const { whole, rest } = splitStatements(`;\n-- first\n${statements.join(';\n')};; /* only a comment */`);
     expect(whole).to.deep.equal([3, 5, 6].map((line, at) => ({ text: statements[at], line })));
     expect(rest).to.equal(undefined);
-    for (const open of ["select ';", 'select ";', 'select $a$;', 'select /* /* */ ;', String.raw`select e'\';`])
+    for (const open of ["select ';", 'select ";', 'select $a$;', 'select /* /* */ ;', String.raw`select e'\';`]) {
       expect(splitStatements(open)).to.deep.equal({ whole: [], rest: { text: open, line: 1 } });
+    }
   });
 
   it('keeps all digits and all columns, and lets no text command a terminal or a spreadsheet', async () => {
@@ -65,14 +66,16 @@ describe('bitacora sql', () => {
     expect(await printed({ csv: true })).to.equal(
       `\ufeffid,id,id_2,j\x07\n12345678901234567890.10,'=é\x1b[2J,,"{""a"":9007199254740993}"\n`,
     );
-    for (const csv of [true, false])
+    for (const csv of [true, false]) {
       expect(await printed({ csv, isTTY: true }))
         .to.include('12345678901234567890.10')
         .and.match(/^[ -~é\n]+$/);
+    }
   });
 
   it('prints rows before the result ends, and stops reading when its reader has gone', async () => {
-    let [blocks, isReleased] = [0, false];
+    let blocks = 0;
+    let isReleased = false;
     const { seen, stream, print } = sessionOf(async function* () {
       try {
         yield headOf(['n']);

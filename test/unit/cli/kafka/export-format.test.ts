@@ -108,7 +108,10 @@ describe('an export', () => {
 });
 
 describe('the fingerprint of a record', () => {
-  const [a, b, ab, empty] = [Buffer.from('a'), Buffer.from('b'), Buffer.from('ab'), Buffer.alloc(0)];
+  const a = Buffer.from('a');
+  const b = Buffer.from('b');
+  const ab = Buffer.from('ab');
+  const empty = Buffer.alloc(0);
   const record: ExportedRecord = { partition: 0, timestampMs: 7, key: a, value: b, headers: new Map() };
   const large = (last: string): Buffer => Buffer.from(last.padStart(300_000));
   const headerLists = [[null], [empty], [a], [ab], [a, b], [b, a], [a, a], [large('a')], [large('b')]];

@@ -85,7 +85,10 @@ describe('bitacora topics, on brokers that learn of changes late', () => {
   beforeEach(async () => {
     brokers = [await ScriptedBroker.start(), await ScriptedBroker.start()];
     brokers.forEach(script);
-    [topic, shown, lags, oldAnswersLeft] = [first, [first, first], [1, 3], [0, 0]];
+    topic = first;
+    shown = [first, first];
+    lags = [1, 3];
+    oldAnswersLeft = [0, 0];
   });
 
   afterEach(async () => {
@@ -130,7 +133,8 @@ describe('bitacora topics, on brokers that learn of changes late', () => {
   });
 
   it('create returns when all brokers show the topic', async () => {
-    [topic, shown] = [undefined, []];
+    topic = undefined;
+    shown = [];
     expect(await notesOf('create')).to.equal('created prices');
     expect(shown).to.deep.equal([first, first]);
   });

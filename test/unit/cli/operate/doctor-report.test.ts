@@ -185,8 +185,9 @@ describe('what a node says at /health/node', () => {
       { tables: { prices: { ...table, splitKeys: '1' } } },
       { tables: { prices: { ...table, fits: { '$(reboot)': 100 } } } },
     ];
-    for (const change of bad)
+    for (const change of bad) {
       expect(parseFacts(JSON.stringify({ ...said, ...change })), JSON.stringify(change)).to.equal(undefined);
+    }
     for (const text of ['', 'null', '[]', '<html>']) expect(parseFacts(text)).to.equal(undefined);
   });
 });

@@ -150,8 +150,9 @@ node2:8082  ready       0`);
       ' ✗ Node a:1, table "prices" (disk_melts): It is \\u001b[2Jhot.\n → Cool it.',
       'Note: Node a:1 (memory_low): It is low. Add some.',
     ]);
-    for (const text of ['<html>', 'null', '{}', '{"troubles":[null]}', '{"troubles":[{"code":1}]}'])
+    for (const text of ['<html>', 'null', '{}', '{"troubles":[null]}', '{"troubles":[{"code":1}]}']) {
       expect(parseTroubles(text), text).to.equal(undefined);
+    }
   });
 
   it('does not call a node well that fails to list its troubles', () => {
@@ -177,8 +178,9 @@ node2:8082  ready       0`);
   it('notes that the named cluster has no node, unless a silent broker may have its heartbeats', () => {
     const empty = { ...well, unknownCluster: 'shop', nodes: [] };
     expect(report(empty)).to.include('Note: No node of the cluster "shop" announces itself');
-    for (const kafka of [withPartitions({}), 'connection refused'])
+    for (const kafka of [withPartitions({}), 'connection refused']) {
       expect(report({ ...empty, kafka })).not.to.include('No node');
+    }
     const named = [{ ...node('shop1:8082'), heardMs: undefined }];
     expect(report({ ...empty, kafka: 'connection refused', nodes: named })).not.to.include('No node');
     const others = { ...well, unknownCluster: 'shop', kafka: withPartitions({}) };

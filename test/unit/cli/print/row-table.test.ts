@@ -55,7 +55,8 @@ describe('a table of entries', () => {
   });
 
   it('cuts long texts only on a terminal, and numbers never', () => {
-    const [long, digits] = ['é'.repeat(200), '1'.repeat(60)];
+    const long = 'é'.repeat(200);
+    const digits = '1'.repeat(60);
     const values = { a: `{"t":"${long}","n":${digits}}` };
     expect(tableOf(values).lines[1]).to.equal(`a    ${long}  ${digits}`);
     expect(tableOf(values, { isTerminal: true }).lines[1]).to.equal(`a    ${'é'.repeat(39)}…  ${digits}`);

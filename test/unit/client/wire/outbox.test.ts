@@ -97,7 +97,8 @@ describe('the outbox of a connection', () => {
   it('continues after a value of the wrong type', async () => {
     const { near, far } = await pair();
     const outbox = new Outbox(near, new Slab());
-    const [first, second] = [messageOf(1, 10), messageOf(2, 10)];
+    const first = messageOf(1, 10);
+    const second = messageOf(2, 10);
     outbox.open();
     putIn(outbox, first);
     expect(() => outbox.put(7, Buffer.alloc(2), bytesType, 'not bytes')).to.throw();

@@ -54,7 +54,8 @@ describe('calls for thousands of keys', () => {
   }
 
   it('do not block other connections', async () => {
-    const [busy, other] = [await rig.client(), await rig.client()];
+    const busy = await rig.client();
+    const other = await rig.client();
     const keys = Array.from({ length: batchMax }, (_, i) => Buffer.from(`key-${i}`));
     const order: string[] = [];
     const read = busy.value('multiGet', { keys }).then(() => order.push('thousands'));

@@ -357,7 +357,8 @@ describe('a connection of the Avro socket', () => {
   });
 
   it('may be reset while calls are in progress, which then finish', async () => {
-    const [client, other] = [await rig.client(), await rig.client()];
+    const client = await rig.client();
+    const other = await rig.client();
     await rig.replica.log.holdReader();
     client.send('put', { key: bytes('k'), value: bytes('v') });
     await until(async () => (await rig.logged()) === 1);

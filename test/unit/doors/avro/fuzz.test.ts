@@ -18,8 +18,9 @@ import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { ReplicaRig } from '../../../support/rigs/replica-rig.ts';
 
 /**
- * `TEST_RUNS=400000` sends so many changed streams of two or three frames, a million in all, each stream on a connection of its own; `TEST_SEED=n` begins with another
- * seed: each stream has a seed of its own, counted up from the first, so that `TEST_SEED=n TEST_RUNS=1` does one again.
+ * `TEST_RUNS=400000` sends so many changed streams of two or three frames, a million in all, each stream on a
+ * connection of its own; `TEST_SEED=n` begins with another seed: each stream has a seed of its own, counted up from the
+ * first, so that `TEST_SEED=n TEST_RUNS=1` does one again.
  */
 const count = runCount(testCount(5_000));
 /** The most processor time that one stream may take: a hundred times as much as usual. */
@@ -102,7 +103,8 @@ const changes: readonly Change[] = [
   },
   // The beginning of one stream and the end of another.
   (bodies, random) => {
-    const [one, other] = [frames(bodies), frames(stream(random))];
+    const one = frames(bodies);
+    const other = frames(stream(random));
     return Buffer.concat([one.subarray(0, at(one, random)), other.subarray(at(other, random))]);
   },
   // In several buffers, some of them empty or cut off.

@@ -254,7 +254,8 @@ describe('a busy connection of the Avro socket', () => {
       handlers: { getValue: later, setValue: later, delete: () => null },
       heldCallBytesMax: 10_000,
     });
-    const [slow, other] = [await shaken(rig), await shaken(rig)];
+    const slow = await shaken(rig);
+    const other = await shaken(rig);
     slow.socket.isRead = false;
     await slow.socket.send(Buffer.concat([get(1), set(2, 'x'.repeat(9_900))]));
     // The first response fills the connection, so that the second one is held back.

@@ -197,7 +197,8 @@ describe('a connection of the Avro socket is closed', () => {
 
   it('no earlier because other connections are active', async () => {
     const rig = new ConnectionRig({ handlers: { getValue: () => 'v' } });
-    const [silent, other] = [await shaken(rig), await shaken(rig)];
+    const silent = await shaken(rig);
+    const other = await shaken(rig);
     for (let i = 1; i <= 30; i += 1) {
       await other.socket.send(get(i));
       await rig.pass(2_000);

@@ -29,7 +29,8 @@ describe('the console', () => {
   });
 
   it('consists of small files that a browser loads again only when they have changed', async () => {
-    let [bytes, sqlBytes] = [0, 0];
+    let bytes = 0;
+    let sqlBytes = 0;
     for (const path of [
       '/',
       ...readdirSync(folder).flatMap((name) => (/\.(html|ts)$/.test(name) ? [] : `/console/${name}`)),
@@ -37,7 +38,8 @@ describe('the console', () => {
       const packed = { ...html, 'Accept-Encoding': 'gzip' };
       const { status, headers, body } = await ask(node, 'GET', path, { headers: packed });
       expect([status, headers['cache-control']]).to.deep.equal([200, 'no-cache']);
-      // A node's console loads the files of the SQL page, the login and downloads when it needs them, and those of `explore` never.
+      // A node's console loads the files of the SQL page, the login and downloads when it needs them, and those of
+      // `explore` never.
       if (path.startsWith('/console/sql')) sqlBytes += body.length;
       else if (!/^\/console\/(explore|login|download)/.test(path)) bytes += body.length;
       expect(gunzipSync(body).equals((await ask(node, 'GET', path, { headers: html })).body)).to.equal(true);

@@ -19,8 +19,9 @@ describe('records that a node skips', () => {
 
   const append = async (count: number, key = Buffer.alloc(0)) => {
     const end = (await node.log.ends())[0]!.end + count;
-    for (let i = 0; i < count; i += 1)
+    for (let i = 0; i < count; i += 1) {
       await node.log.append({ partition: 0, timestampMs: 1, key, value: Buffer.from('v') });
+    }
     await until(() => node.table.status().partitions[0]!.position === end);
   };
   const table = async (headers = {}) =>

@@ -31,7 +31,11 @@ describe('the tools of MCP', () => {
     const tables = new Tables([node.table]);
     const leaving = new AbortController();
     const running = tools.query.run({
-      ...{ tables, login: tables, sql: undefined, clock: node.clock, signal: leaving.signal },
+      tables,
+      login: tables,
+      sql: undefined,
+      clock: node.clock,
+      signal: leaving.signal,
       given: given({ table: 'test', where: { texts: { $contains: 'x' } } }),
     });
     leaving.abort();
@@ -39,7 +43,8 @@ describe('the tools of MCP', () => {
   });
 
   it('stop waiting for a topic that takes long to read, and say to call again', async () => {
-    const [tables, clock] = [new Tables([]), new FakeClock()];
+    const tables = new Tables([]);
+    const clock = new FakeClock();
     let waiting: AbortSignal | undefined;
     const open = (_name: string, signal: AbortSignal): Promise<void> => {
       waiting = signal;

@@ -25,7 +25,10 @@ const oneRow = ['T n:25', 'D 1', 'C SELECT 1', 'Z I'];
 const wide = Array.from({ length: 1_500 }, () => columns[0]!);
 const results: Record<string, string[][]> = { two: [['1'], ['2']], large: [['x'.repeat(12_000_000)]] };
 
-/** `endless` has rows without end, `slow` waits until `finish` is called, and `wide` has many columns. Any other statement has its `results`, or one row. */
+/**
+ * `endless` has rows without end, `slow` waits until `finish` is called, and `wide` has many columns. Any other
+ * statement has its `results`, or one row.
+ */
 class ScriptedSql implements Sql {
   calls = 0;
   batches = 0;
@@ -84,7 +87,9 @@ describe('a connection to the SQL port', () => {
     given: { file?: AccessFile; certificates?: Certificates; issuer?: TestIssuer } = {},
   ): Promise<void> {
     const { file, certificates, issuer } = given;
-    [clock, sql, lines] = [new FakeClock(), new ScriptedSql(), []];
+    clock = new FakeClock();
+    sql = new ScriptedSql();
+    lines = [];
     const parts = {
       tables: new Tables([]),
       clock,
@@ -207,7 +212,8 @@ describe('a connection to the SQL port', () => {
     issuer.nowMs = () => clock.nowMs();
     const stranger = await started({ user: 'ana' });
     expect(await stranger.ask(password(issuer.token({ aud: 'other' })))).to.deep.equal(['E FATAL 28P01', 'closed']);
-    const [quiet, busy] = [await started({ user: 'whoever' }), await started({ user: 'postgres' })];
+    const quiet = await started({ user: 'whoever' });
+    const busy = await started({ user: 'postgres' });
     const token = issuer.token({ groups: 'g'.repeat(12_000) });
     for (const client of [quiet, busy]) expect(await client.ask(password(token))).to.include('R 0');
     expect(await quiet.query('one')).to.deep.equal(oneRow);
@@ -260,7 +266,8 @@ describe('a connection to the SQL port', () => {
       cert: certificates.text('ada.pem'),
       key: certificates.text('ada.key'),
     };
-    const [asking, direct] = [fresh(), fresh()];
+    const asking = fresh();
+    const direct = fresh();
     expect(await asking.request(requests.tls)).to.equal('S');
     await asking.secure(ofAda);
     expect(await asking.ask(start({ user: 'ada' }))).to.include('R 0');
@@ -393,7 +400,8 @@ describe('a connection to the SQL port', () => {
 
   it('finishes the current statement when the node stops, and tells all clients why it closes', async () => {
     await serve();
-    const [waiting, busy] = [await started(), await started()];
+    const waiting = await started();
+    const busy = await started();
     const answer = busy.query('slow');
     const finish = await until(() => sql.finish);
     void server.drain();

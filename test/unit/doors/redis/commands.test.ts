@@ -127,18 +127,14 @@ describe('Redis commands', () => {
       rig.table.writes.writeEach = async (writes) => writes.map(() => outcomeUnknown());
       rig.table.writes.execute = () => Promise.reject(outcomeUnknown());
       const writes = [
-        ...[
-          ['SET', 'k', 1],
-          ['SET', 'k', 1, 'NX'],
-          ['SET', 'k', 1, 'GET'],
-          ['SETNX', 'k', 1],
-          ['MSET', 'k', 1, 'l', 2],
-        ],
-        ...[
-          ['INCR', 'k'],
-          ['DEL', 'k'],
-          ['EXPIRE', 'k', -1],
-        ],
+        ['SET', 'k', 1],
+        ['SET', 'k', 1, 'NX'],
+        ['SET', 'k', 1, 'GET'],
+        ['SETNX', 'k', 1],
+        ['MSET', 'k', 1, 'l', 2],
+        ['INCR', 'k'],
+        ['DEL', 'k'],
+        ['EXPIRE', 'k', -1],
       ];
       for (const write of writes) {
         expect(await ask(...write), write.join(' ')).to.match(/^-ERR write_outcome_unknown: .*may take effect/);

@@ -13,7 +13,8 @@ const bytes = fc.oneof(
 describe('the record of a hash', () => {
   it('is JSON, and gives back the bytes of each field, all at once or one by one', () => {
     const property = fc.property(fc.array(fc.tuple(bytes, bytes), { maxLength: 3 }), bytes, (pairs, other) => {
-      const [expected, written] = [new Map(pairs), new Fields(undefined)];
+      const expected = new Map(pairs);
+      const written = new Fields(undefined);
       for (const [name, value] of pairs) written.set(name, value);
       const item = { latin1: written.latin1, contentType: hashType, expiresAtMs: undefined };
       const json = new TextDecoder('utf-8', { fatal: true }).decode(Buffer.from(item.latin1, 'latin1'));

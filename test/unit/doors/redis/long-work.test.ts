@@ -100,7 +100,8 @@ describe('long work on the Redis port', () => {
     let nowMs = performance.now();
     replace(performance, 'now', { value: () => nowMs });
     const order: string[] = [];
-    // The write needs more than the rest of 30 ms. Its timer is set first, so it fires before that of the turn, however late.
+    // The write needs more than the rest of 30 ms. Its timer is set first, so it fires before that of the turn, however
+    // late.
     const write = sleep(100).then(() => order.push('write'));
     await whenRested(() => (nowMs += 300));
     const script = whenRested(() => order.push('script'));

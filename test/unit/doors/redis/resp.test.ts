@@ -117,7 +117,8 @@ describe('the reader of Redis requests', () => {
       fc.property(fc.array(place, { minLength: 1, maxLength: 4 }), (places) => {
         const damaged = Buffer.from(bytes);
         for (const { at, byte } of places) damaged[at] = byte;
-        const [whole, parts] = [read([damaged]), read(bytewise(damaged))];
+        const whole = read([damaged]);
+        const parts = read(bytewise(damaged));
         expect(parts.requests).to.deep.equal(whole.requests);
         expect(parts.error).to.equal(whole.error);
       }),

@@ -36,7 +36,8 @@ describe('the client of a reader thread, after the main thread has closed', () =
   };
 
   it('gets its last response, although it reads late', async () => {
-    const [clock, realTimeout] = [new FakeClock(), setTimeout];
+    const clock = new FakeClock();
+    const realTimeout = setTimeout;
     Object.assign(globalThis, { setTimeout: (callback: () => void, ms: number) => void clock.after(ms, callback) });
     try {
       const { slow, take } = await slowClient(60_000);

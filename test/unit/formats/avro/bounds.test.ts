@@ -49,8 +49,9 @@ describe('a walk over Avro data', () => {
   });
 
   it('limits ints to 32 bits', () => {
-    for (const value of [0, 1, -1, 63, -64, 64, 2 ** 31 - 1, -(2 ** 31)])
+    for (const value of [0, 1, -1, 63, -64, 64, 2 ** 31 - 1, -(2 ** 31)]) {
       expect(read('int', long(value))).to.equal(value);
+    }
     for (const value of [2 ** 31, -(2 ** 31) - 1, 2n ** 63n - 1n, -(2n ** 63n)]) refuses('int', long(value));
   });
 
@@ -89,8 +90,9 @@ describe('a walk over Avro data', () => {
 
   it('refuses negative lengths, and those beyond the end', () => {
     for (const schema of ['bytes', 'string']) {
-      for (const length of [-1, 4, 2 ** 31, 2n ** 63n - 1n, -(2n ** 63n)])
+      for (const length of [-1, 4, 2 ** 31, 2n ** 63n - 1n, -(2n ** 63n)]) {
         refuses(schema, long(length), Buffer.alloc(3));
+      }
     }
     refuses({ type: 'fixed', name: 'F', size: 4 }, Buffer.alloc(3));
     refuses('float', Buffer.alloc(3));

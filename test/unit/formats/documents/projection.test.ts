@@ -9,8 +9,9 @@ describe('a projection', () => {
       Array.from({ length: 2 ** all.length }, (_, bits) => all.filter((_, i) => bits & (1 << i)));
     for (const names of subsetsOf(['a', 'bb', 'c', 'd'])) {
       const projection = new Projection(names);
-      for (const some of subsetsOf(members))
+      for (const some of subsetsOf(members)) {
         expect(projection.of(`{${some}}`)).to.equal(projection.of(`{${[...some, '"\\n":0']}}`));
+      }
     }
   });
 
@@ -19,7 +20,9 @@ describe('a projection', () => {
       collectGarbage();
       return process.memoryUsage().heapUsed;
     };
-    const [projection, large, before] = [new Projection(['status']), 'x'.repeat(500_000), heapBytes()];
+    const projection = new Projection(['status']);
+    const large = 'x'.repeat(500_000);
+    const before = heapBytes();
     const results = Array.from({ length: 100 }, (_, id) =>
       projection.of(JSON.stringify({ id, status: 'open and waiting', large })),
     );

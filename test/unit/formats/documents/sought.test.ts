@@ -19,19 +19,24 @@ describe('the shortcut of $search over stored bytes', () => {
     const missed: string[][] = [];
     for (const text of parts.flatMap((a) => parts.flatMap((b) => parts.map((c) => a + b + c)))) {
       const whole = [...folded(text)];
-      for (const sought of [whole, whole.slice(1), whole.slice(0, -1), whole.slice(1, -1)].map((each) => each.join('')))
+      for (const sought of [whole, whole.slice(1), whole.slice(0, -1), whole.slice(1, -1)].map((each) =>
+        each.join(''),
+      )) {
         for (const spelling of spellingsOf(text)) if (!mayBeIn(spelling, sought)) missed.push([spelling, sought]);
+      }
     }
     expect(missed.slice(0, 5)).to.deep.equal([]);
   });
 
   it('rules out text with escapes and letters beyond ASCII', () => {
-    for (const spelling of spellingsOf('Платёж "принят"\n\tカード'))
+    for (const spelling of spellingsOf('Платёж "принят"\n\tカード')) {
       for (const sought of ['needle', 'иголка']) expect(mayBeIn(spelling, sought), spelling).to.equal(false);
+    }
   });
 
   it('lets bytes pass that are not UTF-8, so that a hint can tell of them', () => {
-    for (const hex of ['ff', 'd0', 'd041', 'c080', 'e08080', 'eda080', '80'])
+    for (const hex of ['ff', 'd0', 'd041', 'c080', 'e08080', 'eda080', '80']) {
       expect(mayBeIn(Buffer.from(hex, 'hex'), 'needle'), hex).to.equal(true);
+    }
   });
 });

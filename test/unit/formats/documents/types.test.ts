@@ -40,8 +40,9 @@ describe('the type of a field', () => {
       const digits = String(nanos < 0n ? -nanos : nanos).padStart(10, '0');
       const plain = digits.replace(new RegExp(`\\d{${decimals}}$`), (end) => end && `.${end}`).replace(/^0+(?=\d)/, '');
       const number = (nanos < 0n ? '-' : '') + plain;
-      for (const json of [number, `"${number}"`, `${nanos}e-${decimals}`])
+      for (const json of [number, `"${number}"`, `${nanos}e-${decimals}`]) {
         expect(converted(type, json), json).to.equal(comparableTimeJson({ form: 'zoned', nanos }, 'queried'));
+      }
     });
     fc.assert(property, { numRuns: 500 });
   });
@@ -55,8 +56,9 @@ describe('the type of a field', () => {
       time: ['1772359200', '"2026-02-30"', '"\\"2026-03-01"'],
       epoch_s: ['1772359200000', '1.0000000001', '1e9999', '"2026-03-01"'],
     };
-    for (const [type, values] of Object.entries(unfit))
+    for (const [type, values] of Object.entries(unfit)) {
       for (const json of [...never, ...values]) expect(converted(type as TypeName, json), json).to.equal(undefined);
+    }
   });
 });
 

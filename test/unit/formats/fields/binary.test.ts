@@ -41,7 +41,10 @@ function meaningOf({ document, at, depth }: Reached): unknown {
   return [depth, Number.isNaN(number) ? json : number];
 }
 
-/** Returns a function that tells whether the reader takes a row. It fails if the plain decoder then refuses the row or reads other values. */
+/**
+ * Returns a function that tells whether the reader takes a row. It fails if the plain decoder then refuses the row or
+ * reads other values.
+ */
 function comparing(format: Format, names: readonly string[]): (row: Buffer, contentType?: string) => boolean {
   const paths = names.map((name) => Path.of(name));
   const fields = new RowFields(format, paths);
@@ -87,7 +90,8 @@ describe('the field readers of Avro and Protobuf', () => {
   async function register(schema: unknown, value: FormatName = 'auto') {
     lastId += 1;
     server.answers[`apis/ccompat/v7/schemas/ids/${lastId}`] = answerOf(schema);
-    const [format, framing] = [formatOf(value), framingOf({ id: lastId })];
+    const format = formatOf(value);
+    const framing = framingOf({ id: lastId });
     await format.prepare!(framing.toString('latin1'));
     const isProto = typeof schema === 'string';
     const codec = (isProto ? protobufCodec : avroCodec)(
@@ -111,8 +115,9 @@ describe('the field readers of Avro and Protobuf', () => {
     for (const wanted of [paths, [], ...paths.map((path) => [path])]) {
       const takes = comparing(format, wanted);
       for (const row of rows) expect(takes(row), `${wanted} of ${row.toString('hex')}`).to.equal(true);
-      for (let i = 0; i < testCount(wanted.length === 1 ? 20 : 1_000); i += 1)
+      for (let i = 0; i < testCount(wanted.length === 1 ? 20 : 1_000); i += 1) {
         takes(mutated(rows[i % rows.length]!, random));
+      }
     }
   }
 
@@ -140,14 +145,36 @@ describe('the field readers of Avro and Protobuf', () => {
       }),
     );
     const usual = {
-      ...{ text: 'a "b"\n\x01 Málaga 🌊 and more than eight bytes', long: 2 ** 40, int: -70, float: 0.1, double: 1e21 },
-      ...{ is: true, state: 'PAID', bytes: 'AP8=', price: '-12.50', rate: '0.0100', day: '1969-12-31' },
-      ...{ at: '1969-12-31T23:59:59.999999Z', clock: '10:15:30.000', labels: { a: 'x', b: 7 }, dotted: { 'a.b': 1 } },
-      ...{ items: [1.5, -2].map((n) => ({ n, rate: '1.5000', at: '2026-03-01' })), next: '{"text":"in a text"}' },
+      text: 'a "b"\n\x01 Málaga 🌊 and more than eight bytes',
+      long: 2 ** 40,
+      int: -70,
+      float: 0.1,
+      double: 1e21,
+      is: true,
+      state: 'PAID',
+      bytes: 'AP8=',
+      price: '-12.50',
+      rate: '0.0100',
+      day: '1969-12-31',
+      at: '1969-12-31T23:59:59.999999Z',
+      clock: '10:15:30.000',
+      labels: { a: 'x', b: 7 },
+      dotted: { 'a.b': 1 },
+      items: [1.5, -2].map((n) => ({ n, rate: '1.5000', at: '2026-03-01' })),
+      next: '{"text":"in a text"}',
     };
     const extreme = {
-      ...{ ...usual, text: 'x'.repeat(200), long: '-9223372036854775808', int: null, float: 'NaN', double: 'Infinity' },
-      ...{ price: '1234567890123456789.01', day: 2 ** 31 - 1, at: '9223372036854775807', items: [], labels: {} },
+      ...usual,
+      text: 'x'.repeat(200),
+      long: '-9223372036854775808',
+      int: null,
+      float: 'NaN',
+      double: 'Infinity',
+      price: '1234567890123456789.01',
+      day: 2 ** 31 - 1,
+      at: '9223372036854775807',
+      items: [],
+      labels: {},
     };
     const names =
       'text long int float double is state bytes price rate day at clock items.n labels.a dotted.a.b next.text next.next.at absent';
@@ -174,9 +201,22 @@ describe('the field readers of Avro and Protobuf', () => {
     const isUnsigned = (type: string): boolean => /^(u|fixed)/.test(type);
     const usual = {
       ...ofNumbers((type) => (type === 'float' ? 0.1 : isUnsigned(type) ? 4e9 : -300)),
-      ...{ shipTo: 'Málaga "🌊"', is: true, state: 'GONE', bytes: 'AP8=', count: 0, packed: [1, -70], tags: ['a', ''] },
-      ...{ items: [{ count: 1 }, {}], labels: { b: 'PAID', 1: 'NEW' }, a: '', at: '1969-12-31T23:59:59.500Z' },
-      ...{ wait: '1.5s', note: '', more: { a: [1, null] }, times: ['2026-03-01T00:00:00Z'], counts: [0, 2] },
+      shipTo: 'Málaga "🌊"',
+      is: true,
+      state: 'GONE',
+      bytes: 'AP8=',
+      count: 0,
+      packed: [1, -70],
+      tags: ['a', ''],
+      items: [{ count: 1 }, {}],
+      labels: { b: 'PAID', 1: 'NEW' },
+      a: '',
+      at: '1969-12-31T23:59:59.500Z',
+      wait: '1.5s',
+      note: '',
+      more: { a: [1, null] },
+      times: ['2026-03-01T00:00:00Z'],
+      counts: [0, 2],
     };
     const large = ofNumbers((type) =>
       !type.endsWith('64') ? 1 : isUnsigned(type) ? '18446744073709551615' : '-9007199254740993',
@@ -212,7 +252,9 @@ describe('the field readers of Avro and Protobuf', () => {
     const row = { unit_price: '19.90', ratio: '-0.125', day: '2026-03-01', at: '2026-03-01T10:15:30+01:00', note: 'n' };
     const rows = [row, { ...row, ratio: '1'.repeat(30), at: 'infinity', note: '__debezium_unavailable_value' }];
     const eventOf = (after: object) => ({
-      ...{ before: row, after, op: 'u' },
+      before: row,
+      after,
+      op: 'u',
       source: { connector: 'postgresql', ts_ns: '1798236411376977001' },
     });
     for (const [schema, values] of [
@@ -247,8 +289,9 @@ describe('the field readers of Avro and Protobuf', () => {
     const takes = comparing(avro.format, ['n']);
     const inHeader = (head: Buffer) => withSchemaId(undefined, new Map([[schemaHeader, head]]));
     for (let round = 0; round < 2; round += 1) {
-      for (const row of [avro.rowOf({ n: 1 }), two.rowOf({ n: 2 }), two.rowOf({ n: 'x' }, 'B')])
+      for (const row of [avro.rowOf({ n: 1 }), two.rowOf({ n: 2 }), two.rowOf({ n: 'x' }, 'B')]) {
         expect(takes(row)).to.equal(true);
+      }
       expect(takes(hex('00'), inHeader(avro.framing))).to.equal(true);
       expect(takes(hex('0a0178'), inHeader(Buffer.concat([two.framing, hex('0202')])))).to.equal(true);
     }
@@ -304,8 +347,9 @@ describe('the field readers of Avro and Protobuf', () => {
       ['string', '04 c3a9', '06 eda080'],
     ] as const) {
       const { format, raw } = await register(record('A', { a: type }));
-      for (const takes of [comparing(format, []), comparing(format, ['a'])])
+      for (const takes of [comparing(format, []), comparing(format, ['a'])]) {
         expect([takes(raw(taken)), takes(raw(declined))], JSON.stringify(type)).to.deep.equal([true, false]);
+      }
     }
   });
 

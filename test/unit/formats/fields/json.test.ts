@@ -17,10 +17,13 @@ function meaningOf({ document, at, depth }: Reached): unknown {
   return at === missing ? 'missing' : [textAt(document, at), timeMarkAt(document, at), document.isTyped, depth];
 }
 
-/** Returns a function that tells whether the reader takes a row, and fails if it then differs from the plain decoder. */
+/**
+ * Returns a function that tells whether the reader takes a row, and fails if it then differs from the plain decoder.
+ */
 function checker(format: Format, names: readonly string[]): (row: string | Buffer, note?: string) => boolean {
   const paths = names.map((name) => Path.of(name));
-  const [fields, reader] = [new RowFields(format, paths), new DocumentReader(format)];
+  const fields = new RowFields(format, paths);
+  const reader = new DocumentReader(format);
   return (row, note) => {
     // The bytes after the row would mend most rows that end too early.
     const bytes = Buffer.concat([Buffer.from('{"'), Buffer.from(row), Buffer.from('"}]}"}0000')]);
@@ -30,7 +33,8 @@ function checker(format: Format, names: readonly string[]): (row: string | Buffe
     const document = reader.read(bytes, 2, end, note);
     if (typeof document === 'string' || !isJson(document)) return expect.fail(`it has taken ${row}`);
     for (const [i, path] of paths.entries()) {
-      const [reached, number] = [path.reach(document), fields.numberOf(i)];
+      const reached = path.reach(document);
+      const number = fields.numberOf(i);
       if (JSON.stringify(found[i]) !== JSON.stringify(meaningOf(reached))) expect.fail(`${path.name} in ${row}`);
       if (!Number.isNaN(number)) expect(number, `${row}`).to.deep.equal(doubleAt(reached.document, reached.at));
     }
@@ -49,14 +53,27 @@ describe('the field reader of JSON', () => {
       '{"b":{"d":[{"e":1}],"c":-0},"a":"\\"\\u00e9\\n"}',
       ' { "a" : -12.50 , "b" : { } , "l" : [ 1 , [ ] ] }\n',
       ' { "a" :   1e3 , "b" : "{\\"c\\":1}" }',
-      ...['{"a":1,"a":2}', '{"b":{},"b":{"c":1}}', '{"\\u0061":1,"\\u00e9":2}', '{"ab":1,"":2}'],
-      ...['{"b.c":1,"b":{"c":2}}', '{"b":{"d.e":1}}', '{"b.d":{"e":1},"a":3}', '{"w.x":1,"w":{}}', '{"b":{},"b.c":1}'],
+      '{"a":1,"a":2}',
+      '{"b":{},"b":{"c":1}}',
+      '{"\\u0061":1,"\\u00e9":2}',
+      '{"ab":1,"":2}',
+      '{"b.c":1,"b":{"c":2}}',
+      '{"b":{"d.e":1}}',
+      '{"b.d":{"e":1},"a":3}',
+      '{"w.x":1,"w":{}}',
+      '{"b":{},"b.c":1}',
       ...['123456789012345', '9007199254740993', '0.30000000000000004', '1E400'].map((number) => `{"a":${number}}`),
-      ...['{}', '[{"a":1}]', '"a"', '7', 'false', `{"${'n'.repeat(80)}":1,"a":2}`],
+      '{}',
+      '[{"a":1}]',
+      '"a"',
+      '7',
+      'false',
+      `{"${'n'.repeat(80)}":1,"a":2}`,
       JSON.stringify({ ...Array.from({ length: 200 }, (_, i) => i), a: 'last' }),
     ];
-    for (const first of rows)
+    for (const first of rows) {
       for (const row of rows.flatMap((each) => [first, each])) expect(check(row), row).to.equal(true);
+    }
   });
 
   it('takes no row that is cut off or damaged so that it is not JSON', () => {
@@ -93,8 +110,9 @@ describe('the field reader of JSON', () => {
     const fields = new RowFields(format, [Path.of('a')]);
     const row = '{"a":true,"other":false,"last":"a longer text"}';
     const reads = (text: string) => fields.read(Buffer.from(text), 0, text.length, undefined);
-    for (let end = 0; end < row.length; end += 1)
+    for (let end = 0; end < row.length; end += 1) {
       expect([reads(row), reads(row.slice(0, end))]).to.deep.equal([true, false]);
+    }
   });
 
   it('applies the setting types', () => {
@@ -130,15 +148,17 @@ describe('the field reader of records', () => {
       record(null, '{"b.c":1}', ['h']),
       record('', '{"b":"{\\"c\\":5}"}', [], -1),
       record('k', null, ['other'], 2 ** 50),
-    ])
+    ]) {
       expect(check(row), `${row}`).to.equal(true);
+    }
   });
 
   it('reads a key by its format', () => {
     expect(checkerOf('int')(record('\0\0\0\x07', '{}'))).to.equal(true);
     expect(checkerOf('json')(record('{broken', '{}'))).to.equal(true);
-    for (const key of ['json', 'auto'] as const)
+    for (const key of ['json', 'auto'] as const) {
       expect(checkerOf(key, ['$record.key.id'])(record('{"id":4}', 'text'))).to.equal(true);
+    }
   });
 
   it('declines values without fields, values that pose as a record, and keys in base64', () => {
@@ -150,8 +170,9 @@ describe('the field reader of records', () => {
       '{"a":1,"$record":{}}',
       '{"a":1,"$record.key":"k"}',
       '{"\\u0024record":1}',
-    ])
+    ]) {
       expect([check(record('k', value)), check(record('k', '{"a":1}'))], value).to.deep.equal([false, true]);
+    }
     expect([check(record('\xff', '{}')), checkerOf('bytes')(record('k', '{}'))]).to.deep.equal([false, false]);
     expect(checkerOf('auto', ['$record.value'])(record('k', '1'))).to.equal(false);
   });

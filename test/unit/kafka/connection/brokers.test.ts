@@ -28,7 +28,8 @@ describe('the brokers of a cluster', () => {
   const made: Brokers[] = [];
 
   beforeEach(async () => {
-    [first, second] = [await ScriptedBroker.start(), await ScriptedBroker.start()];
+    first = await ScriptedBroker.start();
+    second = await ScriptedBroker.start();
     for (const broker of [first, second]) serveMetadata(broker);
   });
 
@@ -130,7 +131,8 @@ describe('the brokers of a cluster', () => {
     const failure = await failureOf(brokers.metadata('t'));
     expect(failure.kind).to.equal('unreachable');
     for (const broker of [nobody, `${first.address.host}:`]) expect(failure.message).to.include(broker);
-    [first, second] = [await ScriptedBroker.start(), await ScriptedBroker.start()];
+    first = await ScriptedBroker.start();
+    second = await ScriptedBroker.start();
   });
 
   it('are asked first, the next time, who answered the last time', async () => {

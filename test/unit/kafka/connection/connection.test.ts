@@ -136,7 +136,8 @@ describe('a connection to a broker', () => {
     const connection = await open();
     const fetch = () => connection.requestHeld(apis.fetch, { topics: [{ partitions: [] }] });
     const recordsOf = ({ answer }: Awaited<ReturnType<typeof fetch>>) => answer.responses[0]!.partitions[0]!.records!;
-    const [first, second] = [await fetch(), await fetch()];
+    const first = await fetch();
+    const second = await fetch();
     expect(recordsOf(first).equals(records)).to.equal(true);
     expect(recordsOf(second).buffer).not.to.equal(recordsOf(first).buffer);
     first.release();
@@ -144,7 +145,8 @@ describe('a connection to a broker', () => {
     // What is small has memory of its own, and takes no large one's place.
     broker.on(apis.metadata, () => ({}));
     for (let times = 0; times < 3; times += 1) (await connection.requestHeld(apis.metadata, metadata)).release();
-    const [third, fourth] = [await fetch(), await fetch()];
+    const third = await fetch();
+    const fourth = await fetch();
     expect(recordsOf(third).buffer).to.equal(recordsOf(first).buffer);
     expect(recordsOf(fourth).buffer).not.to.equal(recordsOf(first).buffer);
     expect(recordsOf(third).equals(records)).to.equal(true);

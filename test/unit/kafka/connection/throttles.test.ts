@@ -23,7 +23,10 @@ describe('a client that Kafka throttles', function () {
 
   beforeEach(async () => {
     broker = await ScriptedBroker.start();
-    [clock, lines, producedAtMs, throttlesMs] = [new FakeClock(), [], [], { produce: [], metadata: [] }];
+    clock = new FakeClock();
+    lines = [];
+    producedAtMs = [];
+    throttlesMs = { produce: [], metadata: [] };
     broker.on(apis.metadata, () => ({
       throttleTimeMs: throttlesMs.metadata.shift() ?? 0,
       brokers: [{ nodeId: 1, ...broker.address }],

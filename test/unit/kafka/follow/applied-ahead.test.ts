@@ -21,7 +21,8 @@ describe('a batch that Kafka has just acknowledged', () => {
   afterEach(() => rig.replica.stop());
 
   function batch(offset: number, key: string, producerId: number) {
-    const [builder, buffer] = [new SliceBuilder(), Buffer.from(`${key}v`)];
+    const builder = new SliceBuilder();
+    const buffer = Buffer.from(`${key}v`);
     builder.start(0, buffer);
     builder.add(offset, 1, buffer.subarray(0, -1), buffer.subarray(-1), undefined);
     return { ...builder.finish(offset + 1, -1), producerId, producerEpoch: 0 };

@@ -76,7 +76,8 @@ describe('a transaction that stays open', () => {
     const table = rig.table({ valueBytesMax: 1_000, readTimeoutMs: 1_000, writeTimeoutMs: 10_000 });
     await open(8_000);
     await rig.log.holdReader();
-    const [key, value] = [Buffer.from('b'), Buffer.from('2')];
+    const key = Buffer.from('b');
+    const value = Buffer.from('2');
     const written = await putIn(table, key, value, { wait: 'applied' });
     expect(written).to.include({ offset: 1, applied: false });
     expect(written.reason).to.include('"billing-7"');

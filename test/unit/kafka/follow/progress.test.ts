@@ -40,7 +40,8 @@ describe('catch-up', () => {
   });
 
   it('goes by the start and the end it was given, whatever becomes of those arrays', () => {
-    const [positions, ends] = [[100], [200]];
+    const positions = [100];
+    const ends = [200];
     const catchUp = new CatchUp(positions, ends, 0);
     positions[0] = 150;
     ends[0] = 150;

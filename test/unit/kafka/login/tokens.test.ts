@@ -28,7 +28,8 @@ describe('a login with a token', () => {
   const lastToken = (): string => sent.at(-1)!.split('\x01')[1]!.slice('auth=Bearer '.length);
 
   beforeEach(() => {
-    [clock, sent] = [new FakeClock(Date.now()), []];
+    clock = new FakeClock(Date.now());
+    sent = [];
   });
 
   it('sends the token and the extensions', async () => {

@@ -70,7 +70,7 @@ describe('served messages', () => {
   });
 
   it('have no array whose elements may have no bytes: a length is checked against the bytes that are there', () => {
-    for (const message of servedMessages)
+    for (const message of servedMessages) {
       for (const version of versionsOf(message)) {
         if (includesVersion(message.flexible, version)) continue;
         const walk = (shapes: readonly Shape[], path: string): void => {
@@ -81,6 +81,7 @@ describe('served messages', () => {
         };
         walk(shapesOf(message, version), message.name);
       }
+    }
   });
 });
 
@@ -108,7 +109,8 @@ describe('compared with Kafka’s own definitions [Java]', () => {
         expect(includesVersion(message.flexible, version), `flexible in version ${version}`).to.equal(
           includesVersion(definition.flexibleVersions, version),
         );
-        const [ours, theirs] = [shapesOf(message, version), definedShapes(definition, version)];
+        const ours = shapesOf(message, version);
+        const theirs = definedShapes(definition, version);
         expect(ours, `version ${version}`).to.deep.equal(theirs);
       }
     });

@@ -84,7 +84,8 @@ describe('the frames of a connection', () => {
     const pool = new BufferPool(8 * mebibyte, new FakeClock());
     const frames = new FrameReader(() => frameBytesMax, pool);
     const take = () => read(frames, withLength(Buffer.alloc(mebibyte, 'x')), 50_000)[0]!;
-    const [first, second] = [take(), take()];
+    const first = take();
+    const second = take();
     expect(second.buffer).not.to.equal(first.buffer);
     pool.give(first);
     expect(take().buffer).to.equal(first.buffer);

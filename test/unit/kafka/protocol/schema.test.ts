@@ -70,7 +70,8 @@ describe('schemas', () => {
   });
 
   it('give each message arrays of its own, and structures that nobody can change for the others', () => {
-    const [one, other] = [read('0000 00000000 00000000', 0), read('0000 00000000 00000000', 0)];
+    const one = read('0000 00000000 00000000', 0);
+    const other = read('0000 00000000 00000000', 0);
     one.numbers!.push(1);
     expect(other.numbers).to.deep.equal([]);
     expect(() => {

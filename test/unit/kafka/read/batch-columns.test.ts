@@ -206,7 +206,8 @@ describe('the columns of a batch', () => {
     Buffer.from(count.finish()).copy(many);
     const record = { key: Buffer.from('k'), value: Buffer.from('v'), timestampMs: 1 };
     const batch = writeBatch({ records: [{ ...record, headerBytes: many }, record] });
-    const [bytes, header] = [bytesOf(batch), readHeader(batch)];
+    const bytes = bytesOf(batch);
+    const header = readHeader(batch);
     await withstands(async () => {
       const headers = slicesOf(bytes, header).flatMap((slice) => [slice.count, slice.headers]);
       expect(headers).to.deep.equal([2, new Map([[0, excessiveHeaders]])]);

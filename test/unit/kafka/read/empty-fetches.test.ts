@@ -29,7 +29,8 @@ describe('a Fetch that is empty below the end of a partition', () => {
     lines = [];
     const connection = { brokers: [cluster.brokers[0]!.hostPort], clientId: 'test', tls: undefined, sasl: undefined };
     const options = { connection, writeTimeoutMs: 1_000, clock: new SkippingClock(20), logger: keepingLogger(lines) };
-    [client, brokers] = [new KafkaClient(options), new Brokers(options)];
+    client = new KafkaClient(options);
+    brokers = new Brokers(options);
     log = client.topic(cluster.topic);
   });
 
@@ -158,7 +159,8 @@ describe('a Fetch that is empty below the end of a partition', () => {
   it('lets a command end if Kafka deletes the records that it waits for', async () => {
     const watch = endWatch(0, 2);
     for (let round = 0; round < 2; round += 1) await watch.examine();
-    [partition.batches.length, partition.startOffset] = [0, 2];
+    partition.batches.length = 0;
+    partition.startOffset = 2;
     await until(() => watch.examine().then(() => watch.done));
   });
 

@@ -17,7 +17,8 @@ const patient: Clock = {
   monotonicMs: () => skipping.monotonicMs(),
   after: (delayMs, callback) => (delayMs <= 1_000 ? skipping : systemClock).after(delayMs, callback),
 };
-const [leader, follower] = [0, 1];
+const leader = 0;
+const follower = 1;
 
 describe('reading from the nearest replica', function () {
   this.timeout(60_000);

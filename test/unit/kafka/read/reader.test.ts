@@ -345,7 +345,8 @@ describe('the topic reader', () => {
     await until(() => reader!.lost.length > 0);
     expect(reader!.lost).to.deep.equal(['partition 0 was truncated to offset 2, after it was read up to 3']);
     // By the time that a later reader has the new records, the first would have them too.
-    const [first, later] = [reader, read()];
+    const first = reader;
+    const later = read();
     reader = first;
     await later.reach([4]).finally(() => later.stop());
     expect(keys()).to.deep.equal(['a', 'b', 'c']);

@@ -41,8 +41,9 @@ describe('KAFKA_CONFIG_FILE', () => {
   const warningsOf = (environment: NodeJS.ProcessEnv) => readOptions(options, [], environment).warnings;
 
   it('gives the size of requests in both spellings', () => {
-    for (const name of ['max.request.size', 'message.max.bytes'])
+    for (const name of ['max.request.size', 'message.max.bytes']) {
       expect(configOf(withFile([`${name}=500000`])).kafka).to.include({ requestBytesMax: 500_000 });
+    }
   });
 
   it('may name a codec that bitacora does not write, which a warning says', () => {
@@ -53,18 +54,14 @@ describe('KAFKA_CONFIG_FILE', () => {
 
   it('gives brokers, TLS, the login, the client id, the rack, the compression and the registry', () => {
     const environment = withFile([
-      ...[
-        ...plain,
-        'bootstrap.servers=127.0.0.1:1, 127.0.0.1:2',
-        'client.id=shop',
-        'client.rack=a',
-        'compression.type=lz4',
-      ],
-      ...[
-        'schema.registry.url=https://127.0.0.1:3',
-        'basic.auth.credentials.source=USER_INFO',
-        'basic.auth.user.info=k:s:t',
-      ],
+      ...plain,
+      'bootstrap.servers=127.0.0.1:1, 127.0.0.1:2',
+      'client.id=shop',
+      'client.rack=a',
+      'compression.type=lz4',
+      'schema.registry.url=https://127.0.0.1:3',
+      'basic.auth.credentials.source=USER_INFO',
+      'basic.auth.user.info=k:s:t',
     ]);
     const { kafka, mayHostBroker } = configOf(environment);
     expect(kafka).to.deep.include({ brokers: ['127.0.0.1:1', '127.0.0.1:2'], tls: {} });
@@ -146,8 +143,12 @@ describe('KAFKA_CONFIG_FILE', () => {
       module('OAuthBearer', `clientId='id' clientSecret='${secret}' scope='a b' extension_x='1' extension_yZ='2'`),
     ],
     librdkafka: [
-      ...['method=oidc', `token.endpoint.url=${tokenUrl}`, 'client.id=id', `client.secret=${secret}`],
-      ...['scope=a b', 'extensions=x=1,yZ=2'],
+      'method=oidc',
+      `token.endpoint.url=${tokenUrl}`,
+      'client.id=id',
+      `client.secret=${secret}`,
+      'scope=a b',
+      'extensions=x=1,yZ=2',
     ].map((line) => `sasl.oauthbearer.${line}`),
     Strimzi: [
       'sasl.login.callback.handler.class=io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler',

@@ -25,10 +25,12 @@ describe('records that are appended together', () => {
   }
 
   it('each get their own outcome', async () => {
-    const [healthy, silent] = [new GroupCommitRig(), new GroupCommitRig()];
+    const healthy = new GroupCommitRig();
+    const silent = new GroupCommitRig();
     const all = outcomes([healthy, silent], [1], [0], [0, 2e6], [0], [1], [0]);
-    for (const answer of [appended(7), rejected('split'), rejected('never'), appended(8)])
+    for (const answer of [appended(7), rejected('split'), rejected('never'), appended(8)]) {
       await healthy.sender.answer(answer);
+    }
     expect(silent.clock.pending, 'timers').to.equal(1);
     await silent.clock.pass(10_000);
     expect(await all).to.deep.equal([

@@ -15,7 +15,10 @@ describe('the lease of an owner that Kafka does not fence', () => {
   const send = (): Promise<SendOutcome> => lease.send([{ key: Buffer.from('k'), value: null, timestampMs: 1 }]);
 
   beforeEach(async () => {
-    [clock, end, asked, coordinatorError] = [new FakeClock(), 1, [], undefined];
+    clock = new FakeClock();
+    end = 1;
+    asked = [];
+    coordinatorError = undefined;
     leaderMs = 0;
     lease = new Lease({
       sender: {
@@ -48,9 +51,11 @@ describe('the lease of an owner that Kafka does not fence', () => {
   });
 
   it('ends before the successor writes, although the owner goes on writing behind its marker', async () => {
-    [end, coordinatorError] = [end + 1, ownerChanged()];
-    for (let waitedMs = 0; waitedMs < successorWaitMs / 2; waitedMs += 100)
+    end = end + 1;
+    coordinatorError = ownerChanged();
+    for (let waitedMs = 0; waitedMs < successorWaitMs / 2; waitedMs += 100) {
       await Promise.all([send(), clock.pass(100)]);
+    }
     const before = end;
     expect(await send()).to.include({ kind: 'rejected', retry: 'anew' });
     expect(end).to.equal(before);
@@ -66,13 +71,15 @@ describe('the lease of an owner that Kafka does not fence', () => {
   });
 
   it('ends while the machine sleeps', async () => {
-    [end, coordinatorError] = [end + 1, ownerChanged()];
+    end = end + 1;
+    coordinatorError = ownerChanged();
     clock.setWall(clock.nowMs() + successorWaitMs);
     expect(await send()).to.include({ kind: 'rejected', retry: 'anew' });
   });
 
   it('goes on behind the records of another producer, once the coordinator has answered', async () => {
-    [end, coordinatorError] = [end + 1, new BitacoraError('log_unavailable', 'No coordinator.')];
+    end = end + 1;
+    coordinatorError = new BitacoraError('log_unavailable', 'No coordinator.');
     await clock.pass(successorWaitMs);
     expect(await send()).to.include({ kind: 'not-sent' });
     coordinatorError = undefined;

@@ -68,7 +68,9 @@ function batchOf(records: Buffer): Batch {
   return { producerId, baseSequence, keys };
 }
 
-/** Serves one partition, and has each Produce request meet the next of the fates; when they are used up, all are taken. */
+/**
+ * Serves one partition, and has each Produce request meet the next of the fates; when they are used up, all are taken.
+ */
 function serve(broker: ScriptedBroker, log: PartitionModel, script: readonly Fate[]): void {
   let producers = 0;
   let late: Batch | undefined;

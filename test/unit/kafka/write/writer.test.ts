@@ -37,8 +37,10 @@ describe('the partition writer', () => {
   let producers: number;
 
   beforeEach(async () => {
-    [first, second] = [await ScriptedBroker.start(), await ScriptedBroker.start()];
-    [leader, producers] = [1, 0];
+    first = await ScriptedBroker.start();
+    second = await ScriptedBroker.start();
+    leader = 1;
+    producers = 0;
     for (const broker of [first, second]) {
       broker.on(apis.metadata, () => ({
         brokers: [
@@ -284,7 +286,8 @@ describe('the partition writer', () => {
       () => expect.fail('nobody is there'),
       () => undefined,
     );
-    [first, second] = [await ScriptedBroker.start(), await ScriptedBroker.start()];
+    first = await ScriptedBroker.start();
+    second = await ScriptedBroker.start();
   });
 
   for (const [what, change] of Object.entries<() => void>({

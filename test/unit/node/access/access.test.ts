@@ -49,8 +49,9 @@ describe('a node with an access file', () => {
     try {
       const statuses = async (headers: Record<string, string>) =>
         (await ask(own, 'GET', '/tables', { headers })).status;
-      for (const scheme of ['Bearer', 'bearer'])
+      for (const scheme of ['Bearer', 'bearer']) {
         expect(await statuses({ Authorization: `${scheme} ${token}` })).to.equal(200);
+      }
       expect(await statuses(basic('eu', token))).to.equal(200);
       for (const wrong of [basic('ana', token), basic('', token), basic('eu', `${token}x`), basic('eu', '')]) {
         expect(await statuses(wrong)).to.equal(401);
@@ -102,8 +103,9 @@ describe('a node with an access file', () => {
     expect(await keys('prefix=eu:&from=a&to=z'))
       .to.include('eu:1')
       .and.not.include('us:1');
-    for (const query of ['', 'prefix=', 'prefix=eu', 'prefix=us:', 'from=eu:&to=eu:2'])
+    for (const query of ['', 'prefix=', 'prefix=eu', 'prefix=us:', 'from=eu:&to=eu:2']) {
       expect(await keys(query)).to.equal(403);
+    }
   });
 
   it('notes who was refused, but no token', async () => {
@@ -131,8 +133,9 @@ describe('a node with an access file', () => {
     for (const minutes of [-6, 6]) {
       expect(await ask(signatureOf({ to: self.id, path }, clusterSecret, atMs + minutes * 60_000))).to.equal(401);
     }
-    for (const wrong of ['x', `${atMs}.`, `.${right}`, `${atMs + 1}${right.slice(13)}`])
+    for (const wrong of ['x', `${atMs}.`, `.${right}`, `${atMs + 1}${right.slice(13)}`]) {
       expect(await ask(wrong)).to.equal(401);
+    }
   });
 });
 

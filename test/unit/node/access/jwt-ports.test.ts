@@ -76,7 +76,9 @@ describe('a JWT', () => {
 
     it('ends tracking at its expiry, and can be replaced on the same connection', async () => {
       const rig = await started<RedisRig>(RedisRig);
-      const [plain, tracking, renewed] = [await rig.client(), await rig.client(), await rig.client()];
+      const plain = await rig.client();
+      const tracking = await rig.client();
+      const renewed = await rig.client();
       for (const client of [plain, tracking, renewed]) await client.ask('HELLO', 3, 'AUTH', 'default', expiringIn(5));
       for (const client of [tracking, renewed]) expect(await client.ask('CLIENT', 'TRACKING', 'ON')).to.equal('+OK');
       await renewed.ask('AUTH', issuer.token());
@@ -88,7 +90,9 @@ describe('a JWT', () => {
 
     it('tells a client with BCAST of changes by the rights of its latest token', async () => {
       const rig = await started<RedisRig>(RedisRig);
-      const [writer, renewed, other] = [await rig.client(), await rig.client(), await rig.client()];
+      const writer = await rig.client();
+      const renewed = await rig.client();
+      const other = await rig.client();
       for (const [client, first, second] of [
         [renewed, expiringIn(5), issuer.token()],
         [other, issuer.token(), issuer.token({ sub: 'bob' })],

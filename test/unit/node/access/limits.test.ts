@@ -125,7 +125,8 @@ describe('limits for each user', () => {
 
     it('count queries, includes, scans and histories of tables, views and agents while they run', async () => {
       const parts = as('eva', 'queries=1');
-      const [asked, answered] = [deferred(), deferred()];
+      const asked = deferred();
+      const answered = deferred();
       node.log.endsInstead = async () => {
         asked.resolve();
         await answered.promise;

@@ -53,8 +53,9 @@ describe('a view', () => {
   }
 
   async function write(rows: Record<string, object | string | null>, topic = orders): Promise<void> {
-    for (const [key, row] of Object.entries(rows))
+    for (const [key, row] of Object.entries(rows)) {
       topic.write(key, row === null || typeof row === 'string' ? row : JSON.stringify(row));
+    }
     await topic.table.scanHere(linearizable);
   }
 
@@ -140,8 +141,9 @@ describe('a view', () => {
     await start({ '{"id":7}': some.a1, 7: some.b1 }, {}, { key: 'json' });
     expect((await send('GET', '/rpc?table=mine&key=7')).json.value).to.deep.equal({ id: 1, status: 'open' });
     expect((await send('GET', '/rpc?table=mine&key=7', undefined, { company: 'b' })).json.value.id).to.equal(3);
-    for (const key of ['7', '8', 'no%20JSON'])
+    for (const key of ['7', '8', 'no%20JSON']) {
       expect((await send('GET', `/rpc?table=mine&key=${key}`, undefined, { company: 'c' })).status).to.equal(404);
+    }
   });
 
   it('does not find a row that has left by the bytes of its former spelling', async () => {
@@ -158,8 +160,9 @@ describe('a view', () => {
     expect(await keysOf({})).to.deep.equal(['42']);
     await write({ [keyOf('int32', 42)]: some.b1 });
     expect(await keysOf({})).to.deep.equal(['"42"']);
-    for (const key of ['42', '%2242%22'])
+    for (const key of ['42', '%2242%22']) {
       expect((await send('GET', `/rpc?table=mine&key=${key}`)).json.value).to.deep.equal({ id: 1, status: 'open' });
+    }
   });
 
   it('refuses claims that are missing or of another type, and never reads one as an operator', async () => {
@@ -188,8 +191,13 @@ describe('a view', () => {
     await until(() => warnings.length >= 3);
     await query({}, { company: '7' });
     expect(warnings).to.have.length(3);
-    for (const part of [/"company" holds numbers.* the type number/, /Did you mean "status"/, /Did you mean "deleted"/])
+    for (const part of [
+      /"company" holds numbers.* the type number/,
+      /Did you mean "status"/,
+      /Did you mean "deleted"/,
+    ]) {
       expect(warnings.join('\n')).to.match(part);
+    }
   });
 
   it('keeps the value of a claim out of the log', async () => {
@@ -237,9 +245,11 @@ describe('a view', () => {
   it('tells the client and the log what a token has in place of the claim', async () => {
     await start(some);
     const kinds = { missing: undefined, null: null, 'an object': {}, 'a list, for which the view needs $in': ['x'] };
-    for (const [kind, company] of Object.entries(kinds))
-      for (const text of [(await query({}, { company })).json.detail, node.complaints.at(-1)])
+    for (const [kind, company] of Object.entries(kinds)) {
+      for (const text of [(await query({}, { company })).json.detail, node.complaints.at(-1)]) {
         expect(text).to.include(`In this token, it is ${kind}.`);
+      }
+    }
     expect((await query({}, tokenOf('root'))).json.detail).to.include('This request has no JWT.');
   });
 
@@ -257,17 +267,20 @@ describe('a view', () => {
   it('refuses queries that name hidden fields, and requests that it cannot honour', async () => {
     await start(some);
     const hidden = [{ where: { $or: [{ margin: 1 }] } }, { sort: ['-company'] }, { fields: ['margin'] }];
-    for (const body of [...hidden, { group: { by: ['margin'] } }, { where: { 'status..x': 1 } }])
+    for (const body of [...hidden, { group: { by: ['margin'] } }, { where: { 'status..x': 1 } }]) {
       expect((await query(body)).json.detail).to.include('has no field');
+    }
     const root = tokenOf('root');
     define({ where: '{}' });
-    for (const path of ['/scan?', '/watch?', '/history?key=a1&', '/cluster?key=a1&', '?headers=true&key=a1&'])
+    for (const path of ['/scan?', '/watch?', '/history?key=a1&', '/cluster?key=a1&', '?headers=true&key=a1&']) {
       expect((await send('GET', `/rpc${path}table=mine`, undefined, root)).json.detail, path).to.include('is a view');
+    }
     expect((await send('PUT', '/rpc?table=mine&key=a1', {}, root)).json.code).to.equal('read_only');
     const api = new TableApi(orders.table, undefined, undefined, undefined, orders.table.views.get('mine'));
     const key = Buffer.from('a1');
-    for (const use of [() => api.reads.read(key), () => api.reads.view(key), () => api.checkHasBytes()])
+    for (const use of [() => api.reads.read(key), () => api.reads.view(key), () => api.checkHasBytes()]) {
       expect(use).to.throw('is a view');
+    }
     expect(await api.reads.readMany([key], local, 1).catch(String)).to.include('is a view');
   });
 
@@ -418,8 +431,9 @@ describe('a view', () => {
       { lines: { fields: ['cost'] } },
       { lines: { where: { cost: 5 } } },
       { lines: link },
-    ])
+    ]) {
       expect((await query({ include })).json.detail).to.include('by name alone');
+    }
     define({ relations: ['costs'] });
     expect((await query({ include: ['costs'] })).json.detail).to.include('needs "fields"');
   });
@@ -428,10 +442,8 @@ describe('a view', () => {
     await start(some);
     // A heartbeat would end the streams too.
     node.clock.after = (delayMs, callback) => (delayMs === 10_000 ? () => {} : systemClock.after(delayMs, callback));
-    const [ofA, ofB] = [
-      await follow({ all: {}, lacking: { where: { 'address.zip': null } } }),
-      await follow({ all: {} }, 'b'),
-    ];
+    const ofA = await follow({ all: {}, lacking: { where: { 'address.zip': null } } });
+    const ofB = await follow({ all: {} }, 'b');
     await Promise.all([ofA.until('all'), ofA.until('lacking'), ofB.until('all')]);
     const runs = async () => Number(/^bitacora_live_runs_total (\d+)/m.exec(await node.metrics.text())![1]);
     const before = await runs();

@@ -129,22 +129,22 @@ describe('access control', () => {
     const key = Buffer.from('k');
     const write = { key, value: Buffer.from('v') };
     const parameters: Readonly<Record<string, object>> = {
-      ...{
-        get: { key },
-        put: write,
-        remove: { key: Buffer.from('other') },
-        expire: { key },
-        multiGet: { keys: [key] },
-        multiPut: { writes: [write] },
-        scan: {},
-        watch: {},
-        watchMatches: { where: '{}' },
-        query: {},
-        queryIncluding: { include: '{"same":{"table":"test","key":"id"}}' },
-        count: {},
-        groups: { group: '{"by":["a"]}' },
-      },
-      ...{ getValue: { key: 'k' }, setValue: { key: 'k', value: 'v' }, delete: { key: 'k' } },
+      get: { key },
+      put: write,
+      remove: { key: Buffer.from('other') },
+      expire: { key },
+      multiGet: { keys: [key] },
+      multiPut: { writes: [write] },
+      scan: {},
+      watch: {},
+      watchMatches: { where: '{}' },
+      query: {},
+      queryIncluding: { include: '{"same":{"table":"test","key":"id"}}' },
+      count: {},
+      groups: { group: '{"by":["a"]}' },
+      getValue: { key: 'k' },
+      setValue: { key: 'k', value: 'v' },
+      delete: { key: 'k' },
     };
 
     for (const { request, needs } of avroRows) {

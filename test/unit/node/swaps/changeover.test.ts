@@ -53,7 +53,12 @@ describe('a change of relations', () => {
       },
     };
     const opened = {
-      ...{ name, topic, indexes, rowCount: 0, run: nothing, stop: nothing },
+      name,
+      topic,
+      indexes,
+      rowCount: 0,
+      run: nothing,
+      stop: nothing,
       store: { listeners: { all: [] } },
       replica: { withdraw: nothing, checkMemory: nothing },
       reads: { reach: nothing },
@@ -99,11 +104,17 @@ describe('a change of relations', () => {
   const indexNames = () => keeper.tables.find('lines').indexes!.all.map(({ name }) => name);
 
   beforeEach(async () => {
-    [clock, slow] = [new FakeClock(), new Set()];
+    clock = new FakeClock();
+    slow = new Set();
     const common = { clock, logger: jsonLogger('info', nothing) };
     const unnamed = { clusterName: Promise.resolve(undefined), secret: undefined, self: undefined };
     keeper = new TableKeeper({
-      ...{ ...common, open, source: undefined, isReadOnly: false, readTimeoutMs: graceMs, onFatal: nothing },
+      ...common,
+      open,
+      source: undefined,
+      isReadOnly: false,
+      readTimeoutMs: graceMs,
+      onFatal: nothing,
       list: first as unknown as TableList,
       cluster: {
         ownId: 'n:1',

@@ -11,11 +11,9 @@ describe('a node whose topic another one has left', () => {
   let handover: Handover;
 
   beforeEach(() => {
-    [clock, unheard, choice] = [
-      new FakeClock(),
-      [],
-      { topic: 'new', from: 'old', node: 'other:1', nodes: ['other:1', 'own:1'], entry: 0 },
-    ];
+    clock = new FakeClock();
+    unheard = [];
+    choice = { topic: 'new', from: 'old', node: 'other:1', nodes: ['other:1', 'own:1'], entry: 0 };
     const write = async (_: string, written: TopicChoice): Promise<void> => {
       choice = written;
     };

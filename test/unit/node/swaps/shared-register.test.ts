@@ -26,13 +26,11 @@ describe('nodes that share the register of a table', () => {
   let missingTopics: Set<string>;
 
   beforeEach(() => {
-    [clock, records, keys, nodes, missingTopics] = [
-      new FakeClock(),
-      new SideRecords(),
-      new Set(),
-      new Map(),
-      new Set(),
-    ];
+    clock = new FakeClock();
+    records = new SideRecords();
+    keys = new Set();
+    nodes = new Map();
+    missingTopics = new Set();
     reaches = (from, to) => from[0] === to[0];
   });
 
@@ -59,11 +57,17 @@ describe('nodes that share the register of a table', () => {
     };
     const handover: HandoverOptions = {
       register: {
-        ...{ isKept: true, refresh: async () => {}, checkId: async () => {}, write },
+        isKept: true,
+        refresh: async () => {},
+        checkId: async () => {},
+        write,
         of: (table) => records.tables.get(table) ?? [],
       },
       cluster: {
-        ...{ ownId: id, standings, askAll: async () => {}, isUnlisted: false },
+        ownId: id,
+        standings,
+        askAll: async () => {},
+        isUnlisted: false,
         serving: (_, served) => standings().flatMap((other) => (other.topic === served ? [other.id] : [])),
         get unheard() {
           return others().flatMap(([other]) => (heard().some(([each]) => each === other) ? [] : [other]));
@@ -76,7 +80,10 @@ describe('nodes that share the register of a table', () => {
     const open = (_: Slot, settings: TableSettings): Reading => {
       const status = () => ({ state: 'serving', ready: true });
       const table = {
-        ...{ topic: settings.topic, rowCountText: '0 keys', status, replica: { withdraw: nothing } },
+        topic: settings.topic,
+        rowCountText: '0 keys',
+        status,
+        replica: { withdraw: nothing },
         get isReadyHere() {
           return !missingTopics.has(settings.topic);
         },

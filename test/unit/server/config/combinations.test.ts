@@ -268,8 +268,11 @@ describe('VALUE_FORMAT, KEY_FORMAT and SCHEMA_REGISTRY', () => {
 
   it('hold for one table or for all', () => {
     const { valueFormat, schemaRegistry } = configOf({
-      ...{ KAFKA_TOPIC: 'prices', VALUE_FORMAT: 'prices:registry,json', SCHEMA_REGISTRY_URL: url },
-      ...{ SCHEMA_REGISTRY_USERNAME: 'a', SCHEMA_REGISTRY_PASSWORD: 'b' },
+      KAFKA_TOPIC: 'prices',
+      VALUE_FORMAT: 'prices:registry,json',
+      SCHEMA_REGISTRY_URL: url,
+      SCHEMA_REGISTRY_USERNAME: 'a',
+      SCHEMA_REGISTRY_PASSWORD: 'b',
     });
     expect([formatOf(valueFormat, 'prices'), formatOf(valueFormat, 'profiles')]).to.deep.equal(['registry', 'json']);
     expect(schemaRegistry).to.deep.equal({ url, username: 'a', password: 'b', ca: undefined });

@@ -93,8 +93,9 @@ describe('CONFIG_FILE', () => {
       ['keep: rows, readOnly: false', 'takes no writes'],
       ['keep: rows, keepFields: [id], indexes: [[id, idea]]', 'an index on "idea"'],
       ['keep: rows, keepFields: [a.b], columns: [a]', 'a column on "a"'],
-    ])
+    ]) {
       expect(() => configOf(`tables: { t: { ${settings} } }`), settings).to.throw(FatalError, complaint);
+    }
     expect(() => configOf('tables: { t: {} }', { BITACORA_KEEP_FIELDS: 'id' })).to.throw(FatalError, 'KEEP=rows too');
   });
 
@@ -330,18 +331,16 @@ describe('CONFIG_FILE', () => {
         ...values.map((value) => `${name}: ${value}`),
         `${name}: x\n  kafkaSaslPassword hunter2`,
       ]),
-      ...[
-        'kafkaSaslPassword hunter2',
-        'kafkaSaslPassword hunter2: x',
-        'sasl.password=hunter2: x',
-        '{clusterSecret hunter2}',
-      ],
-      ...[
-        'kafkaSaslPassword:hunter2',
-        'kafkaSaslPassword = hunter2',
-        'tables:\n  a:\n    topic: a\n      clusterSecret hunter2',
-      ],
-      ...['tables:\n  clusterSecret hunter2:', 'tables:\n  a: {clusterSecret hunter2}', 'kafkaSaslPassword: |hunter2'],
+      'kafkaSaslPassword hunter2',
+      'kafkaSaslPassword hunter2: x',
+      'sasl.password=hunter2: x',
+      '{clusterSecret hunter2}',
+      'kafkaSaslPassword:hunter2',
+      'kafkaSaslPassword = hunter2',
+      'tables:\n  a:\n    topic: a\n      clusterSecret hunter2',
+      'tables:\n  clusterSecret hunter2:',
+      'tables:\n  a: {clusterSecret hunter2}',
+      'kafkaSaslPassword: |hunter2',
     ];
     const shown: string[] = [];
     for (const line of lines) {

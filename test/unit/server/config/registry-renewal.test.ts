@@ -45,7 +45,8 @@ describe('the credentials for the schema registry', function () {
     for (const lines of [
       own.map((line) => `bearer.auth.${line}`),
       [
-        ...['security.protocol=SASL_SSL', 'sasl.mechanism=OAUTHBEARER'],
+        'security.protocol=SASL_SSL',
+        'sasl.mechanism=OAUTHBEARER',
         ...ofKafka.map((line) => `sasl.oauthbearer.${line}`),
         'bearer.auth.credentials.source=SASL_OAUTHBEARER_INHERIT',
       ],

@@ -90,7 +90,8 @@ describe('environment variables', () => {
     });
 
     it('win over both plain forms of a secret', () => {
-      const [plain, own] = ['a secret of another program', 'a secret of this program'];
+      const plain = 'a secret of another program';
+      const own = 'a secret of this program';
       for (const environment of [
         { CLUSTER_SECRET: plain, BITACORA_CLUSTER_SECRET_FILE: fileWith(own) },
         { CLUSTER_SECRET_FILE: fileWith(plain), BITACORA_CLUSTER_SECRET: own },

@@ -40,8 +40,9 @@ describe('the setting "views"', () => {
   it('refuses a constant that looks like a claim, unless it follows $eq', () => {
     const check = (where: string) => () => configOf(`v: { table: orders, fields: [id], where: { ${where} } }`);
     for (const constant of ['{ claim: firm }', '"{firm}"', '{firm}']) {
-      for (const value of [constant, `{ $ne: ${constant} }`, `{ $in: [a, ${constant}] }`])
+      for (const value of [constant, `{ $ne: ${constant} }`, `{ $in: [a, ${constant}] }`]) {
         expect(check(`firm: ${value}`), value).to.throw(/line 9.*write \{ \$claim: NAME \}.*write \{ \$eq: /);
+      }
       expect(check(`firm: { $eq: ${constant} }`)).not.to.throw();
     }
     expect(check('claim: open, $or: [{ claim: paid }, { note: null }]')).not.to.throw();
@@ -65,11 +66,12 @@ describe('the setting "views"', () => {
       ['v: { table: orders, fields: [id], where: { a: { $claim: a, $ne: 1 } } }', 'stands alone'],
       ['v: { table: orders, fields: [id], where: { $search: x } }', 'cannot have $search'],
       ['v: { table: orders, fields: [id], where: { at: { $gt: { $now: -1h } } } }', 'cannot follow the clock'],
-    ] as const)
+    ] as const) {
       expect(() => configOf(view), view)
         .to.throw(reason)
         .with.property('message')
         .that.includes('line 9');
+    }
     const records = { KAFKA_TOPIC: 'events', ROWS: 'records' };
     expect(() => configOf('v: { table: events, fields: [id, $record] }', records, '')).to.throw('Name its parts');
     const environment = { SHARD: '1/2', KAFKA_TOPIC: 'orders' };

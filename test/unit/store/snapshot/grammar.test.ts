@@ -51,7 +51,8 @@ class Bytes {
 /** The entry and its key; `start` is where the block's entries begin. */
 function takeEntry(bytes: Bytes, start: number, ordered: boolean): { key: string; fields: Record<string, unknown> } {
   const head = bytes.varint();
-  const [keyLength, valueLength] = [bytes.varint(), bytes.varint()];
+  const keyLength = bytes.varint();
+  const valueLength = bytes.varint();
   const fields: Record<string, unknown> = { partition: Math.floor(head / 8), offset: bytes.varint() };
   if (ordered) fields.id = bytes.uint32();
   const traits = (head & 2) === 0 ? 0 : bytes.byte();
@@ -83,7 +84,9 @@ describe('bytes of a snapshot', () => {
         expect(crc32c(file.subarray(0, bytes.at))).to.equal(bytes.uint32());
 
         const footer = new Bytes(file.subarray(-20));
-        const [rows, summaryLength, tailSum] = [footer.uint32(), footer.uint32(), footer.uint32()];
+        const rows = footer.uint32();
+        const summaryLength = footer.uint32();
+        const tailSum = footer.uint32();
         expect(footer.text(8)).to.equal('BITAEND\x02');
         const indexAt = file.length - 20 - summaryLength - rows * 24;
         expect(crc32c(file.subarray(indexAt, -12))).to.equal(tailSum);
@@ -93,12 +96,16 @@ describe('bytes of a snapshot', () => {
         const keysById = new Map<unknown, string>();
         let lastHash = 0;
         for (let row = 0; row < rows; row += 1) {
-          const [count, entryBytes, sum] = [index.uint32(), index.uint32(), index.uint32()];
+          const count = index.uint32();
+          const entryBytes = index.uint32();
+          const sum = index.uint32();
           const counts = [index.uint32(), index.uint32(), index.uint32()];
           expect(crc32c(file.subarray(bytes.at, bytes.at + 8 * count + entryBytes))).to.equal(sum);
           const slots = Array.from({ length: count }, () => ({ hash: bytes.uint32(), granule: bytes.uint32() }));
           const start = bytes.at;
-          let [tombstones, keyBytes, valueBytes] = [0, 0, 0];
+          let tombstones = 0;
+          let keyBytes = 0;
+          let valueBytes = 0;
           for (const { hash, granule } of slots) {
             expect(bytes.at).to.equal(start + 8 * granule);
             const { key, fields } = takeEntry(bytes, start, ordered);

@@ -167,7 +167,9 @@ describe('snapshot file', () => {
 
   it('is refused, before anything is made of it, when its index tells of blocks that nobody writes', async () => {
     const header = encodeHeader({ ...subject, entryLayout: 1, ordered: true, seed: [1, 2] });
-    const [tombstones, keyBytes, valueBytes] = [0, 0, 0];
+    const tombstones = 0;
+    const keyBytes = 0;
+    const valueBytes = 0;
     for (const [count, entryBytes] of [
       [0, 16],
       [1, 0],

@@ -5,8 +5,8 @@ import { SnapshotFile } from '../../../../src/store/snapshot/snapshot-file.ts';
 import { fill, reach, subject, tinySizes } from '../../../support/rigs/snapshot-rig.ts';
 
 /**
- * Run by tests as a process of its own: writes snapshot after snapshot of values with another mark, and prints each mark once the
- * snapshot is in its place, until one fails. Then it prints why, and ends.
+ * Run by tests as a process of its own: writes snapshot after snapshot of values with another mark, and prints each
+ * mark once the snapshot is in its place, until one fails. Then it prints why, and ends.
  */
 const [path] = process.argv.slice(2) as [string];
 for (let mark = 1; ; mark += 1) {

@@ -30,7 +30,8 @@ function entryOf(value: string, contentType?: string): EntryCursor {
 describe('the decoder of cells', () => {
   it('charges a block for the bytes of a row, and in full for each path that has to search them again', () => {
     const workOn = (name: string): number => {
-      const [decoder, columns] = [new CellDecoder(plain.value), columnsOf('a', 'b', 'c', 'd')];
+      const decoder = new CellDecoder(plain.value);
+      const columns = columnsOf('a', 'b', 'c', 'd');
       decoder.decode(entryOf('{}'), 0, columns, 0);
       decoder.begin();
       decoder.decode(entryOf(`{"${name}":"${'x'.repeat(8_000)}","a":1}`), 0, columns, 0);
@@ -43,7 +44,8 @@ describe('the decoder of cells', () => {
   it('gives the reader the content type of each row', () => {
     const seen: unknown[] = [];
     const decoder = new CellDecoder(formatWith(() => (_bytes, _start, _end, type) => seen.push(type) > 0));
-    const [types, columns] = [['ab', 'ab', 'ac', 'a', '', 'abc', undefined, 'bbc'], columnsOf('a')];
+    const types = ['ab', 'ab', 'ac', 'a', '', 'abc', undefined, 'bbc'];
+    const columns = columnsOf('a');
     for (const type of types) decoder.decode(entryOf('{}', type), 0, columns, 0);
     expect(seen).to.deep.equal(types);
   });
@@ -61,7 +63,8 @@ describe('the decoder of cells', () => {
       fields.push(root.child('a')!, root.alias(root.children));
       return jsonReader(fields[1]!);
     });
-    const [decoder, columns] = [new CellDecoder(format), columnsOf('a')];
+    const decoder = new CellDecoder(format);
+    const columns = columnsOf('a');
     for (const value of ['{"a":"x"}', '[1]']) decoder.decode(entryOf(value), 0, columns, 0);
     expect(fields.map(({ json }) => json.bytes.length > 0)).to.deep.equal([true, true]);
     decoder.end();

@@ -45,7 +45,8 @@ class Trial {
       isDone = true;
     });
     for (let turns = 0; turns < 60 && !isDone; turns += 1) await nextTurn().then(() => this.#change());
-    const [found, wanted] = [await asked, await expected];
+    const found = await asked;
+    const wanted = await expected;
     const what = JSON.stringify(query.texts);
     const placesOf = ({ entries }: QueryResult) => entries.map(([, { latin1 }, { text }]) => `${text} ${latin1}`);
     // A page may end early if its entries change.
@@ -62,7 +63,8 @@ class Trial {
   }
 
   #texts(): QueryTexts {
-    const [random, make] = [this.#random, this.#make];
+    const random = this.#random;
+    const make = this.#make;
     const search = new Map([
       [make.paths(1)[0]!, new Map([['$contains', random.pick(['A', 'e', '', 'xB', '"', '7'])]])],
     ]);
@@ -91,7 +93,9 @@ class Trial {
   }
 
   #write(row: number): void {
-    const [random, make, { bench }] = [this.#random, this.#make, this];
+    const random = this.#random;
+    const make = this.#make;
+    const { bench } = this;
     const key = random.below(12) === 0 ? `{"id": ${row}}` : `{"id":${row}}`;
     const choice = random.below(100);
     const large = choice === 99 ? 'y'.repeat(5_000) : `É${row}${'z'.repeat(random.below(60))}`;
@@ -136,7 +140,8 @@ describe('columns', () => {
     ]) {
       change();
       for (const query of [...queries, ...queries]) {
-        const [found, wanted] = [await bench.run(query, {}), await bench.askRows(query)];
+        const found = await bench.run(query, {});
+        const wanted = await bench.askRows(query);
         expect([found.count, found.groups], `${change}`).to.deep.equal([wanted.count, wanted.groups]);
       }
     }

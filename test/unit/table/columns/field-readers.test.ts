@@ -88,8 +88,9 @@ class Filled {
     fieldReading.isOn = this.#usesReaders;
     for (const block = Object.assign(new Block(), { end: from }); block.end < to; ) {
       this.pages.fill(block, block.end, to, columns, columns, nowMs, undefined);
-      for (const id of block.offsets.subarray(0, block.count))
+      for (const id of block.offsets.subarray(0, block.count)) {
         rows[id - from] = columns.map((column) => cellOf(column, id));
+      }
     }
     fieldReading.isOn = true;
     return rows;
@@ -107,11 +108,12 @@ function cellOf({ path, pages, dictionary, areNumbersTyped }: Column, id: number
 
 /** Most paths lead to values of the schemas. Others end above them, go on below them, or lead nowhere. */
 function drawPath(draws: Draws, { paths }: DrawnTopic, storage: Storage): string {
-  if (storage === 'records' && draws.oneIn(3))
+  if (storage === 'records' && draws.oneIn(3)) {
     return `$record${draws.either(
       recordPaths.map((path) => `.${path}`),
       ['', '.value', '.type', '.time.a'],
     )}`;
+  }
   const path = paths.length === 0 || draws.oneIn(10) ? draws.pick(['id', 'nothing', 'a.b']) : draws.pick(paths);
   if (!draws.isOdd()) return path;
   return draws.pick([
@@ -124,7 +126,8 @@ function drawPath(draws: Draws, { paths }: DrawnTopic, storage: Storage): string
 function recordOf(draws: Draws, value: Buffer): Buffer {
   const key = draws.either([undefined, '{"id":7}', '42', utf8('"é"'), 'plain'], ['', '\xff', '{"id":', ' {"id.a":1}']);
   const headers = draws.upTo(2, () => [draws.pick(['a', 'b']), Buffer.from(draws.text(), 'latin1')] as const);
-  const [head, json] = [Buffer.alloc(headBytes), Buffer.from(headers.length === 0 ? '' : headerMembers(headers))];
+  const head = Buffer.alloc(headBytes);
+  const json = Buffer.from(headers.length === 0 ? '' : headerMembers(headers));
   const isTombstone = draws.isOdd();
   writeRowKey(head, draws.below(100), draws.below(2 ** 40));
   const timeMs = draws.either([draws.below(4e12)], [-1, 0, 253_402_300_799_999, 253_402_300_800_000, 2 ** 62]);
@@ -142,7 +145,9 @@ async function rowOf(draws: Draws, format: TableFormat, { bytes: latin1, content
   return typeof kept === 'string' ? [] : [{ bytes: Buffer.from(kept.value), contentType: kept.note }];
 }
 
-/** A row that lacks its last bytes is read in front of them, so a reader that goes beyond the end takes it for whole. */
+/**
+ * A row that lacks its last bytes is read in front of them, so a reader that goes beyond the end takes it for whole.
+ */
 function checkCut(format: Format, fields: RowFields, { bytes, contentType }: Row, end: number): void {
   if (!fields.read(bytes, 0, end, contentType)) return;
   const read = fields.paths.map((_, i) => textOf(fields.reach(i)));
@@ -182,7 +187,8 @@ describe('field readers', function () {
   /** Compares the cells of one drawn table. Returns how many of its usual rows the readers have taken. */
   async function check(source: Source, storage: Storage, seed: number, isUsual: boolean): Promise<number> {
     const random = new Random(seed);
-    const [usual, odd] = [new Draws(random), new Draws(random, isUsual ? 0 : 6)];
+    const usual = new Draws(random);
+    const odd = new Draws(random, isUsual ? 0 : 6);
     const topic = source(odd, { registry: server, folder });
     const { format: value, registryUrl: url, schemaFiles } = topic;
     const registry =
@@ -213,8 +219,9 @@ describe('field readers', function () {
     };
     const compare = (from: number, to = rows.length): void => {
       const [read, plain] = both.map((filled) => filled.cells(from, to)) as [string[][], string[][]];
-      for (const [i, row] of rows.slice(from, to).entries())
+      for (const [i, row] of rows.slice(from, to).entries()) {
         if (String(read[i]) !== String(plain[i])) throw new Error(differences(shown(row), read[i], plain[i]));
+      }
     };
     try {
       await write(usualRows, () => [usual, topic.value(usual)]);
@@ -244,7 +251,8 @@ describe('field readers', function () {
         checkCut(format.value, cutFields, row, row.bytes.length - Math.min(valueLength, 1 + usual.below(8)));
       }
 
-      // A registry that was set up again has other schemas under the same ids. A table then makes its columns anew, with the same format.
+      // A registry that was set up again has other schemas under the same ids. A table then makes its columns anew,
+      // with the same format.
       const { schemas } = format.value;
       if (schemas === undefined || storage === 'kept rows' || !usual.oneIn(3)) return taken;
       const next = source(odd, { registry: server, folder });
@@ -268,11 +276,15 @@ describe('field readers', function () {
 
   /** With an odd seed, the schemas and paths are odd too, and the readers may decline all rows. */
   async function checkSeeds(count: number, tableOf: (seed: number) => readonly [Source, Storage]): Promise<void> {
-    let [rows, taken] = [0, 0];
+    let rows = 0;
+    let taken = 0;
     for (let seed = testSeed; seed < testSeed + count; seed += 1) {
       const isUsual = seed % 2 === 0;
       const own = await check(...tableOf(seed), seed, isUsual);
-      if (isUsual) [rows, taken] = [rows + usualRows, taken + own];
+      if (isUsual) {
+        rows = rows + usualRows;
+        taken = taken + own;
+      }
     }
     ok(taken >= takenShareMin * rows, `the readers have taken only ${taken} of ${rows} usual rows`);
   }

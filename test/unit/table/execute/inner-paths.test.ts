@@ -11,7 +11,9 @@ import { until } from '../../../support/until.ts';
 const J = JSON.stringify;
 const told = ({ entries, after, count, groups }: QueryResult) => ({
   keys: entries.map(([key]) => String(key)),
-  ...{ after, count, groups },
+  after,
+  count,
+  groups,
 });
 
 function viewOf(fields: readonly string[]): View {
@@ -73,12 +75,13 @@ describe('a path inside a field of a view', () => {
     const property = fc.asyncProperty(rowLists, fc.constantFrom('a', 'a.b'), async (whole, field) => {
       const view = viewOf([field]);
       const shown = await benchOf(whole.map((each) => view.named!.definition.shown.of(each)));
-      for (const bench of [await benchOf(whole, [['a.b.c']]), await benchOf(whole)])
+      for (const bench of [await benchOf(whole, [['a.b.c']]), await benchOf(whole)]) {
         for (const texts of queries) {
           const query = parseQuery(texts);
           const found = await bench.run({ ...query, view }, {});
           expect(told(found), J(texts)).to.deep.equal(told(await shown.askRows(query)));
         }
+      }
     });
     await fc.assert(property, { numRuns: testCount(1_500) });
   });

@@ -30,7 +30,9 @@ const forOwner = (texts: QueryTexts): Query =>
   View.ofKeys(prefixes.map((prefix) => Buffer.from(prefix))).ask(parseQuery(texts));
 const answerOf = ({ entries, after, count, groups }: QueryResult) => ({
   entries: entries.map(([key, { latin1 }]) => `${key} ${latin1}`),
-  ...{ after: after?.text, count, groups },
+  after: after?.text,
+  count,
+  groups,
 });
 
 describe('a query with prefixes and an index', () => {
@@ -52,7 +54,8 @@ describe('a query with prefixes and an index', () => {
   });
 
   it('passes over few entries of others, and says what it would say without them', async () => {
-    const [alone, crowded] = [await filled(ownIds), await filled(allIds)];
+    const alone = await filled(ownIds);
+    const crowded = await filled(allIds);
     const { rows } = crowded.parts;
     const read = rows.valueOf.bind(rows);
     let reads = 0;
@@ -64,7 +67,8 @@ describe('a query with prefixes and an index', () => {
       crowded.msPerLook = msPerLook;
       for (const texts of queries) {
         reads = 0;
-        const [wanted, found] = [await alone.run(forOwner(texts), {}), await crowded.run(forOwner(texts), {})];
+        const wanted = await alone.run(forOwner(texts), {});
+        const found = await crowded.run(forOwner(texts), {});
         const facts = ({ index, examined }: QueryResult) => ({ index, examined });
         expect([answerOf(found), facts(found)], J(texts)).to.deep.equal([answerOf(wanted), facts(wanted)]);
         expect(found.index, J(texts)).to.be.a('string');

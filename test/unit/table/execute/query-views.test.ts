@@ -13,7 +13,12 @@ const keyOf = (owner: string, i: number): string => `{"id":"${owner}${i}"}`;
 const viewOf = (owner: string): View => View.ofKeys([Buffer.from(`{"id":"${owner}`)]);
 const told = ({ entries, after, count, groups, index, examined, notJson }: QueryResult) => ({
   entries: entries.map(([key, { latin1 }]) => `${key} ${latin1}`),
-  ...{ after, count, groups, index, examined, notJson },
+  after,
+  count,
+  groups,
+  index,
+  examined,
+  notJson,
 });
 
 /** Each row of the owner `a` is followed by `others` rows of `b`. Some rows only look like JSON. */

@@ -23,7 +23,8 @@ describe('the walks of a query', () => {
 
   /** Compares the page with that of a pass over all rows. */
   async function checked(query: Query): Promise<QueryResult> {
-    const [found, wanted] = [await bench.run(query, {}), await bench.askRows(query)];
+    const found = await bench.run(query, {});
+    const wanted = await bench.askRows(query);
     expect([placesOf(found), found.after]).to.deep.equal([placesOf(wanted), wanted.after]);
     return found;
   }

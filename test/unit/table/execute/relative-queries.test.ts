@@ -89,7 +89,8 @@ describe('groups by time and relative constants with SHARD', () => {
       clock: Object.assign(new FakeClock(0), { nowMs: () => clock.nowMs() + 86_400_000 }),
     });
     for (let id = 0; id < 12; id += 1) {
-      const [key, ts] = [Buffer.from(`k${id}`), id === 11 ? 5 : new Date(clock.nowMs() - id * 8 * 60_000)];
+      const key = Buffer.from(`k${id}`);
+      const ts = id === 11 ? 5 : new Date(clock.nowMs() - id * 8 * 60_000);
       rig.topic.appendForeign(partitioners.murmur2(key, 2), key, Buffer.from(JSON.stringify({ ts })), 1);
     }
     return nodes[0]!.table;
@@ -98,7 +99,7 @@ describe('groups by time and relative constants with SHARD', () => {
   const page = (table: Table, texts: QueryTexts) =>
     new TableApi(table).queries.page(parseQuery(texts), { level: 'linearizable' }, pageOptions);
 
-  for (const partitioner of ['murmur2', 'auto'] as const)
+  for (const partitioner of ['murmur2', 'auto'] as const) {
     it(`go by the clock of the node that is asked, with the partitioner ${partitioner}`, async () => {
       const table = await start(partitioner);
       expect((await page(table, { where: lastHour, group: byHour })).groups).to.deep.equal([
@@ -107,6 +108,7 @@ describe('groups by time and relative constants with SHARD', () => {
       ]);
       expect((await page(table, { group: byHour })).hints.map(({ code }) => code)).to.deep.equal(['not_a_time']);
     });
+  }
 
   it('say that a node is too old if it ignores the new members of a question', async () => {
     const table = await start('murmur2');
@@ -114,7 +116,8 @@ describe('groups by time and relative constants with SHARD', () => {
     const hold = old.hold.bind(old);
     old.hold = (question) =>
       hold({ ...question, query: { ...question.query!, nowMs: undefined, rangeGroup: undefined } });
-    for (const texts of [{ where: lastHour }, { where: lastHour, count: true }, { group: byHour }])
+    for (const texts of [{ where: lastHour }, { where: lastHour, count: true }, { group: byHour }]) {
       expect(String(await page(table, texts).catch((error: unknown) => error))).to.include('too old for this query');
+    }
   });
 });

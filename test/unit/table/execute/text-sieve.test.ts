@@ -86,10 +86,12 @@ describe('the sieve of $search and $contains', () => {
       const stored = random.below(2) === 0 ? text : spelled(text, random);
       const bytes = Buffer.from(`${before}${stored}${random.pick(['', 'ab', 'é'])}`);
       const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-      const [start, end] = [before.length, before.length + Buffer.byteLength(stored)];
+      const start = before.length;
+      const end = before.length + Buffer.byteLength(stored);
       const wanted = sought.mayBeIn(bytes, start, end);
-      if (wanted || !/[^ -~]|\\/.test(stored))
+      if (wanted || !/[^ -~]|\\/.test(stored)) {
         expect(sought.mayBeInWords({ bytes, view }, start, end), `${sought.text} in ${stored}`).to.equal(wanted);
+      }
     }
   });
 
@@ -118,7 +120,8 @@ describe('the sieve of $search and $contains', () => {
         const field = random.pick(['$search', '$search', 'm', 'm.n', 'm.n', '$record.key']);
         const where = { [field]: field === '$search' ? text : { $contains: text } };
         // No text is needed by every match of an $or, so the sieve leaves it alone.
-        const [sifted, plain] = [await rows.ask(where), await rows.ask({ $or: [where, where] })];
+        const sifted = await rows.ask(where);
+        const plain = await rows.ask({ $or: [where, where] });
         const hint = field !== '$search' && sifted.undecodedField === undefined ? { undecodedField: undefined } : {};
         expect(sifted, JSON.stringify([format.names, where])).to.deep.equal({ ...plain, ...hint });
         found += sifted.offsets.length;
@@ -140,7 +143,8 @@ describe('the sieve of $search and $contains', () => {
       const rows = new Rows(recordsFormat(options));
       rows.add(undefined, '', value);
       for (let i = 0; i < 9; i += 1) rows.add(undefined, '', '{"m":"hay"}');
-      const [where, columns] = [{ m: { $contains: 'needle' } }, rows.newColumns()];
+      const where = { m: { $contains: 'needle' } };
+      const columns = rows.newColumns();
       const result = await rows.ask(where);
       expect(await rows.ask(where, columns)).to.deep.equal(result);
       expect(columns.all[0]!.isBuilt).to.equal(true);

@@ -6,7 +6,8 @@ import { Backlog } from '../../../../src/table/index/backlog.ts';
 
 describe('queries that wait for the backlog of indexes', () => {
   it('leave it the turns that it needs, and then go on in separate turns', async () => {
-    const [keys, queries] = [10, 100];
+    const keys = 10;
+    const queries = 100;
     let nowMs = 0;
     const backlog = new Backlog({} as Rows, { ...systemClock, monotonicMs: () => nowMs });
     backlog.offer(0, true);

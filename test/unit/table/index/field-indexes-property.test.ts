@@ -47,7 +47,8 @@ class Trial {
   }
 
   async step(): Promise<void> {
-    const [random, store] = [this.#random, this.#store];
+    const random = this.#random;
+    const store = this.#store;
     const choice = random.below(1_000);
     this.#nowMs += 1;
     if (choice < 880) this.#write(choice < 150);
@@ -104,8 +105,9 @@ class Trial {
     const byId = found.map((row) => (row === undefined ? '' : `${row.key}=${row.text}`));
     expect(byId.filter(Boolean).sort(), 'rows').to.deep.equal(stored.sort());
     for (let id = 0; id < Math.max(byId.length, this.#checked.length); id += 1) {
-      if ((byId[id] ?? '') !== (this.#checked[id] ?? ''))
+      if ((byId[id] ?? '') !== (this.#checked[id] ?? '')) {
         expect(this.#changed.has(id), `change of ${id}`).to.equal(true);
+      }
     }
     this.#checked = byId;
     this.#changed.clear();

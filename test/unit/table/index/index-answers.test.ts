@@ -12,8 +12,20 @@ const J = JSON.stringify;
 const long = 'x'.repeat(300);
 const numbers = [-1, 0, 1, 1.5, 12.5, 2024];
 const texts = [
-  ...['', 'a', 'ab', 'a\0', 'é', '1', '12.50', '2024', '2024-03-01', '2024-03-01T00:00:00.000000000'],
-  ...[long.slice(0, 252), long.slice(0, 253), `${long}a`, `${long}b`],
+  '',
+  'a',
+  'ab',
+  'a\0',
+  'é',
+  '1',
+  '12.50',
+  '2024',
+  '2024-03-01',
+  '2024-03-01T00:00:00.000000000',
+  long.slice(0, 252),
+  long.slice(0, 253),
+  `${long}a`,
+  `${long}b`,
 ];
 const constants = [null, true, ...numbers, ...texts, '2024-03-01T00:00Z', '2024-03', [1], { c: 1 }];
 const decimal = { type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', parameters: { scale: '2' } };
@@ -90,8 +102,9 @@ describe('a query with an index', () => {
         for (const list of indexLists) {
           indexes.set(list);
           await until(() => indexes.all.every(({ isBuilt }) => isBuilt));
-          for (const [i, query] of queries.entries())
+          for (const [i, query] of queries.entries()) {
             expect(await answerOf(node, query), J([list, query])).to.deep.equal(expected[i]);
+          }
         }
       }).timeout(60_000);
     }

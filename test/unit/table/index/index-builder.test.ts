@@ -15,7 +15,8 @@ import { until } from '../../../support/until.ts';
 
 /** The entries that snapshots of version 2 have, made from the sort texts that queries use. */
 function expectedEntries({ paths }: FieldIndex, document: Document): string[] {
-  let [entries, isSingle] = [[''], true];
+  let entries = [''];
+  let isSingle = true;
   for (const path of paths) {
     const values: string[] = [];
     path.some(document, (inner, at, isSpread) => !isSpread && values.push(textAt(inner, at, 256).slice(0, 256)) < 0);
@@ -49,7 +50,8 @@ async function built(indexes: FieldIndexes, ...fields: string[]): Promise<FieldI
 
 describe('the entries of an index', () => {
   const check = (fields: readonly string[], json: string, isTyped = false) => {
-    const [index, document] = [new FieldIndex(fields), documentOf(json, isTyped)];
+    const index = new FieldIndex(fields);
+    const document = documentOf(json, isTyped);
     expect(index.entriesOf(document).sort(), json).to.deep.equal(expectedEntries(index, document));
   };
 

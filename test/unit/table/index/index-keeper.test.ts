@@ -68,7 +68,8 @@ class Indexed {
   }
 
   put(key: string, value: string | null, partition = 0): void {
-    const [store, offset] = [new PlainStore(this.store), ++this.#offset];
+    const store = new PlainStore(this.store);
+    const offset = ++this.#offset;
     if (value === null) store.delete(Buffer.from(key), partition, offset, 0, offset);
     else store.put(Buffer.from(key), Buffer.from(value, 'latin1'), { partition, offset, timestampMs: offset });
   }
@@ -94,7 +95,8 @@ class Indexed {
   async expectAsRebuilt(): Promise<void> {
     await until(() => this.indexes.backlog.size === 0);
     const entries = () => this.indexes.all.map(({ texts }) => [...texts.from('')]);
-    const [found, list] = [entries(), this.indexes.status.map(({ fields }) => fields)];
+    const found = entries();
+    const list = this.indexes.status.map(({ fields }) => fields);
     this.indexes.set([]);
     this.indexes.set(list);
     await this.build();
@@ -153,15 +155,18 @@ describe('indexes in a snapshot', function () {
   });
 
   it('are right if values change during the dump, before the load and during it', async () => {
-    const [random, keys, list] = [new Random(1), 20_000, [['n'], ['tags', 'name']]];
+    const random = new Random(1);
+    const keys = 20_000;
+    const list = [['n'], ['tags', 'name']];
     const value = () => {
       const name = `${random.below(50) === 0 ? 'x'.repeat(300) : ''}${random.below(1e9)} and a long tail`;
       const tags = Array.from({ length: random.below(4) }, () => random.below(9));
       return random.below(50) === 0 ? 'no JSON' : JSON.stringify({ n: random.below(1_000), name, tags });
     };
     const change = (table: Indexed): void => {
-      for (let i = 0; i < 20; i += 1)
+      for (let i = 0; i < 20; i += 1) {
         table.put(`k${random.below(keys * 1.1)}`, random.below(3) === 0 ? null : value(), random.below(2));
+      }
       table.store.sweep(2 ** 40, 2_000);
     };
     const changeUntil = async (table: Indexed, work: Promise<unknown>): Promise<void> => {

@@ -37,12 +37,13 @@ describe('a saved index of values with a schema', () => {
     file.keeper = new IndexKeeper(indexes, format);
     const snapshot = await file.open();
     if (snapshot !== undefined) await file.restore(snapshot, never).finally(() => snapshot.close());
-    for (let i = 0; i < rows && snapshot === undefined; i += 1)
+    for (let i = 0; i < rows && snapshot === undefined; i += 1) {
       new PlainStore(store).put(Buffer.from(`k${i}`), Buffer.of(0, 0, 0, 0, 7, 2 * i), {
         partition: 0,
         offset: i,
         timestampMs: i,
       });
+    }
     while (!store.buildIndex());
     indexes.begin();
     const [index] = indexes.all;

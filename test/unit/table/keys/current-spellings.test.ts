@@ -24,7 +24,9 @@ class Spellings {
 
   write(row: number, spelling: number, isValue = true): void {
     const key = `{"id":${' '.repeat(spelling)}${row}}`;
-    const [plain, partition, offset] = [new PlainStore(this.store), spelling % 2, this.#offset++];
+    const plain = new PlainStore(this.store);
+    const partition = spelling % 2;
+    const offset = this.#offset++;
     if (isValue) plain.put(Buffer.from(key), Buffer.from('1'), { partition, offset, timestampMs: offset + 1 });
     else plain.delete(Buffer.from(key), partition, offset, 0, offset + 1);
     this.records.delete(key);
@@ -54,7 +56,8 @@ class Spellings {
 describe('the current spelling of a row', () => {
   for (const ordered of [true, false]) {
     it(`follows writes, drops and new builds of the index, in a store ${ordered ? 'with' : 'without'} ids`, async () => {
-      const [table, random] = [new Spellings(ordered), new Random(7)];
+      const table = new Spellings(ordered);
+      const random = new Random(7);
       const { store, index } = table;
       const heard = new Set<string>();
       const keyOf = (id: number): string => store.rows!.currentOf(id)?.keyText ?? '';
@@ -66,8 +69,9 @@ describe('the current spelling of a row', () => {
         },
       });
       for (let round = 0; round < 300; round += 1) {
-        for (let left = random.below(5); left > 0; left -= 1)
+        for (let left = random.below(5); left > 0; left -= 1) {
           table.write(random.below(4), random.below(12), random.below(4) > 0);
+        }
         store.listeners.endBatch();
         if (random.below(10) === 0) table.drop(random.below(2), random.below(20));
         if (random.below(30) === 0) table.values.onChange!();
@@ -91,19 +95,23 @@ describe('the current spelling of a row', () => {
   });
 
   it('is the first of all spellings of a crowded row, whatever their partitions and times are', async () => {
-    const [table, random] = [new Spellings(true), new Random(7)];
+    const table = new Spellings(true);
+    const random = new Random(7);
     const { store, index } = table;
     const plain = new PlainStore(store);
     await index.working;
     const keyOf = (spelling: number): Buffer => Buffer.from(`{"id":${' '.repeat(spelling)}1}`);
     for (let offset = 0; offset < 3_000; offset += 1) {
-      const [key, partition, timestampMs] = [keyOf(random.below(60)), random.below(3), offset + 1 + random.below(100)];
+      const key = keyOf(random.below(60));
+      const partition = random.below(3);
+      const timestampMs = offset + 1 + random.below(100);
       if (random.below(5) > 0) plain.put(key, Buffer.from('1'), { partition, offset, timestampMs });
       else plain.delete(key, partition, offset, 0, timestampMs);
       if (random.below(2) === 0) continue;
       store.listeners.endBatch();
-      if (random.below(30) === 0)
+      if (random.below(30) === 0) {
         Array.from(store.dropBefore([0, 0, 0].with(random.below(3), offset - random.below(20)), () => {}));
+      }
       const [first] = index.spellings(index.placeOf(key));
       const expected = first?.copy.isTombstone === false ? [first.key.toString()] : [];
       expect(table.current, `offset ${offset}`).to.deep.equal(expected);

@@ -36,8 +36,10 @@ describe('a condition on a row with several spellings', () => {
     partitions = count;
     ({ topic, nodes } = await ownerNodes(2, partitions, format));
     [owner, sender] = nodes.map(({ table }) => new TableApi(table)) as [TableApi, TableApi];
-    for (let item = 1; item === 1 || (partitions > 1 && homeOf(agreed) === homeOf(other)); item += 1)
-      [agreed, other] = [`{"shop":"s","item":${item}}`, `{"item":${item},"shop":"s"}`];
+    for (let item = 1; item === 1 || (partitions > 1 && homeOf(agreed) === homeOf(other)); item += 1) {
+      agreed = `{"shop":"s","item":${item}}`;
+      other = `{"item":${item},"shop":"s"}`;
+    }
     await put(owner, '{"shop":"first","item":0}', 'v', 'absent');
     await nodes[1]!.table.writes.agreement.refresh();
     await catchUp();
@@ -244,10 +246,8 @@ describe('a condition on a row with several spellings', () => {
   it('refuses an atomic batch whose bytes share a partition, if its rows do not', async () => {
     await start(4);
     const items = Array.from({ length: 200 }, (_, item) => 1_000 + item);
-    const [inAgreed, inOther] = [
-      (item: number) => `{"shop":"s","item":${item}}`,
-      (item: number) => `{"item":${item},"shop":"s"}`,
-    ];
+    const inAgreed = (item: number) => `{"shop":"s","item":${item}}`;
+    const inOther = (item: number) => `{"item":${item},"shop":"s"}`;
     const item = items.find(
       (each) => homeOf(inOther(each)) === homeOf(other) && homeOf(inAgreed(each)) !== homeOf(agreed),
     )!;

@@ -16,7 +16,9 @@ import { silentLogger } from '../../../support/rigs/kafka-log.ts';
 import { idle, until } from '../../../support/until.ts';
 
 const linearizable = { level: 'linearizable' } as const;
-const [a, b, c] = ['{"x":1,"y":2}', '{"y":2,"x":1}', '{"x": 1, "y": 2}'];
+const a = '{"x":1,"y":2}';
+const b = '{"y":2,"x":1}';
+const c = '{"x": 1, "y": 2}';
 const write = (key: string, value: string | null) => ({
   key: Buffer.from(key),
   value: value === null ? null : Buffer.from(value),
@@ -76,7 +78,8 @@ describe('writes to a row that overlap with others', () => {
     await read();
     // The first key is not found at once, as when its schema is on its way.
     const finder = node.table.keys.finder!;
-    const [rowAtOnce, find] = [finder.rowAtOnce.bind(finder), finder.find.bind(finder)];
+    const rowAtOnce = finder.rowAtOnce.bind(finder);
+    const find = finder.find.bind(finder);
     finder.rowAtOnce = (key, view) => (String(key) === '0' ? undefined : rowAtOnce(key, view));
     finder.find = (keys, search) => idle().then(() => find(keys, search));
     const long = ['x', 'y'].map((letter) => write(`"${letter.repeat(40_000)}"`, 'other'));

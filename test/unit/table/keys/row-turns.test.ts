@@ -8,7 +8,8 @@ const newRow = (key = 'key'): Row => ({ key: Buffer.from(key), value: 'row', spe
 
 describe('the queue of writes to a row', () => {
   it('looks an outdated row up again, also while an earlier write to the same bytes is under way', async () => {
-    const [outdated, present] = [newRow(), newRow()];
+    const outdated = newRow();
+    const present = newRow();
     const turns = new RowTurns();
     const earlier = deferred();
     const work = { rows: [outdated], needsRowsAlone: () => false, find: async () => [present] };
@@ -31,7 +32,10 @@ describe('the queue of writes to a row', () => {
     expect(events).to.deep.equal(['the earlier write ends', 'the later write begins']);
   });
 
-  /** Queues writes behind one to `key`. Each write's look-up returns its bytes in `foundAs`, or fails if they are undefined. A write runs until the test ends it. */
+  /**
+   * Queues writes behind one to `key`. Each write's look-up returns its bytes in `foundAs`, or fails if they are
+   * undefined. A write runs until the test ends it.
+   */
   function queueBehindOne(foundAs: readonly (string | undefined)[]) {
     const turns = new RowTurns();
     const begun: number[] = [];

@@ -13,7 +13,9 @@ import { Random } from '../../../support/protocol/mutations.ts';
 import { until } from '../../../support/until.ts';
 
 const linearizable = { level: 'linearizable' } as const;
-const [a, b, c] = ['{"x":1,"y":2}', '{"y":2,"x":1}', '{"x": 1, "y": 2}'];
+const a = '{"x":1,"y":2}';
+const b = '{"y":2,"x":1}';
+const c = '{"x": 1, "y": 2}';
 const bytes = (text: string) => Buffer.from(text);
 
 for (const partitions of [1, 4]) {
@@ -129,8 +131,9 @@ for (const partitions of [1, 4]) {
     it('is deleted also in a spelling that the node has acknowledged but not read yet', async () => {
       await start();
       node.log.holdAfter(0);
-      for (let partition = 0; partition < partitions; partition += 1)
+      for (let partition = 0; partition < partitions; partition += 1) {
         node.log.appendForeign(partition, bytes('0'), null, 1);
+      }
       await api.writes.one({ key: bytes(b), value: bytes('v') }, 'logged');
       const { appends } = node.log;
       node.clock.wallMs += 1;
@@ -205,8 +208,9 @@ for (const partitions of [1, 4]) {
       const token = new TableApi(node.table, { entry, latestEntry: () => entry, audit: () => {} });
       const pages: string[][] = [];
       const scan = await token.scans.rows({ prefix: bytes('{"shop":"own"'), order: 'key', limit: 10 }, linearizable);
-      for await (const { entries, after } of scan.pages())
+      for await (const { entries, after } of scan.pages()) {
         pages.push([...entries.map(([key]) => String(key)), String(after)]);
+      }
       expect(pages).to.deep.equal([[...own, 'undefined']]);
       const query = parseQuery({ where: '{"city":"Jaén","email":"same"}' });
       expect(await api.queries.result(query, linearizable)).to.include({ index: 'city' });

@@ -68,13 +68,15 @@ describe('the memory budget', () => {
   });
 
   it("gives up another table's index for a table that grows", async () => {
-    const [indexed, node] = [await startIndexed(), await start()];
+    const indexed = await startIndexed();
+    const node = await start();
     await grow(node, () => rowShare(node) + rowShare(indexed) > 0.93);
     expect(states(indexed)).to.deep.equal(['ready', 'failed']);
   });
 
   it('gives up the indexes of a table that is not served yet first', async () => {
-    const [served, guest] = [await startIndexed(), await startIndexed()];
+    const served = await startIndexed();
+    const guest = await startIndexed();
     memory.setGuest(guest.table.store, true);
     await grow(guest, () => [...states(served), ...states(guest)].includes('failed'));
     expect([states(served), states(guest)]).to.deep.equal([
@@ -84,7 +86,8 @@ describe('the memory budget', () => {
   });
 
   it('gives up a table that is not served yet before it costs a served table an index', async () => {
-    const [served, guest] = [await startIndexed(), await start()];
+    const served = await startIndexed();
+    const guest = await start();
     await grow(served, () => memory.usedBytes > 0.5 * bytesMax);
     memory.setGuest(guest.table.store, true);
     while (guest.table.status().state === 'serving') {
@@ -95,7 +98,8 @@ describe('the memory budget', () => {
   });
 
   it('lets a served table grow as if a table that is not served yet were not there', async () => {
-    const [served, guest] = [await startIndexed(), await start()];
+    const served = await startIndexed();
+    const guest = await start();
     memory.setGuest(guest.table.store, true);
     await grow(guest, () => memory.usedBytes > 0.85 * bytesMax);
     while (rowShare(served) < 0.7) expect(await put(served)).to.equal(200);
@@ -105,7 +109,8 @@ describe('the memory budget', () => {
   });
 
   it("builds a served table's index as if a table that is not served yet were not there", async () => {
-    const [served, guest] = [await startIndexed(), await start()];
+    const served = await startIndexed();
+    const guest = await start();
     served.table.indexes!.set([]);
     memory.setGuest(guest.table.store, true);
     await grow(guest, () => memory.usedBytes > 0.85 * bytesMax);
@@ -122,7 +127,8 @@ describe('the memory budget', () => {
 
   it('takes back old records at once, and before any index', async () => {
     const format = recordsFormat({ topic: 'test', key: 'string', value: 'string', registry: undefined });
-    const [records, node] = [await start({ format }), await startIndexed()];
+    const records = await start({ format });
+    const node = await startIndexed();
     await produce(records, Array(20).fill(filler));
     while (rowShare(node) < 0.7) expect(await put(node)).to.equal(200);
     await until(() => records.table.store.size.values < 3);
@@ -134,7 +140,8 @@ describe('the memory budget', () => {
     const options = { tombstoneRetentionMs: 0, hash: keyHash([1, 2]), ordered: false, sizes, room: memory };
     const store = new ArenaStore(options);
     memory.add(store);
-    const [count, draws] = [1_700, seededBytes(10_000)];
+    const count = 1_700;
+    const draws = seededBytes(10_000);
     let deadBytesMax = 0;
     for (let offset = 0; offset < 5_000; offset += 1) {
       const key = offset < count ? offset : draws.readUInt16LE(2 * offset) % count;

@@ -3,7 +3,10 @@ import { Path } from '../../../../src/formats/documents/path.ts';
 import type { Cache } from '../../../../src/table/memory/memory-budget.ts';
 import { mebibyte, QueryBench } from '../../../support/rigs/query-bench.ts';
 
-/** Adds a cache that takes all room but `freeBytes`, and that is dropped before any column. Returns whether it is still there. */
+/**
+ * Adds a cache that takes all room but `freeBytes`, and that is dropped before any column. Returns whether it is still
+ * there.
+ */
 function fillRoom({ memory }: QueryBench, freeBytes: number): () => boolean {
   const cache: Cache = {
     bytes: memory.roomBytes - freeBytes,

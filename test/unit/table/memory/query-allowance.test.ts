@@ -22,7 +22,8 @@ describe('the allowance of queries', () => {
   }
 
   it('runs one heavy query at a time, in their order, and keeps no light one waiting', async () => {
-    const [allowance, clock] = [new Allowance(64 * mebibyte), new FakeClock()];
+    const allowance = new Allowance(64 * mebibyte);
+    const clock = new FakeClock();
     const queries = [10, 10, 10, 4, 0.01].map((size) => start(allowance, clock, size * mebibyte));
     const running = () => nextTurn().then(() => queries.map(({ isRunning }) => isRunning));
     expect(await running()).to.deep.equal([true, false, false, true, true]);

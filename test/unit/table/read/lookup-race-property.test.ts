@@ -197,10 +197,13 @@ describe('the race of a look-up in a topic of several partitions', () => {
         const { outcome } = race;
         assert.equal(race.dropped.forged, 0);
         const states = peers.map((positions) => JSON.stringify(valueAt(topic, positions)));
-        if (outcome?.kind === 'found') assert.ok(states.includes(JSON.stringify(outcome.value)));
-        else if (outcome?.kind === 'absent' && outcome.source === 'peer')
+        if (outcome?.kind === 'found') {
+          assert.ok(states.includes(JSON.stringify(outcome.value)));
+        } else if (outcome?.kind === 'absent' && outcome.source === 'peer') {
           assert.ok(states.includes(undefined as never));
-        else assert.ok(areBehind || topic.every((_, partition) => isCaughtUp(partition)), `${outcome?.kind}`);
+        } else {
+          assert.ok(areBehind || topic.every((_, partition) => isCaughtUp(partition)), `${outcome?.kind}`);
+        }
         if (areBehind || outcome === undefined || !(outcome.kind in ends)) return;
         ends[outcome.kind as keyof typeof ends] += 1;
         const found = outcome.kind === 'found' ? outcome.value : undefined;
@@ -228,8 +231,8 @@ interface Question {
 }
 
 /**
- * One run: a log, this node that reads it, peers, and beside the race a model that has everything that ever happened and works
- * out the rules from it anew at each step.
+ * One run: a log, this node that reads it, peers, and beside the race a model that has everything that ever happened
+ * and works out the rules from it anew at each step.
  */
 class History {
   readonly race: OnePartitionRace;
@@ -249,7 +252,8 @@ class History {
     this.#asksAtOnce = asksAtOnce;
     this.#log = [...records];
     this.#target = Math.min(target, this.#log.length);
-    // Where this node begins, it holds nothing under the key: never written, deleted and the tombstone forgotten, or compacted.
+    // Where this node begins, it holds nothing under the key: never written, deleted and the tombstone forgotten, or
+    // compacted.
     const begins = this.#log
       .map((_, at) => at)
       .filter((at) => this.#stateAt(at) === undefined || this.#isWritten(at, this.#target));
@@ -402,7 +406,8 @@ class History {
     const highestAbsence = Math.max(-1, ...good.map(({ answer }) => (liveValue(answer) ? -1 : answer.position)));
     const highest = Math.max(highestValue, highestAbsence);
     const isFound = highestValue >= highestAbsence && highest >= 0;
-    // The highest record that somebody has shown and nobody has confirmed: who has not read past it cannot say that it is not.
+    // The highest record that somebody has shown and nobody has confirmed: who has not read past it cannot say that it
+    // is not.
     const shown = Math.max(-1, ...beyond.map(({ answer }) => liveValue(answer)?.offset ?? -1));
     const isDefinite = highest >= this.#knownEnd() && (isFound || highest > shown);
     const allAreIn = this.#silent.size === 0 && beyond.every(({ fate }) => fate === 'unverified');
@@ -447,12 +452,17 @@ class History {
     const forged = this.#heard.filter(({ fate }) => fate === 'forged').length;
     if (outcome === undefined) assert.equal(dropped.forged, forged, `forgeries counted after ${after}`);
     const waits = this.#heard.some((one) => one.fate === 'open' && !one.isOut && this.#isBeyond(one));
-    if (outcome === undefined)
+    if (outcome === undefined) {
       assert.ok(this.#silent.size > 0 || waits || this.#hasMoved(), `nothing decided after ${after}`);
-    else assert.equal(this.race.wantsEnd, false, 'asks on after the outcome');
+    } else {
+      assert.equal(this.race.wantsEnd, false, 'asks on after the outcome');
+    }
   }
 
-  /** Whether an answer had to wait until this node itself heard more of the log: the race looks at that at its next event. */
+  /**
+   * Whether an answer had to wait until this node itself heard more of the log: the race looks at that at its next
+   * event.
+   */
   #hasMoved(): boolean {
     return this.#heard.some(({ answer, fate }) => fate === 'open' && answer.position > this.#verifiedEnd);
   }
@@ -498,7 +508,10 @@ function liveValue({ value }: PartitionAnswer): StoredValue | undefined {
   return value?.expiresAtMs === undefined ? value : undefined;
 }
 
-/** The position of which an answer tells the state: with compaction, a node that is reading knows its own only up to the record. */
+/**
+ * The position of which an answer tells the state: with compaction, a node that is reading knows its own only up to the
+ * record.
+ */
 function stateOf(answer: PartitionAnswer): number {
   const value = liveValue(answer);
   return value === undefined || answer.caughtUp ? answer.position : value.offset + 1;

@@ -621,7 +621,8 @@ describe('the race of a look-up', () => {
 
   describe('in a topic of several partitions', () => {
     const home = 0;
-    const [there, elsewhere] = [1, 2];
+    const there = 1;
+    const elsewhere = 2;
     const valueIn = (partition: number, offset: number, timestampMs = 1): StoredValue => ({
       ...value(offset),
       partition,

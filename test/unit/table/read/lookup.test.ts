@@ -357,7 +357,8 @@ describe('a key that is not in memory', () => {
     const all = Array.from({ length: 10 }, () => read());
     await isAsked();
     await rig.log.remake(await rig.topicWith());
-    // The look at the topic and the time-out of the look-up may come in any order: the log must not have been asked before.
+    // The look at the topic and the time-out of the look-up may come in any order: the log must not have been asked
+    // before.
     rig.log.disturb('made anew');
     await settled();
     expect(new Set(await Promise.all(all))).to.deep.equal(new Set(['not_caught_up']));

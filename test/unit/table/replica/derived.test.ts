@@ -43,10 +43,8 @@ const encoded = (schema: object, value: object): Buffer => avsc.Type.forSchema(s
 const framed = (id: number, data: Buffer): Buffer => Buffer.concat([framingOf({ id }), data]);
 
 const keys = [1, 2, 3, 4, 5, 6];
-const [keyIds, valueIds] = [
-  [1, 2],
-  [3, 4],
-];
+const keyIds = [1, 2];
+const valueIds = [3, 4];
 
 class LogWithId extends HeldLog {
   override async describe(): Promise<TopicDescription | undefined> {

@@ -23,7 +23,8 @@ import { deleteIn, putIn } from '../../../support/rigs/table-writes.ts';
 const bytes = (text: string) => Buffer.from(text);
 const headersOf = (texts: Record<string, string>) =>
   new Map(Object.entries(texts).map(([name, text]) => [name, bytes(text)]));
-const [key, respelled] = ['{"x":1,"y":2}', '{"y":2,"x":1}'];
+const key = '{"x":1,"y":2}';
+const respelled = '{"y":2,"x":1}';
 const valueBytesMax = 100;
 /** Long enough for a sweep, and for the wait of a node that is not in charge. */
 const longMs = 9_000;
@@ -50,7 +51,10 @@ describe('a record that comes just before the tombstone of an expired value', ()
   }
 
   beforeEach(async () => {
-    [clock, lines, tables, hasSpellings] = [new FakeClock(), [], [], false];
+    clock = new FakeClock();
+    lines = [];
+    tables = [];
+    hasSpellings = false;
     folder = await mkdtemp(join(tmpdir(), 'bitacora-overruns-'));
     await createTopic(1);
   });
@@ -68,8 +72,18 @@ describe('a record that comes just before the tombstone of an expired value', ()
       ? tableFormat({ topic: 'topic', key: 'json', value: 'auto', registry: undefined })
       : plain;
     const table = openTable({
-      ...{ topic: 'topic', log, partitions: 1, partitioner: 'murmur2', ordered: true, clock, format, readOnly },
-      ...{ valueBytesMax, readTimeoutMs: 5_000, writeTimeoutMs: 10_000, readyLagMaxMs: 10_000 },
+      topic: 'topic',
+      log,
+      partitions: 1,
+      partitioner: 'murmur2',
+      ordered: true,
+      clock,
+      format,
+      readOnly,
+      valueBytesMax,
+      readTimeoutMs: 5_000,
+      writeTimeoutMs: 10_000,
+      readyLagMaxMs: 10_000,
       ...(hasSnapshots && { snapshots: { path: join(folder, 'snapshot'), intervalMs: 3_600_000 } }),
       logger: keepingLogger(lines),
       metrics: new Metrics({ process: false }),
@@ -151,7 +165,8 @@ describe('a record that comes just before the tombstone of an expired value', ()
     const expiresAtMs = clock.nowMs() + 3_600_000;
     const own = { 'content-type': 'text/plain', 'bitacora-expires-at': String(expiresAtMs) };
     // A client could set neither such a header nor such a value.
-    const [trace, value] = ['t'.repeat(3_000), 'v'.repeat(2 * valueBytesMax)];
+    const trace = 't'.repeat(3_000);
+    const value = 'v'.repeat(2 * valueBytesMax);
     const { timestampMs } = produce(value, { headers: { ...own, trace, 'message-id': '7' } });
     await arrive();
     const { table } = await start();
@@ -360,7 +375,8 @@ describe('a record that comes just before the tombstone of an expired value', ()
 
   it('is restored with SHARD, by a node that keeps its partition', async () => {
     const rig = await shardNodes(3, { clock });
-    [topic, tables] = [rig.topic, rig.nodes.map(({ table }) => table)];
+    topic = rig.topic;
+    tables = rig.nodes.map(({ table }) => table);
     home = tables[0]!.homeOf(bytes(key));
     const holders = rig.nodes.filter(({ shard }) => shard.holds(home));
     topic.beforeAppend = () => {
@@ -440,8 +456,9 @@ describe('the overruns that wait', () => {
     const lines: string[] = [];
     const tombstone = { partition: 0, offset: 1_000, timestampMs: 0, isTombstone: true, isLive: false };
     const overruns = new Overruns({ copies: () => [tombstone] }, keepingLogger(lines));
-    for (let offset = 0; offset < 100; offset += 1)
+    for (let offset = 0; offset < 100; offset += 1) {
       overruns.add({ key: Buffer.alloc(65_536), partition: 0, offset, by: 1_000 });
+    }
     const { records } = JSON.parse(overruns.toText()!) as { records: unknown[] };
     expect([records.length, lines.length]).to.deep.equal([63, 37]);
     expect(lines[0]).to.contain('offset 0 of partition 0');

@@ -201,7 +201,8 @@ describe('replica', () => {
     });
 
     it('tells who waits in vain', async () => {
-      const [late, stopped] = [rig.replica.reaches(0, 2, 5_000), rig.replica.reaches(0, 2, 50_000)];
+      const late = rig.replica.reaches(0, 2, 5_000);
+      const stopped = rig.replica.reaches(0, 2, 50_000);
       await rig.clock.pass(5_000);
       expect(await late).to.equal(false);
       await rig.replica.stop();

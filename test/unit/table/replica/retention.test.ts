@@ -127,7 +127,8 @@ describe('a table whose topic loses its oldest records', () => {
     const { position } = await readAll(node, 'now');
     const watch = (key: string) =>
       node.table.watch({ keys: { key: Buffer.from(key) }, after: position, limit: 9, waitMs: 1e6 });
-    const [b, c] = [watch('b'), watch('c')];
+    const b = watch('b');
+    const c = watch('c');
     await deleteBefore(node, [2, 0]);
     expect(shown(await b)).to.deep.equal(['b expired']);
     expect(heard).to.deep.equal(['b']);
@@ -177,7 +178,8 @@ describe('a table whose topic loses its oldest records', () => {
 
   it('equals a fold of the log on each node, and for a watcher that moves between them', async function () {
     this.timeout(120_000);
-    const [partition, node] = [fc.nat(1), fc.nat(1)];
+    const partition = fc.nat(1);
+    const node = fc.nat(1);
     const step = fc.oneof(
       {
         weight: 3,
@@ -200,10 +202,8 @@ describe('a table whose topic loses its oldest records', () => {
         const options = keepsRecent ? {} : { recentBytesMax: 0 };
         const nodes = [await start(options), await start(options)];
         const log: { key: string; partition: number; offset: number; timestampMs: number; isTombstone: boolean }[] = [];
-        const [starts, ends] = [
-          [0, 0],
-          [0, 0],
-        ];
+        const starts = [0, 0];
+        const ends = [0, 0];
         const watched = new Map<string, string>();
         let after: WatchRequest['after'] = 'start';
         const watch = async ({ table }: Node, limit: number): Promise<boolean> => {

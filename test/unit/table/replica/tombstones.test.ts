@@ -53,7 +53,9 @@ describe('tombstones', () => {
   }
 
   beforeEach(async () => {
-    [clock, lines, sessions] = [new FakeClock(), [], 0];
+    clock = new FakeClock();
+    lines = [];
+    sessions = 0;
     folder = await mkdtemp(join(tmpdir(), 'bitacora-tombstones-'));
     await createTopic(1);
   });
@@ -71,8 +73,18 @@ describe('tombstones', () => {
     log.describedAs = { topicId: 'id', deleteRetentionMs };
     memory = new MemoryBudget(bytesMax);
     table = openTable({
-      ...{ topic: 'topic', log, partitions, partitioner: 'auto', ordered: true, clock, format: plain, memory },
-      ...{ valueBytesMax: 100, readTimeoutMs: 5_000, writeTimeoutMs: 10_000, readyLagMaxMs: 10_000 },
+      topic: 'topic',
+      log,
+      partitions,
+      partitioner: 'auto',
+      ordered: true,
+      clock,
+      format: plain,
+      memory,
+      valueBytesMax: 100,
+      readTimeoutMs: 5_000,
+      writeTimeoutMs: 10_000,
+      readyLagMaxMs: 10_000,
       logger: keepingLogger(lines),
       metrics: new Metrics({ process: false }),
       onFatal: ({ message }) => lines.push(message),
@@ -99,8 +111,9 @@ describe('tombstones', () => {
 
   /** Writes and deletes keys that are JSON strings, so that they fit every format here. */
   function churn(count: number): void {
-    for (const end = sessions + count; sessions < end; sessions += 1)
+    for (const end = sessions + count; sessions < end; sessions += 1) {
       for (const value of ['1', null]) produce(`"${padding}${sessions}"`, value);
+    }
   }
 
   async function fill(): Promise<void> {
@@ -162,7 +175,8 @@ describe('tombstones', () => {
     await createTopic(3);
     churn(3_000);
     await start();
-    const [other, shared] = [table, memory];
+    const other = table;
+    const shared = memory;
     try {
       expect(shared.usedBytes).to.be.above(0.75 * bytesMax);
       await createTopic(1);
@@ -297,7 +311,8 @@ describe('tombstones', () => {
       churn(3_000);
       await read();
       expect(table.store.copies(Buffer.from(key), 0)).to.deep.equal([]);
-      const [nowMs, olderMs] = [clock.nowMs(), clock.nowMs() - 1];
+      const nowMs = clock.nowMs();
+      const olderMs = clock.nowMs() - 1;
       const headers = new Map([[timeHeaders.asOf, Buffer.from(`${olderMs}`)]]);
       if (datedBy === 'timestamp') produce(key, 'older', 1, olderMs);
       else topic.appendForeign(1, Buffer.from(key), Buffer.from('older'), nowMs, headers);

@@ -10,14 +10,18 @@ const tooSlow = new BitacoraError('query_too_slow', 'Add an index.');
 const never = new Promise<never>(() => {});
 
 describe('a query for a partition that two other nodes keep', () => {
-  /** The first node ends the query with `outcome` after `afterMs`. Returns the result, and the nodes that got the query. */
+  /**
+   * The first node ends the query with `outcome` after `afterMs`. Returns the result, and the nodes that got the query.
+   */
   async function run(outcome: HolderAnswer | BitacoraError, afterMs: number, wellForMs = Number.POSITIVE_INFINITY) {
     const clock = new FakeClock();
     const wellUntilMs = clock.monotonicMs() + wellForMs;
     const asked: number[] = [];
     const nodes = [0, 1].map(
       (i): Holder => ({
-        ...{ shard: new Shard(i, 2, 2), areHomesKept: true, isLeftAlone: false },
+        shard: new Shard(i, 2, 2),
+        areHomesKept: true,
+        isLeftAlone: false,
         hold: async ({ query }) => {
           if (query !== undefined) asked.push(i);
           if (i === 1) return empty;
@@ -27,7 +31,9 @@ describe('a query for a partition that two other nodes keep', () => {
       }),
     );
     const holders = new Holders({
-      ...{ shard: new Shard(0, 1, 0), readTimeoutMs: 5_000, clock },
+      shard: new Shard(0, 1, 0),
+      readTimeoutMs: 5_000,
+      clock,
       peers: { timeoutMs: 250, holders: () => nodes },
       replica: { topic: { topic: 't' }, memoryName: 't' },
     } as unknown as HoldersOptions);

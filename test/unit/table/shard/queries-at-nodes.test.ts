@@ -87,7 +87,8 @@ describe('queries at nodes that keep a part of the table each', () => {
     const rig = await shardNodes(2, { partitions: 2, replicas: 1, clock: new FakeClock() });
     ({ nodes } = rig);
     for (let id = 0; id < 100; id += 1) {
-      const [key, value] = [Buffer.from(`k${id}`), Buffer.from(JSON.stringify({ a: `${id}`.padEnd(1_000) }))];
+      const key = Buffer.from(`k${id}`);
+      const value = Buffer.from(JSON.stringify({ a: `${id}`.padEnd(1_000) }));
       rig.topic.appendForeign(partitioners.murmur2(key, 2), key, value, 1);
     }
     const counted: number[] = [];
@@ -148,11 +149,13 @@ describe('queries at nodes that keep a part of the table each', () => {
   }
 
   it('soon examine few rows for each page of a sort without an index, and return each row once', async () => {
-    const [rowCount, limit] = [36_000, 20];
+    const rowCount = 36_000;
+    const limit = 20;
     const rig = await shardNodes(3, { partitions, replicas: 2, partitioner: 'murmur2', clock: new FakeClock() });
     ({ nodes } = rig);
     for (let i = 0; i < rowCount; i += 1) {
-      const [key, value] = [Buffer.from(`k${i}`), Buffer.from(`{"id":${(i * 31) % rowCount}}`)];
+      const key = Buffer.from(`k${i}`);
+      const value = Buffer.from(`{"id":${(i * 31) % rowCount}}`);
       rig.topic.appendForeign(partitioners.murmur2(key, partitions), key, value, 1);
     }
     const examined: number[] = [];

@@ -124,7 +124,8 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     for (const at of [0, 1]) produce(spellings[at]!(1), 'v', at + 1);
     const { table } = nodes[0]!;
     await until(async () => (await scan(table, true)).length === 1);
-    const [finder, key] = [table.keys.finder!, Buffer.from(spellings[0]!(1))];
+    const finder = table.keys.finder!;
+    const key = Buffer.from(spellings[0]!(1));
     const lookup = await finder.gather!([], [key], linearizable);
     await finder.placesOf([Buffer.from(spellings[2]!(100))]);
     expect(lookup.spellings(finder.index.placeOf(key))).to.have.length(2);

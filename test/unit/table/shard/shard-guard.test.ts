@@ -16,15 +16,18 @@ describe('a record without a value at a node that keeps a part of the table', ()
   let nodes: ShardNode[];
 
   beforeEach(async () => {
-    [clock, topic, nodes] = [new FakeClock(), new MemoryLog('topic'), []];
+    clock = new FakeClock();
+    topic = new MemoryLog('topic');
+    nodes = [];
     await topic.create({ partitions: 2, maxMessageBytes: 1_000_000 });
   });
 
   afterEach(() => Promise.all([...nodes.map(({ table }) => table.stop()), clock.pass(30_000)]));
 
   async function start(format = (): TableFormat => plain): Promise<void> {
-    for (const index of [0, 1])
+    for (const index of [0, 1]) {
       nodes.push(new ShardNode(new Shard(index, 2, 1), topic, nodes, 'auto', clock, format()));
+    }
     await Promise.all(nodes.map(({ table }) => table.run()));
     await passUntil(() => nodes.every(({ table }) => table.status().ready && table.store.isOrdered));
   }
@@ -68,7 +71,8 @@ describe('a record without a value at a node that keeps a part of the table', ()
   }
 
   it('stays while keys at the other node wait for their schema', async () => {
-    const [older, latest] = ['{"a":1,"b":2}', '{"b":2,"a":1}'];
+    const older = '{"a":1,"b":2}';
+    const latest = '{"b":2,"a":1}';
     await produce(0, older, 'value', 600_000);
     await produce(1, latest, 'tombstone', 300_000);
     await start(jsonKeys);

@@ -40,7 +40,8 @@ describe('the part of a table that a node keeps', () => {
 
 describe('a node with a part of a table that finds no other node', () => {
   it('is ready after a while, but not as long as it cannot meet any', async () => {
-    const [topic, clock] = [new MemoryLog('topic'), new FakeClock()];
+    const topic = new MemoryLog('topic');
+    const clock = new FakeClock();
     await topic.create({ partitions, maxMessageBytes: 1_000_000 });
     const node = new ShardNode(new Shard(0, 2, 1), topic, [], 'murmur2', clock);
     node.whyIsolated = 'Kafka refused';
@@ -95,14 +96,16 @@ describe('a table of which each node keeps a part', () => {
       });
 
       it('tells at every node that a sum has passed over the text of one row', async () => {
-        for (const [i, key] of keys.entries())
+        for (const [i, key] of keys.entries()) {
           await putIn(nodes[0]!.table, key, Buffer.from(i === 7 ? '{"n":"1"}' : '{"n":1}'), applied);
+        }
         const query = View.all.ask(parseQuery({ group: '{"values":{"s":{"$sum":"n"}}}' }));
-        for (const { table } of nodes)
+        for (const { table } of nodes) {
           expect(await table.query(query, linearizable)).to.deep.include({
             groups: ['{"s":59}'],
             passedOver: [new Set(['text'])],
           });
+        }
       });
 
       it('is written and read at every node, which keep two thirds of it each', async () => {
@@ -158,8 +161,9 @@ describe('a table of which each node keeps a part', () => {
         for (const node of nodes) expect(await scanAll(node)).to.deep.equal([]);
         // Also where nothing remembers the deletion in its home.
         for (const each of nodes) {
-          for (const copy of each.table.store.copies(key, nowMs))
+          for (const copy of each.table.store.copies(key, nowMs)) {
             expect(copy.isLive, `partition ${copy.partition}`).to.equal(false);
+          }
         }
       });
 

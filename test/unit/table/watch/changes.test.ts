@@ -46,8 +46,9 @@ describe('changes of a table', () => {
       ['a', '1'],
       ['gone', '1'],
       ['gone', null],
-    ] as const)
+    ] as const) {
       rig.write(key, value);
+    }
     await settled();
     const { events, position } = await readAll(table, 'start', 1);
     expect(events).to.deep.equal(['a=1', 'b=1']);
@@ -171,7 +172,8 @@ describe('changes of a table', () => {
     });
 
     it('after the topic has lost records, on a node that has never had them', async () => {
-      const [first, second] = [await start(), await start()];
+      const first = await start();
+      const second = await start();
       first.rig.write('a', '1');
       await settled();
       const { position } = await readAll(first.table, 'start');
@@ -197,7 +199,8 @@ describe('changes of a table', () => {
       const { position } = await readAll(table, 'start');
       const headers = new Map<string, Buffer>();
       writeTime(headers, 'expiresAt', rig.clock.nowMs() + 1_000);
-      const [key, value] = [Buffer.from('a'), Buffer.from('for a second')];
+      const key = Buffer.from('a');
+      const value = Buffer.from('for a second');
       await rig.log.append({ partition: 0, key, value, headers, timestampMs: rig.clock.nowMs() });
       await rig.clock.pass(10_000);
       expect((await readAll(table, position)).events).to.deep.equal(['a expired']);

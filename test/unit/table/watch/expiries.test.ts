@@ -59,7 +59,7 @@ describe('the expiry of a value', () => {
     return read;
   }
 
-  for (const ordered of [true, false])
+  for (const ordered of [true, false]) {
     it(`reaches listeners on time and once, in a store ${ordered ? 'with' : 'without'} order`, async () => {
       await start(ordered);
       const keys = listen();
@@ -75,6 +75,7 @@ describe('the expiry of a value', () => {
         expect(keys.join()).to.equal(expired);
       }
     });
+  }
 
   it('gets its tombstone on time', async () => {
     await start();

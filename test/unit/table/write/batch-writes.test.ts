@@ -109,7 +109,8 @@ describe('a batch of writes', () => {
 
   for (const [name, kind] of Object.entries(kinds)) {
     it(`has the outcomes and leaves the values of single writes, ${name}`, async () => {
-      const [{ api: batched }, { api: single }] = [await open(kind), await open(kind)];
+      const { api: batched } = await open(kind);
+      const { api: single } = await open(kind);
       const random = new Random(58);
       for (let round = 0; round < testCount(200); round += 1) {
         const isSets = round % 2 === 1;

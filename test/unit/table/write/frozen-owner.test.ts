@@ -47,7 +47,9 @@ for (const isSharded of [false, true]) {
     beforeEach(async () => {
       topic = new MemoryLog('topic');
       await topic.create({ partitions: 1, maxMessageBytes });
-      [ownerClock, clock, beforeSend] = [new FakeClock(), new FakeClock(), undefined];
+      ownerClock = new FakeClock();
+      clock = new FakeClock();
+      beforeSend = undefined;
       running = [ownerClock, clock];
       // The clocks of the nodes have nothing in common.
       await clock.pass(1_000_000);
@@ -104,7 +106,8 @@ for (const isSharded of [false, true]) {
       let request: OwnerCall;
       let outcomes: Promise<readonly CallOutcome[]> | undefined;
       table.writes.runForwarded = async (each) => {
-        [table.writes.runForwarded, request] = [writeAsOwner, each];
+        table.writes.runForwarded = writeAsOwner;
+        request = each;
         if (!readsAtOnce) return [];
         outcomes = writeAsOwner(request);
         await new Promise<void>((resolve) => clock.after(stepMs, resolve));
@@ -132,7 +135,9 @@ for (const isSharded of [false, true]) {
         expect(await done(put(sender, 'older'))).to.equal('write_outcome_unknown');
         owner.reach = 'away';
         expect(await done(put(sender, 'newer'))).to.equal('written');
-        [owner.reach, successor.reach, running] = ['well', 'away', [ownerClock, clock]];
+        owner.reach = 'well';
+        successor.reach = 'away';
+        running = [ownerClock, clock];
         // The node owns the partition again when it reads the request.
         await done(putIn(owner.table, Buffer.from('other'), Buffer.from('v'), { wait: 'logged' }));
         await wake();

@@ -33,7 +33,10 @@ describe('operations at the owner', () => {
 
   afterEach(() => Promise.all(nodes.map(({ table }) => table.stop())));
 
-  /** Has the operations that `begin` starts share one batch. `hook` runs before each attempt to append a batch from then on. */
+  /**
+   * Has the operations that `begin` starts share one batch. `hook` runs before each attempt to append a batch from then
+   * on.
+   */
   async function inOneBatch<T>(
     begin: () => Promise<T>[],
     hook: (attempt: number) => SendOutcome | undefined = () => undefined,
@@ -102,8 +105,12 @@ describe('operations at the owner', () => {
     };
     const outcomes = await inOneBatch<unknown>(
       () => [
-        ...[incr('n'), node.table.writes.execute(copy, undefined, wait).catch(codeOf), incr('copy'), incr('other')],
-        ...[put('plain', 'mine'), put('lock', 'mine', 'present')],
+        incr('n'),
+        node.table.writes.execute(copy, undefined, wait).catch(codeOf),
+        incr('copy'),
+        incr('other'),
+        put('plain', 'mine'),
+        put('lock', 'mine', 'present'),
       ],
       (attempt) => {
         if (attempt === 0) for (const key of ['n', 'plain', 'lock']) topic.appendForeign(0, bytes(key), bytes('7'), 1);
@@ -138,7 +145,9 @@ describe('operations at the owner', () => {
   it('write nothing if they throw, or use a key that they have not declared', async () => {
     await start();
     const writing = (run: Operation['run']): Operation<undefined> => ({
-      ...{ name: 'test', accepts: () => true, keys: () => ({ reads: [bytes('read')], writes: [bytes('k')] }) },
+      name: 'test',
+      accepts: () => true,
+      keys: () => ({ reads: [bytes('read')], writes: [bytes('k')] }),
       run: (transaction, args) => {
         transaction.write({ key: bytes('k'), value: bytes('5') });
         transaction.get(bytes('k'));

@@ -242,7 +242,8 @@ describe('conditional writes', () => {
     const write = (key: string, onlyIf?: Condition) =>
       outcome(putIn(node.table, bytes(key), bytes('2'), { wait: 'logged', onlyIf }));
     expect(await write('b')).to.equal('written');
-    const [conditional, plain] = [write('c', 'absent'), write('d')];
+    const conditional = write('c', 'absent');
+    const plain = write('d');
     expect(await plain).to.equal('written');
     expect(await conditional).to.equal('log_unavailable');
     node.log.releaseReader();

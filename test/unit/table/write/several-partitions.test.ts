@@ -63,7 +63,9 @@ async function run(seed: number): Promise<void> {
     for (let step = 0; step < steps; step += 1) {
       nowMs += 1;
       for (const { rig } of nodes) await rig.clock.leap(1);
-      const [node, key, what] = [nodes[below(3)]!, keys[below(keys.length)]!, below(100)];
+      const node = nodes[below(3)]!;
+      const key = keys[below(keys.length)]!;
+      const what = below(100);
       const value = below(3) === 0 ? null : `${step}`;
       const bytes = value === null ? null : Buffer.from(value);
       let isLeftElsewhere = false;

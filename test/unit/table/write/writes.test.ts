@@ -108,7 +108,8 @@ describe('writing to the database', () => {
     });
 
     it('takes keys of 1 to 65,536 bytes', async () => {
-      const [tooShort, tooLong] = [Buffer.alloc(0), Buffer.alloc(65_537)];
+      const tooShort = Buffer.alloc(0);
+      const tooLong = Buffer.alloc(65_537);
       const some = Buffer.from('v');
       expect(await rejection(putIn(table, tooShort, some, applied))).to.equal('key_empty');
       expect(await rejection(deleteIn(table, tooShort, applied))).to.equal('key_empty');

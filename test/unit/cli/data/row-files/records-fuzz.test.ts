@@ -34,7 +34,7 @@ async function outcomeOf<T>(batches: AsyncIterable<T[]>): Promise<T[] | string> 
   }
 }
 
-for (const quotes of quoteStyles)
+for (const quotes of quoteStyles) {
   describe(`the reader of CSV with --quotes ${quotes}`, function () {
     this.timeout(fuzzTimeoutMs);
     const header = { delimiter: ',', quotes, cells: [], width: 0, offset: 0, line: 1 };
@@ -68,6 +68,7 @@ for (const quotes of quoteStyles)
       expect(batches.length).to.be.below(50);
     });
   });
+}
 
 describe('the reader of an array of objects', function () {
   this.timeout(fuzzTimeoutMs);

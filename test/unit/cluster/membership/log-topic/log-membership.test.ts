@@ -11,7 +11,8 @@ import { membershipContract } from '../../../../support/judges/membership-contra
 import { logMembershipCluster } from '../../../../support/rigs/log-membership-rig.ts';
 import { keepingLogger } from '../../../../support/rigs/replica-rig.ts';
 
-const [a, b] = ['a.test:8082', 'b.test:8082'];
+const a = 'a.test:8082';
+const b = 'b.test:8082';
 const dayMs = 86_400_000;
 
 describe('log membership', () => {
@@ -155,11 +156,10 @@ describe('log membership', () => {
     });
 
     it('hides no node whose clock is hours or days off, fast or slow', async () => {
-      const [early, late] = [new FakeClock(clock.nowMs() - 30 * dayMs), new FakeClock(clock.nowMs() + 30 * dayMs)];
-      const [first, second] = [
-        await join(a, '1', new SteeredLog(shared), early),
-        await join(b, '2', new SteeredLog(shared), late),
-      ];
+      const early = new FakeClock(clock.nowMs() - 30 * dayMs);
+      const late = new FakeClock(clock.nowMs() + 30 * dayMs);
+      const first = await join(a, '1', new SteeredLog(shared), early);
+      const second = await join(b, '2', new SteeredLog(shared), late);
       await passTogether([early, late], 10_000);
       expect([[...first.members.ids], [...second.members.ids]]).to.deep.equal([[b], [a]]);
       await Promise.all([leaveAt(first, early), leaveAt(second, late)]);
@@ -176,7 +176,8 @@ describe('log membership', () => {
     });
 
     it('forgets a node that is silent for ten minutes, and has its entry removed by one of those alive', async () => {
-      const [first, second] = [await join(a, '1'), await join(b, '2')];
+      const first = await join(a, '1');
+      const second = await join(b, '2');
       await shared.append({
         partition: 0,
         key: Buffer.from('c.test:1'),
@@ -211,7 +212,8 @@ describe('log membership', () => {
     it('finds the others, and whoever has its own id, behind any number of entries that make no sense', async () => {
       await shared.create({ partitions: 1, maxMessageBytes: 1_000_000 });
       for (let i = 0; i < 5_000; i += 1) shared.appendForeign(0, Buffer.from(`junk ${i}`), Buffer.from('junk'), 0);
-      const [first, second] = [await join(a, '1'), await join(b, '2')];
+      const first = await join(a, '1');
+      const second = await join(b, '2');
       await clock.pass(5_000);
       expect([[...first.members.ids], [...second.members.ids]]).to.deep.equal([[b], [a]]);
       expect(first.members.ignored).to.equal(5_000);
@@ -225,8 +227,9 @@ describe('log membership', () => {
       const first = await join('z.test:8082', '1');
       await join('y.test:8082', '2');
       await clock.pass(5_000);
-      for (let i = 0; i < 3_000; i += 1)
+      for (let i = 0; i < 3_000; i += 1) {
         shared.appendForeign(0, Buffer.from(`n${i}.test:1`), Buffer.from('{"instance":"i"}'), 0);
+      }
       const events: string[] = [];
       first.members.subscribe(({ kind, id }) => events.push(`${kind} ${id}`));
       await clock.pass(20_000);
@@ -248,7 +251,8 @@ describe('log membership', () => {
     });
 
     it('says goodbye when it withdraws, and goes on watching the others until it leaves', async () => {
-      const [first, second] = [await join(a, '1'), await join(b, '2')];
+      const first = await join(a, '1');
+      const second = await join(b, '2');
       await clock.pass(5_000);
       expect(first.isRegistered).to.equal(true);
       await first.withdraw();
@@ -321,7 +325,8 @@ describe('log membership', () => {
       }
 
       it('finds others that have it, and ends the second node of an id', async () => {
-        const [first, second] = [await join(a, '1'), await join(b, '2')];
+        const first = await join(a, '1');
+        const second = await join(b, '2');
         await clock.pass(5_000);
         expect([[...first.members.ids], [...second.members.ids]]).to.deep.equal([[b], [a]]);
         await join(a, 'double');
@@ -391,7 +396,8 @@ describe('log membership', () => {
       });
 
       it('misses a node for no longer than a second after a forged tombstone', async () => {
-        const [first, second] = [await join(a, '1'), await join(b, '2')];
+        const first = await join(a, '1');
+        const second = await join(b, '2');
         await clock.pass(5_000);
         for (const id of [a, b]) plant(id, null);
         await clock.pass(250);

@@ -46,7 +46,9 @@ describe('a connection to a ZooKeeper', () => {
     return connection;
   };
 
-  /** Opens a connection to a server that grants the session, and then answers each request with what `answer` returns. */
+  /**
+   * Opens a connection to a server that grants the session, and then answers each request with what `answer` returns.
+   */
   const opened = async (answer: (asked: Asked & { xid: number }) => Buffer | undefined) => {
     server = await ScriptedServer.start((asked) => {
       const { xid, socket } = asked;

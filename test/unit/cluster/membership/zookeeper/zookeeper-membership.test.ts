@@ -21,11 +21,15 @@ const self = { id: 'a.test:8082', instance: '1' };
 
 /** Answers as a ZooKeeper would in which this node is registered and two others are. */
 function sensible({ xid, operation, socket }: Asked): void {
-  if (xid === undefined) socket.write(session(sessionTimeoutMs));
-  else if (operation === 4) socket.write(reply(xid, 0, text(self.id), statOwnedBy(7)));
-  else if (operation === 12)
+  if (xid === undefined) {
+    socket.write(session(sessionTimeoutMs));
+  } else if (operation === 4) {
+    socket.write(reply(xid, 0, text(self.id), statOwnedBy(7)));
+  } else if (operation === 12) {
     socket.write(reply(xid, 0, int(3), text(self.id), text('b.test:1'), text('c.test:2'), stat));
-  else if (operation === -11) socket.end(reply(xid, 0));
+  } else if (operation === -11) {
+    socket.end(reply(xid, 0));
+  }
 }
 
 describe('ZooKeeper membership over a server that a test has in hand', () => {

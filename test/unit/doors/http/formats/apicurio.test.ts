@@ -13,7 +13,9 @@ const records = JSON.parse(read('records.json')) as HexRecord[];
 const recordOf = (topic: string) => records.find((record) => record.topic === topic)!;
 
 const avro = (name: string, ...fields: [string, unknown][]) => ({
-  ...{ type: 'record', name, namespace: 'shop' },
+  type: 'record',
+  name,
+  namespace: 'shop',
   fields: fields.map(([name, type]) => ({ name, type })),
 });
 const keySchema = avro('Key', ['id', 'int']);
@@ -46,8 +48,9 @@ describe("records of Apicurio 2's serializers", () => {
     );
     for (const [text, contentId, globalIds] of schemas) {
       const references = text === proto ? [{ artifactId: 'city.proto', version: '1', name: 'city.proto' }] : [];
-      for (const path of [`contentIds/${contentId}`, ...globalIds.map((id) => `globalIds/${id}`)])
+      for (const path of [`contentIds/${contentId}`, ...globalIds.map((id) => `globalIds/${id}`)]) {
         serve(`ids/${path}`, text, references);
+      }
     }
     for (const { topic } of records) latestKey(topic, keySchema);
   });
@@ -170,15 +173,20 @@ describe("records of Apicurio 2's serializers", () => {
     function versions(schemaType: string, ...all: (object | string | null)[]): void {
       for (const [i, schema] of all.entries()) {
         const subject = `subjects/${base.topic}-key/versions`;
-        for (const path of schema === null ? [] : [`schemas/ids/${i + 1}`, `${subject}/${i + 1}`, `${subject}/latest`])
+        for (const path of schema === null
+          ? []
+          : [`schemas/ids/${i + 1}`, `${subject}/${i + 1}`, `${subject}/latest`]) {
           server.answers[`apis/ccompat/v7/${path}`] = registered(schema, { id: i + 1, version: i + 1, schemaType });
+        }
       }
     }
 
     it('are found and written with the version of the schema that each key has', async () => {
       const wide = { ...keySchema, fields: [...keySchema.fields, { name: 'shop', type: 'string', default: '' }] };
       versions('AVRO', keySchema, null, wide);
-      const [old, other, newer] = [keyed('54', '0000000001'), keyed('56', '0000000001'), keyed('020261', '0000000003')];
+      const old = keyed('54', '0000000001');
+      const other = keyed('56', '0000000001');
+      const newer = keyed('020261', '0000000003');
       await start([newer, other, keyed('ff', '0000000001'), old]);
       expect(await keys()).to.have.members(['{"id":42}', '{"id":43}', '{"id":1,"shop":"a"}', '/w==']);
       expect(await node.written('PUT', '/rpc?key=42', ana)).to.deep.equal(old);

@@ -200,8 +200,9 @@ describe('rows of other databases, and other envelopes', () => {
     it(`finds a key that is a ${name} however it is written`, async () => {
       const fields = [{ field: 'at', type, name: `io.debezium.time.${name}` }];
       table = await connectNode(stored.map((at, n) => [wrapped(fields, `{"at":${at}}`), J({ n })]));
-      for (const text of ['2026-03-01T10:00:00Z', '2026-03-01 11:00+01', '{"at":"2026-03-01 10:00"}'])
+      for (const text of ['2026-03-01T10:00:00Z', '2026-03-01 11:00+01', '{"at":"2026-03-01 10:00"}']) {
         expect(await shown(text), text).to.deep.equal({ n: 0 });
+      }
       const scan = await ask(table.node, 'GET', `/rpc/scan?from=${encodeURIComponent('2026-03-01 11:00:00.1+01')}`);
       const entries = scan.json().entries as { key: string; value: object }[];
       expect(entries.map(({ value }) => value)).to.deep.equal([{ n: 1 }, { n: 2 }]);
@@ -221,8 +222,9 @@ describe('rows of other databases, and other envelopes', () => {
     it(`finds the ${name} key ${stored}`, async () => {
       const fields = [{ field: 'at', type: 'string', name: `io.debezium.time.${name}` }];
       table = await connectNode([[wrapped(fields, J({ at: stored })), J({ n: 1 })]]);
-      for (const text of [stored!, '2026-03-01', '2026-03-01 01:00+01'])
+      for (const text of [stored!, '2026-03-01', '2026-03-01 01:00+01']) {
         expect(await shown(text), text).to.deep.equal({ n: 1 });
+      }
     });
   }
 
@@ -233,8 +235,9 @@ describe('rows of other databases, and other envelopes', () => {
     ];
     const times = ['09', '10', '11'].map((hour) => `2026-03-01T${hour}:00:00.000000Z`);
     table = await connectNode(times.map((at, n) => [wrapped(fields, J({ at, n })), J({ n })]));
-    for (const bound of [J({ at: times[1] }), times[1]!, '2026-03-01 11:00+01'])
+    for (const bound of [J({ at: times[1] }), times[1]!, '2026-03-01 11:00+01']) {
       expect(await numbersFrom(bound), bound).to.deep.equal([1, 2]);
+    }
   });
 
   it('fills no default into a key', async () => {
@@ -264,8 +267,9 @@ describe('rows of other databases, and other envelopes', () => {
     ];
     table = await connectNode(numbered(wrapped(fields, '{"stock":7}')), 'connect');
     const whole = wrapped([{ field: 'id', type: 'int32' }], '{"id":null}');
-    for (const body of ['{"byNumber":{"1":"a"}}', '{"byText":[["a","b"]]}', '{"opens":86400001}', whole])
+    for (const body of ['{"byNumber":{"1":"a"}}', '{"byText":[["a","b"]]}', '{"opens":86400001}', whole]) {
       expect((await table.put('1', body)).status, body).to.equal(422);
+    }
     expect((await table.put('1', '{"byNumber":[[1,"a"]]}')).status).to.equal(200);
     expect(await shown('1')).to.deep.equal({ stock: 5, byNumber: [[1, 'a']], byText: null, opens: null });
   });

@@ -20,8 +20,9 @@ describe('the topics of Kafka Connect and Debezium', () => {
   async function start(records: readonly Recorded[], key: FormatName, value: FormatName, registry?: SchemaRegistry) {
     const log = new HeldLog('test');
     await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
-    for (const [key, value] of records)
+    for (const [key, value] of records) {
       log.appendForeign(0, Buffer.from(key), value === null ? null : Buffer.from(value), 1);
+    }
     node = await startNode({
       log,
       valueBytesMax: 100_000,
@@ -43,9 +44,18 @@ describe('the topics of Kafka Connect and Debezium', () => {
     const records = recorded('dflt.public.items');
     await start(records, 'connect', 'debezium');
     expect(await get('42')).to.deep.equal({
-      ...{ id: 42, name: 'after bigint', price: '19.99', ratio: '0.125', made: '2024-03-01T10:15:30.123456' },
-      ...{ seen: '2024-03-01T08:15:30.000000Z', day: '2024-03-01', ref: '0b7c1f0e-1111-4222-8333-444455556666' },
-      ...{ attrs: '{"color": "red"}', big: '9007199254740993', notes: null, color: 'blue' },
+      id: 42,
+      name: 'after bigint',
+      price: '19.99',
+      ratio: '0.125',
+      made: '2024-03-01T10:15:30.123456',
+      seen: '2024-03-01T08:15:30.000000Z',
+      day: '2024-03-01',
+      ref: '0b7c1f0e-1111-4222-8333-444455556666',
+      attrs: '{"color": "red"}',
+      big: '9007199254740993',
+      notes: null,
+      color: 'blue',
     });
     // Row 10 was deleted after its key had been widened.
     expect([await get('10'), await get('7'), await get('abc')]).to.deep.equal([404, 404, 400]);
@@ -127,8 +137,9 @@ describe('the topics of Kafka Connect and Debezium', () => {
     const headers = { 'Content-Type': 'application/json' };
     for (const key of ['1', '500']) expect((await ask(node, 'PUT', path(key), { body, headers })).status).to.equal(200);
     const [key, value] = records[0] as [string, string];
-    for (const each of [key, key.replace('"id":1', '"id":500')])
+    for (const each of [key, key.replace('"id":1', '"id":500')]) {
       expect(node.table.store.get(Buffer.from(each), 0)?.latin1).to.equal(value);
+    }
     const wrong = await ask(node, 'PUT', path('1'), { body: body.replace('12.50', '12.505'), headers });
     expect([wrong.status, wrong.text.includes('after.price')]).to.deep.equal([422, true]);
   });
@@ -143,7 +154,9 @@ describe('the topics of Kafka Connect and Debezium', () => {
 
   it('reads events in Avro, and waits for a registry that is down', async () => {
     const ratio = {
-      ...{ type: 'record', name: 'VariableScaleDecimal', 'connect.name': 'io.debezium.data.VariableScaleDecimal' },
+      type: 'record',
+      name: 'VariableScaleDecimal',
+      'connect.name': 'io.debezium.data.VariableScaleDecimal',
       fields: [
         { name: 'scale', type: 'int' },
         { name: 'value', type: 'bytes' },

@@ -29,8 +29,9 @@ describe('a Protobuf key whose fields all have their defaults, and which so has 
     // The log must outlive each node.
     log.drain = async () => {};
     await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
-    for (const [key, value] of Object.entries({ '': '0', '0801': '1' }))
+    for (const [key, value] of Object.entries({ '': '0', '0801': '1' })) {
       await log.append({ partition: 0, key: Buffer.from(key, 'hex'), value: Buffer.from(value), timestampMs: 1 });
+    }
   });
   afterEach(async () => {
     await node.stop();

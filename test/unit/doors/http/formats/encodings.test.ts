@@ -115,8 +115,9 @@ describe('a table whose formats need no schema', () => {
 
   it('finds a window by its time in any form, and the windows of a key by a range', async () => {
     await start([[sample('time-window', 'ana'), '1']], 'string', { key: 'time-window' });
-    for (const start of ['2026-03-01T11:00:00+01:00', 1_772_359_200_000])
+    for (const start of ['2026-03-01T11:00:00+01:00', 1_772_359_200_000]) {
       expect(await send('GET', at(JSON.stringify({ start, key: 'ana' })))).to.include({ value: '1' });
+    }
     const [earlier, later] = ['09', '11'].map((hour) => `{"key":"ana","start":"2026-03-01T${hour}:00:00.000Z"}`);
     for (const key of [later!, earlier!, '{"key":"eva","start":0}']) await send('PUT', at(key), '"2"');
     const from = encodeURIComponent('{"key":"ana","start":"2026-03-01T09:30:00Z"}');

@@ -128,8 +128,10 @@ describe('a table with a schema registry', () => {
     const scan = (await ask(strict, 'GET', '/rpc/scan?limit=1')).json() as { entries: object[] };
     // The key is no Avro, and is in base64 so that no key of the schema is taken for it.
     expect(scan.entries[0]).to.deep.include({
-      ...{ key: 'YmFyZQ==', keyEncoding: 'base64' },
-      ...{ value: { age: 7 }, schema: { id: 7, type: 'AVRO' } },
+      key: 'YmFyZQ==',
+      keyEncoding: 'base64',
+      value: { age: 7 },
+      schema: { id: 7, type: 'AVRO' },
     });
   });
 
@@ -162,12 +164,14 @@ describe('a table with a schema registry', () => {
   });
 
   it('does not use the rows and indexes of an older snapshot if they lack Protobuf without framing', async () => {
-    const [latest, byId] = ['subjects/orders-value/versions/latest', 'schemas/ids/10'];
+    const latest = 'subjects/orders-value/versions/latest';
+    const byId = 'schemas/ids/10';
     const order = 'syntax = "proto3"; message Order { int32 id = 1; }';
     server.answers[latest] = server.answers[byId] = registered(order, { id: 10, schemaType: 'PROTOBUF' });
     const formatOf = () => tableFormat({ topic: 'orders', key: 'string', value: 'registry', registry }).value;
     const adoptedAfter = async (bytes: string) => {
-      const [format, latin1] = [formatOf(), hex(bytes).toString('latin1')];
+      const format = formatOf();
+      const latin1 = hex(bytes).toString('latin1');
       await format.prepare!(latin1);
       expect(format.members(latin1)).to.include('{"id":1}');
       const saved = format.schemas!.toText();
@@ -207,7 +211,8 @@ describe('a table with a schema registry', () => {
     const key = encodeURIComponent('{"age":1}');
     const answer = await ask(strict, 'PUT', `/rpc?key=${key}`, { headers: json, body: '{"age":"x"}' });
     expect(answer.json()).to.deep.include({
-      ...{ status: 422, code: 'value_mismatch' },
+      status: 422,
+      code: 'value_mismatch',
       detail: 'The value does not fit the format of the table: "age" must be a whole number of 32 bits, not "x".',
     });
     expect((await ask(strict, 'GET', '/rpc?key=x')).json()).to.include({ status: 400, code: 'parameter_invalid' });
@@ -258,8 +263,9 @@ describe('a table with a schema registry', () => {
     server.answers['schemas/ids/30'] = registered(wide);
     const node = await start('auto', 'auto');
     const value = hex('000000001e');
-    for (let i = 0; i < 2_500; i += 1)
+    for (let i = 0; i < 2_500; i += 1) {
       await node.log.append({ partition: 0, key: Buffer.from(`${i}`), value, timestampMs: 0 });
+    }
     await until(() => node.table.peek(Buffer.from('0')).position === 2_500);
     const page = await ask(node, 'GET', '/rpc/scan?limit=10000');
     expect(page.body.length).to.be.within(16 * 1024 * 1024, 32 * 1024 * 1024);

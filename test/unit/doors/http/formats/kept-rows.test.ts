@@ -72,10 +72,8 @@ describe('a table that keeps only rows', () => {
 
   it('answers queries on decimals, longs and times as a table that keeps all does', async () => {
     const records = recorded('dflt.public.items');
-    const [kept, whole] = [
-      await start(records, 'debezium', { key: 'connect' }),
-      await start(records, 'debezium', { key: 'connect', keep: undefined }),
-    ];
+    const kept = await start(records, 'debezium', { key: 'connect' });
+    const whole = await start(records, 'debezium', { key: 'connect', keep: undefined });
     const fields = ['price', 'ratio', 'made', 'seen', 'day', 'big', 'attrs.color'];
     await expectSameAnswers(kept, whole, fields, [
       ...fields.map((field) => ({ sort: [`-${field}`], fields })),
@@ -307,8 +305,9 @@ describe('a table that keeps only rows', () => {
       ['HSET', 'h', 'a', 1],
       ['DEL', 'a'],
       ['EXPIRE', 'a', 5],
-    ])
+    ]) {
       expect(await redis.ask(...command), command.join()).to.match(/^-READONLY.*keep: rows/);
+    }
     const forwarded = node.table.writes.runForwarded({ topic: '', partition: 0, calls: [], timeoutMs: 1 });
     expect(await forwarded.catch((error: unknown) => error)).to.include({ code: 'read_only' });
     expect(node.log.appends).to.equal(0);
@@ -390,8 +389,9 @@ describe('a table that keeps only rows', () => {
         [keep, undefined],
         [keep, {}],
         [undefined, keep],
-      ] as const)
+      ] as const) {
         expect((await get(await behind(own, peers), 'a')).json()).to.include({ code: 'not_caught_up' });
+      }
     });
   });
 });

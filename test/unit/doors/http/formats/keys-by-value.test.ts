@@ -184,7 +184,8 @@ describe('keys that are their values', () => {
 
       it('judges conditions by the one that counts', async () => {
         const statusOf = async (key: string, headers: object) => (await put(key, 'mine', headers)).status;
-        const [absent, present] = [{ 'If-None-Match': '*' }, { 'If-Match': '*' }];
+        const absent = { 'If-None-Match': '*' };
+        const present = { 'If-Match': '*' };
         const { etag } = (await ask(node, 'GET', path('2'))).headers;
         expect([await statusOf('1', present), await statusOf('2', absent), await statusOf('4', absent)]).to.deep.equal([
           412, 412, 412,
@@ -204,7 +205,8 @@ describe('keys that are their values', () => {
       });
 
       it('shows a watcher each key once, and all of its spellings', async () => {
-        const [all, one] = [await EventStream.open(node, 'initial=true'), await EventStream.open(node, 'key=4')];
+        const all = await EventStream.open(node, 'initial=true');
+        const one = await EventStream.open(node, 'key=4');
         const keys: unknown[] = [];
         for (let each = await all.next(); each.event !== 'synced'; each = await all.next()) keys.push(each.key);
         expect(keys).to.have.members([2, 3, 4, 5, 6, 7, 8, 9].map((id) => `{"id":${id}}`));
@@ -346,8 +348,9 @@ describe('keys that are their values', () => {
       ['{"id":42}', 'row'],
       ['42', 'mistake'],
       ['42', null],
-    ] as const)
+    ] as const) {
       produce(key, value);
+    }
     await start('connect');
     expect(await get('42')).to.equal('row');
   });

@@ -129,8 +129,9 @@ describe('keys and values', () => {
 
 describe('percentDecode', () => {
   it('refuses a percent sign without two hexadecimal digits, also as in %u0041', () => {
-    for (const text of ['%', 'a%4', '%4g', '%u0041', '%41%', '%%41', '%+1'])
+    for (const text of ['%', 'a%4', '%4g', '%u0041', '%41%', '%%41', '%+1']) {
       expect(() => decoded(text), text).to.throw('two hexadecimal digits');
+    }
   });
 
   it('is the inverse of percent-encoding, whichever bytes are encoded', () => {

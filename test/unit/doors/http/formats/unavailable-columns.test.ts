@@ -51,8 +51,9 @@ describe("Debezium's placeholder for a column that it has not sent", () => {
       it(`is no value in ${name}${keep ? ', with keep: rows' : ''}`, async () => {
         const log = new HeldLog('test');
         await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
-        for (const [i, row] of [whole, { n: 2, ...unsent }].entries())
+        for (const [i, row] of [whole, { n: 2, ...unsent }].entries()) {
           log.appendForeign(0, Buffer.from(`${i + 1}`), Buffer.from(form(row)), 1);
+        }
         const own = await startNode({ log, format: formatOf(keep) });
         node = own;
         await until(() => own.table.status().ready);
@@ -63,8 +64,9 @@ describe("Debezium's placeholder for a column that it has not sent", () => {
         for (const fields of [[], Object.keys(unsent)]) {
           own.table.indexes!.set(fields.map((field) => [field]));
           await until(() => own.table.indexes!.all.every(({ isBuilt }) => isBuilt));
-          for (const [field, value] of Object.entries(unsent))
+          for (const [field, value] of Object.entries(unsent)) {
             expect(await keys({ [field]: value }), field).to.equal('');
+          }
           expect(await keys({ tags: 95 })).to.equal('1');
           expect(await keys({ title: { $contains: 'debezium' } })).to.equal('1');
         }

@@ -252,7 +252,8 @@ describe('POST /rpc/live with includes', () => {
       const heartbeatMs = what.includes('closed') ? 3_600_000 : 5;
       orders.clock.after = (delayMs, callback) => setTimer(delayMs === 10_000 ? heartbeatMs : delayMs, callback);
       orders.table.relations = new Relations(JSON.stringify({ lines }));
-      const [stream, other] = [await open({ q: { include: ['lines'] } }), await open({ q: {} })];
+      const stream = await open({ q: { include: ['lines'] } });
+      const other = await open({ q: {} });
       await stream.until('q');
       end();
       await until(() => stream.hasEnded, { what: 'the end' });
@@ -268,7 +269,9 @@ describe('POST /rpc/live with includes', () => {
     await produce(orders, 'o1', { customer: 'a' });
     await produce(orders, 'o2', { customer: 'b' });
     const as = (name: string) => open({ q: { include: { customer } } }, { headers: basic(name) });
-    const [all, first, second] = [await as('all'), await as('first'), await as('second')];
+    const all = await as('all');
+    const first = await as('first');
+    const second = await as('second');
     await Promise.all([first.until('q'), second.until('q')]);
     expect(`${await as('none').catch((error) => error)}`).to.match(/403 .*access_denied/);
     await produce(customers, 'b', { v: 1 });

@@ -117,7 +117,8 @@ describe('GET /rpc/watch with where and fields', () => {
 
   it('goes on for one watcher when another with the same filter leaves', async () => {
     await start();
-    const [leaving, staying] = [await watch({ where: '{"n":1}' }), await watch({ where: '{"n":1}' })];
+    const leaving = await watch({ where: '{"n":1}' });
+    const staying = await watch({ where: '{"n":1}' });
     await Promise.all([leaving.next(), staying.next()]);
     await leaving.close();
     await until(async () => (await ask(node, 'GET', '/metrics')).text.includes('\nbitacora_watchers 1\n'));

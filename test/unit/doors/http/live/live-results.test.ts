@@ -275,7 +275,8 @@ describe('POST /rpc/live', () => {
 
   it('gives a client that does not read only the latest result', async () => {
     await start();
-    const [slow, quick] = [await open({ q: {} }), await open({ q: { fields: ['n'] } })];
+    const slow = await open({ q: {} });
+    const quick = await open({ q: { fields: ['n'] } });
     slow.response.pause();
     const text = 'x'.repeat(900_000);
     const last = 40;
@@ -336,7 +337,9 @@ describe('POST /rpc/live', () => {
     await start({ accessFile: file.path });
     await produce('a1', {});
     const as = (name: string) => open({ q: {} }, { headers: basic(name) });
-    const [all, a, b] = [await as('all'), await as('a'), await as('b')];
+    const all = await as('all');
+    const a = await as('a');
+    const b = await as('b');
     await Promise.all([all.until('q', has('a1')), a.until('q', has('a1')), b.until('q', has(''))]);
     expect(`${await as('writer').catch((error) => error)}`).to.match(/403 .*In the query \\"q\\"/);
     await produce('b1', {});

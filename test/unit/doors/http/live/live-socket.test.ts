@@ -134,7 +134,8 @@ describe('live results over a WebSocket', () => {
 
   it('closes a socket that sends too many fragments, or too many bytes between them', async () => {
     await start();
-    const [split, padded] = [await open(), await open()];
+    const split = await open();
+    const padded = await open();
     for (let n = 0; n < 2_000; n += 1) split.socket.send(' ', { fin: false });
     padded.socket.send(' ', { fin: false });
     for (let n = 0; n < 5_000; n += 1) padded.socket.pong(Buffer.alloc(125));
@@ -187,7 +188,8 @@ describe('live results over a WebSocket', () => {
 
   it('answers pings, and ends all sockets when the node drains', async () => {
     await start();
-    const [live, waiting] = [await open(`\n${all}`), await open()];
+    const live = await open(`\n${all}`);
+    const waiting = await open();
     await until(() => live.messages.length === 2);
     live.socket.ping();
     await once(live.socket, 'pong');

@@ -111,7 +111,8 @@ describe('GET /rpc/watch', () => {
   }
 
   it('sends a client back to the start that comes from another topic', async () => {
-    const [node, other] = [await start(), await start()];
+    const node = await start();
+    const other = await start();
     await put(node, 'a', '1');
     const { id } = await (await watch(other, '')).next();
     const headers = { 'Last-Event-ID': id! };
@@ -207,7 +208,8 @@ describe('GET /rpc/watch', () => {
     socket.write(get('/rpc?key=a') + get('/rpc/watch?key=b'));
     await once(socket, 'readable');
     socket.resetAndDestroy();
-    // Each takes turns of the event loop, in which the server notices. Node.js 20 then starts the watch, Node.js 24 never does.
+    // Each takes turns of the event loop, in which the server notices. Node.js 20 then starts the watch, Node.js 24
+    // never does.
     for (let i = 0; i < 10; i += 1) await ask(node, 'GET', '/health/live');
     expect(await metric(node, 'bitacora_watchers')).to.equal(0);
   });

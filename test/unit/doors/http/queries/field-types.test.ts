@@ -53,14 +53,20 @@ describe('the setting types', () => {
   });
 
   const options = (more: Partial<TableFormatOptions> = {}): TableFormatOptions => ({
-    ...{ topic: 'test', key: 'auto', value: 'auto', registry: undefined, types, ...more },
+    topic: 'test',
+    key: 'auto',
+    value: 'auto',
+    registry: undefined,
+    types,
+    ...more,
   });
 
   async function logOf(all: Record<string, object>): Promise<HeldLog> {
     const log = new HeldLog('test');
     await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
-    for (const [key, row] of Object.entries(all))
+    for (const [key, row] of Object.entries(all)) {
       log.appendForeign(0, Buffer.from(key), Buffer.from(J(row)), Date.now());
+    }
     return log;
   }
 
@@ -121,7 +127,12 @@ describe('the setting types', () => {
     const seconds = ten / 1_000 + 1;
     const row = { ms: seconds, us: `${ten + 1}`, ns: seconds, s: ten, unset: 0, born: Date.parse('1970-01-21') };
     const own: TypeList = {
-      ...{ ms: 'epoch_ms', us: 'epoch_us', ns: 'epoch_ns', s: 'epoch_s', unset: 'epoch_ms', born: 'epoch_ms' },
+      ms: 'epoch_ms',
+      us: 'epoch_us',
+      ns: 'epoch_ns',
+      s: 'epoch_s',
+      unset: 'epoch_ms',
+      born: 'epoch_ms',
     };
     const node = await start({ log: await logOf({ row }), format: tableFormat(options({ types: own })) });
     const { hints = [] } = await query(node, { sort: Object.keys(row) });
@@ -195,8 +206,9 @@ describe('the setting types', () => {
     const tableOf = async (node: TestNode, user: string) =>
       ((await ask(node, 'GET', '/tables', { headers: basic(user) })).json().tables as object[])[0];
     const node = await start({ accessFile: file.path });
-    for (const [user, timeFields] of Object.entries({ all: ['ts', 'at', 'log.at'], c: ['ts', 'at'], e: [] }))
+    for (const [user, timeFields] of Object.entries({ all: ['ts', 'at', 'log.at'], c: ['ts', 'at'], e: [] })) {
       expect(await tableOf(node, user)).to.deep.include({ types, timeFields });
+    }
     const records = await start({ accessFile: file.path, format: recordsFormat(options()) });
     expect(await tableOf(records, 'c')).to.deep.include({ timeFields: ['ts', 'at', '$record.time'] });
     expect(await tableOf(records, 'c')).not.to.have.property('dateFields');
@@ -210,8 +222,9 @@ describe('the setting types', () => {
     const { nodes } = await shardNodes(2, { replicas: 1, format });
     ends.push(() => Promise.all(nodes.map(({ table }) => table.stop())));
     const [typed, other] = nodes.map(({ table }) => table);
-    for (const [key, row] of Object.entries(rows))
+    for (const [key, row] of Object.entries(rows)) {
       await putIn(typed!, Buffer.from(key), Buffer.from(J(row)), { wait: 'applied' });
+    }
     const count = (table: typeof typed, where: object) =>
       table!.query(View.all.ask(parseQuery({ where: J(where), count: true })), { level: 'local' }).then(
         (result) => result.count,

@@ -90,7 +90,12 @@ describe('the hints of a query without a match', () => {
   it('are absent if something matches, or the filter is sound', async () => {
     await start({ ...flights, c: { year: 1999 } });
     for (const condition of [
-      ...['area>5', 'year=1', 'year>2000', 'rare=false', 'region=x?a=1&b=2', 'area=[]'],
+      'area>5',
+      'year=1',
+      'year>2000',
+      'rare=false',
+      'region=x?a=1&b=2',
+      'area=[]',
       '{"area":6,"none":null,"other":{"$ne":1},"year":{"$not":{"$gt":true}}}',
       '{"$or":[{"area":5},{"none":1}]}',
     ]) {

@@ -52,7 +52,10 @@ describe('includes over HTTP', () => {
     for (const id of [1, 2]) await produce(orders, `o${id}`, { id, customer: 'c' });
   }
 
-  /** Reads while the index of the lines is being built. `meanwhile` runs once the read waits for it, and then the build ends. */
+  /**
+   * Reads while the index of the lines is being built. `meanwhile` runs once the read waits for it, and then the build
+   * ends.
+   */
   async function pausing<T>(read: () => Promise<T>, meanwhile: () => unknown): Promise<T> {
     const { clock, table } = children;
     table.indexes!.stop();

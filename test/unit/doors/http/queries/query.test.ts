@@ -176,7 +176,8 @@ describe('/rpc/query', () => {
         indexes,
       });
       // Each value takes a whole slice.
-      let [workMs, offset] = [0, 100];
+      let workMs = 0;
+      let offset = 100;
       node.clock.workMs = () => {
         workMs += 3;
         return workMs;

@@ -87,22 +87,25 @@ describe('the hints of a result that is not empty', () => {
       const node = await start({
         a: { fee: 10, items: [{ n: 1 }], to: { zip: 1 }, paid: true, tags: ['x'], rare: 1 },
         b: { fee: '20', items: [{ n: 2 }], tags: [], rare: null },
-        ...{ c: { rare: '' }, d: { rare: [] } },
+        c: { rare: '' },
+        d: { rare: [] },
       });
       const message =
         '$sum takes only numbers, so it has left out the rows in which "fee" leads to text. A number in quotes is text, unless the field has the type number in the table\'s setting "types".';
       const hints = [{ code: 'not_a_number', field: 'fee', message }];
       expect(await query(node, sum('fee'))).to.deep.include({ groups: [{ s: 10 }], hints });
-      for (const [field, kind] of Object.entries({ 'items.n': 'arrays', to: 'objects', paid: 'booleans' }))
+      for (const [field, kind] of Object.entries({ 'items.n': 'arrays', to: 'objects', paid: 'booleans' })) {
         expect(await said(node, { group: { values: { a: { $avg: field } } } })).to.include(`leads to ${kind}.`);
+      }
       const sound = [
         sum('rare'),
         sum('items.0.n'),
         sum('fee', { by: ['tags'] }),
         { ...sum('fee'), where: { paid: true } },
       ];
-      for (const body of [...sound, { group: { values: { m: { $max: 'fee' } } } }])
+      for (const body of [...sound, { group: { values: { m: { $max: 'fee' } } } }]) {
         expect(await said(node, body), J(body)).to.equal('');
+      }
     });
 
     it('find one text among many rows in columns, but only for a token that may read it', async () => {
@@ -169,10 +172,11 @@ describe('the hints of a result that is not empty', () => {
           { ...lines({ order: 'ref' }), include: { inner: customer('id') } },
           '"inner" has found nothing. In table "lines"',
         ],
-      ] as const)
+      ] as const) {
         expect(await said(node, of(include)), J(include))
           .to.match(/^include_unmatched: [^\n]*$/)
           .and.include(text);
+      }
       const { hints } = await (await live(node, of(customer('customer_id')))).until('q');
       expect(hints?.[0]?.code).to.equal('include_unmatched');
     });
@@ -193,11 +197,15 @@ describe('the hints of a result that is not empty', () => {
       for (const include of [
         ...['customer_id', 'gone', 'none', 'rare'].map((id) => customer({ shop: 'shop', id })),
         customer({ shop: 'shop', id: 'customer_id' }, { where: { name: 'Bo' } }),
-        ...[customer('whole'), { table: 'lines', key: 'word' }, lines({ order: 'ref' }), lines({ n: 'gone' })],
+        customer('whole'),
+        { table: 'lines', key: 'word' },
+        lines({ order: 'ref' }),
+        lines({ n: 'gone' }),
         lines({ bin: 'id' }),
         lines({ tags: 'word' }),
-      ])
+      ]) {
         expect(await said(node, of(include, { limit: 1 })), J(include)).to.equal('');
+      }
     });
 
     it('tell a token nothing of other rows', async () => {
@@ -237,8 +245,9 @@ describe('the hints of a result that is not empty', () => {
             { sort: ['n'], limit: 1 },
             { group: { by: ['$record.partition'] } },
             { ...sum('n'), where: { ...where, '$record.key': { $ne: 'bad' } } },
-          ])
+          ]) {
             expect(await said(node, body, 'all'), J(body)).to.equal('');
+          }
         }
         expect((await query(node, sum('n'), 'all')).groups).to.deep.equal([{ s: 5_000 }]);
         expect((await query(node, { where: { '$record.value': { $ne: null } }, count: true }, 'all')).count).to.equal(

@@ -18,7 +18,10 @@ import { until } from '../../../../support/until.ts';
 const J = JSON.stringify;
 type Written = readonly [key: string | Buffer, value: string | Buffer | null, headers?: Record<string, string>];
 const options = (more: Partial<TableFormatOptions>): TableFormatOptions => ({
-  ...{ topic: 'test', key: 'auto', value: 'auto', registry: undefined },
+  topic: 'test',
+  key: 'auto',
+  value: 'auto',
+  registry: undefined,
   ...more,
 });
 const long = (number: number): Buffer => Buffer.from(number.toString(16).padStart(16, '0'), 'hex');
@@ -54,8 +57,9 @@ describe('$search', () => {
     (await query({ where, ...more })).entries.map(({ key }) => key).join();
 
   async function expectFound(cases: Record<string, string>): Promise<void> {
-    for (const [$search, expected] of Object.entries(cases))
+    for (const [$search, expected] of Object.entries(cases)) {
       expect(await keys({ $search }), $search).to.equal(expected);
+    }
   }
 
   it('finds values at any depth and the key, but no names, escapes or text across two values', async () => {
@@ -144,7 +148,8 @@ describe('$search', () => {
     const server = await scriptedRegistry({ 'schemas/ids/1': schema('Old'), 'schemas/ids/2': schema('New') });
     ends.push(() => server.stop());
     // The ids are 10643 and 10644.
-    const [first, second] = [Buffer.from('0000000001a6a601', 'hex'), Buffer.from('0000000002a8a601', 'hex')];
+    const first = Buffer.from('0000000001a6a601', 'hex');
+    const second = Buffer.from('0000000002a8a601', 'hex');
     const started = await nodeOver([[first, '{}']], 'auto', { key: 'auto', server });
     node = started;
     ends.unshift(() => started.stop());
@@ -168,23 +173,20 @@ describe('$search', () => {
     );
     await expectFound({ '12.5+02': 'k0', '5000': '', '22:30': '' });
     const cases = [
-      ...[
-        [{ $contains: '12.5+02' }, 'k0'],
-        [{ $contains: '5000' }, ''],
-        [{ $not: { $contains: '03-01' } }, 'k1'],
-      ],
-      ...[
-        [{ $prefix: '2026-03' }, 'k0'],
-        [{ $prefix: '2026-02-28T2' }, 'k1'],
-        [{ $prefix: '2026-02-28T23:00:00.' }, ''],
-      ],
+      [{ $contains: '12.5+02' }, 'k0'],
+      [{ $contains: '5000' }, ''],
+      [{ $not: { $contains: '03-01' } }, 'k1'],
+      [{ $prefix: '2026-03' }, 'k0'],
+      [{ $prefix: '2026-02-28T2' }, 'k1'],
+      [{ $prefix: '2026-02-28T23:00:00.' }, ''],
     ] as const;
     for (const indexes of [[], [['at']]]) {
       node.table.indexes!.set(indexes);
       await until(() => node.table.indexes!.all.every(({ isBuilt }) => isBuilt));
       // A sort makes even a small table use columns.
-      for (const [at, expected] of cases)
+      for (const [at, expected] of cases) {
         for (const sort of [[], ['none']]) expect(await keys({ at }, { sort }), J([at, sort])).to.equal(expected);
+      }
     }
   });
 
@@ -209,9 +211,15 @@ describe('$search', () => {
         ['k', '{"ts":"2026-03-01 00:30:12.5+02","ms":1772359200123,"price":"019.90"}'],
       ]);
       const found = [
-        ...[{ $search: '01 00:30' }, { $search: '9200123' }, { $search: '019.90' }],
-        ...[{ ts: { $contains: '12.5+02' } }, { ms: { $contains: '9200123' } }, { price: { $contains: '.90' } }],
-        ...[{ ts: { $prefix: '2026-03-01 0' } }, { ms: { $prefix: '1772' } }, { price: { $prefix: '019' } }],
+        { $search: '01 00:30' },
+        { $search: '9200123' },
+        { $search: '019.90' },
+        { ts: { $contains: '12.5+02' } },
+        { ms: { $contains: '9200123' } },
+        { price: { $contains: '.90' } },
+        { ts: { $prefix: '2026-03-01 0' } },
+        { ms: { $prefix: '1772' } },
+        { price: { $prefix: '019' } },
       ];
       const missed = [
         { $search: '5000' },
@@ -245,7 +253,8 @@ describe('$search', () => {
 
   it('searches a long text in several turns, and finds what lies across two pieces', async () => {
     const search = async ($search: string, text: string) => {
-      const [filter, json] = [Filter.parse(J({ $search })), Buffer.from(J({ t: text }))];
+      const filter = Filter.parse(J({ $search }));
+      const json = Buffer.from(J({ t: text }));
       const row = filter.rowOf(plain, Buffer.from('k'), { latin1: json.toString('latin1'), contentType: undefined });
       return filter.matchesInTurns(documentOf(json), row);
     };

@@ -42,7 +42,8 @@ describe('slow queries', () => {
   it('are counted once each, by outcome, whichever way they come', async () => {
     node = await startSlowNode();
     await setIndexes([['sku']]);
-    const [api, local] = [new TableApi(node.table), { level: 'local' } as const];
+    const api = new TableApi(node.table);
+    const local = { level: 'local' } as const;
     const options = { lengthMax: 1e6, showsKeys: false };
     const [bySku, byName] = ['{"sku":"s1"}', '{"name":"item 1"}'].map((where) => parseQuery({ where }));
     expect(api.queries.pageAtOnce(bySku!, options)?.examined).to.equal(1);
@@ -102,8 +103,9 @@ describe('slow queries', () => {
       { where: { price: { $gte: 0 } }, count: true },
       { group: { by: ['brand'] } },
       { where: { category: 'c1', brand: 'b1', price: 1 } },
-    ])
+    ]) {
       await query(body, 100);
+    }
     const all = await listed();
     expect(all).to.have.length(5);
     for (const { query, addIndexes } of all) expect(addIndexes, query).to.deep.equal([]);
@@ -119,7 +121,10 @@ describe('slow queries', () => {
         maker: { [secret]: secret },
         $or: [{ sku: { $prefix: secret } }, { price: { $gt: { $numberLong: '424242' } } }],
       },
-      ...{ sort: ['name'], prefix: 'p', after, limit: 4_242 },
+      sort: ['name'],
+      prefix: 'p',
+      after,
+      limit: 4_242,
     });
     for (const secret of ['secret1', 'secret2', 'secret3']) await query(bodyWith(secret), 20);
     const [slow, ...others] = await listed();
@@ -179,8 +184,9 @@ describe('slow queries', () => {
       node = await startSlowNode({ accessFile: access.path }, basic('ana'));
       await query({ where: { name: 'x' } }, 100, basic('eu'));
       expect((await listed(basic('ana'))).map(({ query }) => query)).to.deep.equal(['{"where":{"name":"?"}}']);
-      for (const name of ['rita', 'eu', 'other'])
+      for (const name of ['rita', 'eu', 'other']) {
         expect((await ask(node, 'GET', '/queries/slow', { headers: basic(name) })).status, name).to.equal(403);
+      }
     } finally {
       access.remove();
     }

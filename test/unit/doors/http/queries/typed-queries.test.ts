@@ -79,14 +79,16 @@ describe('queries where a schema gives the types', () => {
         const result = await query(isFilter ? `{"where":${text}}` : `{"sort":["${text}"]}`);
         const found = result.entries.map(({ key }) => key.replace(/^\{"id":(\d+)\}$/, '$1'));
         expect(found.join(' '), `${text}, index ${result.index}`).to.equal(keys);
-        if (isFilter && !text.includes('$exists'))
+        if (isFilter && !text.includes('$exists')) {
           expect(result.index, text).to.equal(hasIndexes ? fieldOf(text) : null);
+        }
       }
     }
     for (const { key, value } of (await query('{}')).entries) {
       const read = (await ask(node, 'GET', `/rpc?key=${encodeURIComponent(key)}`)).json();
-      if (read.schema !== undefined || node.table.format.names.value !== 'auto')
+      if (read.schema !== undefined || node.table.format.names.value !== 'auto') {
         expect(value).to.deep.equal(read.value);
+      }
     }
   }
 
@@ -107,12 +109,16 @@ describe('queries where a schema gives the types', () => {
     const long = avsc.types.LongType.__with({
       fromBuffer: (bytes: Buffer) => bytes.readBigInt64LE(),
       toBuffer: (value: bigint) => Buffer.from(BigInt64Array.of(value).buffer),
-      ...{ fromJSON: BigInt, toJSON: Number, compare: () => 0 },
+      fromJSON: BigInt,
+      toJSON: Number,
+      compare: () => 0,
       isValid: (value: unknown) => typeof value === 'bigint',
     });
     const type = avsc.Type.forSchema(schema as avsc.Schema, { registry: { long }, wrapUnions: true });
     return (row) => {
-      const [price, at, code] = [{ bytes: unscaled(row) }, Date.parse(row.at), { string: String(row.id) }];
+      const price = { bytes: unscaled(row) };
+      const at = Date.parse(row.at);
+      const code = { string: String(row.id) };
       return framed(1, type.toBuffer({ price, id: row.id, at, seen: row.at, code }));
     };
   }
@@ -253,8 +259,9 @@ describe('queries where a schema gives the types', () => {
     const where = '"where":{"price":{"$lt":20}}';
     for (const fields of [[], ['price']]) {
       await index(fields);
-      for (const body of [`{${where}}`, `{${where},"count":true}`, '{"sort":["price"]}'])
+      for (const body of [`{${where}}`, `{${where},"count":true}`, '{"sort":["price"]}']) {
         expect((await send(body)).json()).to.include({ status: 503, code: 'schema_unavailable' });
+      }
     }
     server.isDown = false;
     await until(async () => (await send(`{${where}}`)).status !== 503);

@@ -43,7 +43,8 @@ describe('a read that a peer answers', () => {
   });
 
   it('answers HEAD with the headers of GET and no body', async () => {
-    const [full, head] = [await ask(node, 'GET', '/rpc?key=k'), await ask(node, 'HEAD', '/rpc?key=k')];
+    const full = await ask(node, 'GET', '/rpc?key=k');
+    const head = await ask(node, 'HEAD', '/rpc?key=k');
     expect([head.status, head.body.length]).to.deep.equal([200, 0]);
     expect({ ...head.headers, date: '' }).to.deep.equal({ ...full.headers, date: '' });
   });
@@ -145,7 +146,8 @@ describe('two nodes of one log', () => {
   let behind: TestNode;
 
   beforeEach(async () => {
-    const [log, held] = [await logOf(keys), await logOf(keys)];
+    const log = await logOf(keys);
+    const held = await logOf(keys);
     for (const copy of [log, held]) copy.appendForeign(0, Buffer.from(keys[0]!), null, 2);
     ahead = await startReadyNode({ log });
     held.holdAfter(10);
@@ -168,7 +170,8 @@ describe('two nodes of one log', () => {
       // A strong validator is the same exactly where the body is.
       expect(here.headers.etag === there.headers.etag).to.equal(here.text === there.text);
       const raw = { headers: { Accept: 'application/octet-stream' } };
-      const [bytes, same] = [await ask(behind, 'GET', pathOf(key), raw), await ask(ahead, 'GET', pathOf(key), raw)];
+      const bytes = await ask(behind, 'GET', pathOf(key), raw);
+      const same = await ask(ahead, 'GET', pathOf(key), raw);
       expect([bytes.text, bytes.headers.etag]).to.deep.equal([same.text, same.headers.etag]);
     }
     const none = await ask(behind, 'GET', '/rpc?key=none');

@@ -83,7 +83,8 @@ describe('versions and positions over HTTP, of a table whose topic is not its na
     await node.stop();
     await start('test');
     expect(written.json()).not.to.have.property('topic');
-    const [lost, refused] = [await session('0:1@later'), await write('"0-0@later"')];
+    const lost = await session('0:1@later');
+    const refused = await write('"0-0@later"');
     expect([refused.status, refused.headers.etag]).to.deep.equal([412, '"0-0"']);
     expect([lost.status, lost.headers['bitacora-position']]).to.deep.equal([409, '0:1']);
     for (const answer of [refused, lost]) expect(answer.json().detail).to.include('of another topic');

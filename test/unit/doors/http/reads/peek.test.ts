@@ -12,7 +12,8 @@ describe('GET /rpc/cluster', () => {
   after(() => node.stop());
 
   it('answers what this node has, as /rpc does, and by what to weigh it', async () => {
-    const [peek, read] = [await ask(node, 'GET', '/rpc/cluster?key=k'), await ask(node, 'GET', '/rpc?key=k')];
+    const peek = await ask(node, 'GET', '/rpc/cluster?key=k');
+    const read = await ask(node, 'GET', '/rpc?key=k');
     expect(peek.status).to.equal(200);
     expect(peek.json()).to.deep.equal(read.json());
     const weight = { 'bitacora-caught-up': 'true', 'bitacora-topic': '-/test' };
@@ -29,7 +30,8 @@ describe('GET /rpc/cluster', () => {
   for (const key of ['k', 'none']) {
     it(`answers HEAD with the headers of GET (${key})`, async () => {
       const path = `/rpc/cluster?key=${key}`;
-      const [full, head] = [await ask(node, 'GET', path), await ask(node, 'HEAD', path)];
+      const full = await ask(node, 'GET', path);
+      const head = await ask(node, 'HEAD', path);
       expect([head.status, head.body.length]).to.deep.equal([full.status, 0]);
       expect({ ...head.headers, date: '' }).to.deep.equal({ ...full.headers, date: '' });
     });
@@ -75,10 +77,8 @@ describe('GET /rpc/cluster', () => {
     const late = await startNode({ log });
     try {
       await until(() => late.table.status().partitions[0]?.position === 1);
-      const [here, there] = [
-        await ask(late, 'GET', '/rpc/cluster?key=a'),
-        await ask(late, 'GET', '/rpc/cluster?key=b'),
-      ];
+      const here = await ask(late, 'GET', '/rpc/cluster?key=a');
+      const there = await ask(late, 'GET', '/rpc/cluster?key=b');
       expect([here.status, here.headers['bitacora-position']]).to.deep.equal([200, '0:1']);
       expect([there.status, there.headers['bitacora-position']]).to.deep.equal([404, '0:1']);
 

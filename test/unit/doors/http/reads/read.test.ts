@@ -128,7 +128,8 @@ describe('GET /rpc', () => {
     it(`answers HEAD with the headers of GET and no body (${accept})`, async () => {
       await set('head', 'value');
       const headers = { Accept: accept };
-      const [full, head] = [await get('head', accept), await ask(node, 'HEAD', '/rpc?key=head', { headers })];
+      const full = await get('head', accept);
+      const head = await ask(node, 'HEAD', '/rpc?key=head', { headers });
       expect(head.status).to.equal(200);
       expect(head.body).to.have.length(0);
       expect({ ...head.headers, date: '' }).to.deep.equal({ ...full.headers, date: '' });
@@ -136,7 +137,8 @@ describe('GET /rpc', () => {
   }
 
   it('answers HEAD of what is not there with 404 and the same headers', async () => {
-    const [full, head] = [await get('never'), await ask(node, 'HEAD', '/rpc?key=never')];
+    const full = await get('never');
+    const head = await ask(node, 'HEAD', '/rpc?key=never');
     expect([head.status, head.body.length]).to.deep.equal([404, 0]);
     expect({ ...head.headers, date: '' }).to.deep.equal({ ...full.headers, date: '' });
   });

@@ -127,7 +127,8 @@ describe('GET /rpc/scan', () => {
   it('answers HEAD with the same headers and no body', async () => {
     await start();
     await put('k');
-    const [get, head] = [await scan(), await ask(node, 'HEAD', '/rpc/scan')];
+    const get = await scan();
+    const head = await ask(node, 'HEAD', '/rpc/scan');
     const { date: _, ...headers } = get.headers;
     expect(head.status).to.equal(200);
     expect(head.headers).to.include(headers);

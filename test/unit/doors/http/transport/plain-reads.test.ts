@@ -84,7 +84,10 @@ describe('a plain read over HTTP', () => {
     await node.stop();
   });
 
-  /** Everything that the node sends for the bytes, behind a first request if `isEarly`: the first one always reaches node:http. */
+  /**
+   * Everything that the node sends for the bytes, behind a first request if `isEarly`: the first one always reaches
+   * node:http.
+   */
   const responseTo = async (bytes: string, isEarly: boolean, at = node) => {
     const socket = await HttpSocket.open(at);
     if (isEarly) {
@@ -133,8 +136,9 @@ describe('a plain read over HTTP', () => {
     let own: TestNode;
     before(async () => {
       own = await startReadyNode({ accessFile: file.path });
-      for (const key of ['a', 'b'])
+      for (const key of ['a', 'b']) {
         await ask(own, 'PUT', `/rpc?key=${key}`, { headers: basic('all'), body: '{"n":1,"name":"€"}' });
+      }
       own.table.indexes!.set([['n']]);
       await until(() => own.table.indexes!.all[0]!.isBuilt);
     });
@@ -206,8 +210,9 @@ describe('a plain read over HTTP', () => {
       await ask(own, 'PUT', `/rpc?key=${encodeURIComponent('{"id":42}')}&value=1`, { headers: basic('all') });
       for (const [name, status] of Object.entries({ all: 200, some: 404 })) {
         const request = get('/rpc?key=42', `Authorization: ${basic(name).Authorization}\r\n`);
-        for (const isEarly of [false, true])
+        for (const isEarly of [false, true]) {
           expect((await responseTo(request, isEarly, own)).text).to.include(`HTTP/1.1 ${status} `);
+        }
       }
     } finally {
       await own.stop();

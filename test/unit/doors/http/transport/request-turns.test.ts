@@ -26,7 +26,7 @@ describe('pipelined requests', () => {
   after(() => node.stop());
 
   for (const method of ['GET', 'HEAD']) {
-    if (checksLimits)
+    if (checksLimits) {
       it(`do not hold up other clients, whatever they cost (${method}) [limits]`, async () => {
         await withstands(async () => {
           const socket = connect({ host: '127.0.0.1', port: node.port });
@@ -40,10 +40,12 @@ describe('pipelined requests', () => {
           await once(socket, 'close');
         });
       });
+    }
   }
 
   it('give other clients a turn once they have filled one', async () => {
-    const [requests, stepsPerTurn] = [200, 10];
+    const requests = 200;
+    const stepsPerTurn = 10;
     const socket = await HttpSocket.open(node);
     const turns = new TurnCounter(turnMs / stepsPerTurn);
     turns.count(ServerResponse.prototype, 'end');

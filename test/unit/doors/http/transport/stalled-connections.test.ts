@@ -80,7 +80,8 @@ describe('a client that stops reading', () => {
   it('is given more time each time that it takes something', async () => {
     const { socket } = await open(large);
     await settle();
-    // The client stops by itself. If it read on until `until` looks again, it could leave too little for the last minute.
+    // The client stops by itself. If it read on until `until` looks again, it could leave too little for the last
+    // minute.
     let wantedBytes = 0;
     socket.on('data', () => socket.bytesRead > wantedBytes && socket.pause());
     for (let minute = 0; minute < 5; minute += 1) {

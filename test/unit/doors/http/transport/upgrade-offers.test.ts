@@ -73,8 +73,9 @@ describe('a request behind one that offers an Upgrade', () => {
 
   it('is answered although so many requests wait that the connection pauses', async () => {
     const socket = connectionWith((offeringRead + put(deletion)).repeat(200));
-    for (let i = 0; i < 400; i += 1)
+    for (let i = 0; i < 400; i += 1) {
       expect(JSON.parse((await socket.answer()).body)).to.include({ key: i % 2 === 0 ? 'kept' : 'log' });
+    }
     socket.destroy();
   });
 

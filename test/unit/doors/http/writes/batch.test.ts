@@ -103,8 +103,9 @@ describe('POST /rpc/batch', () => {
 
   it('sends values of 4 MiB together and answers the keys behind with answer_too_large', async () => {
     const half = batchValueBytesMax / 4;
-    for (const key of ['large-1', 'large-2'])
+    for (const key of ['large-1', 'large-2']) {
       await ask(node, 'PUT', `/rpc?key=${key}`, { body: Buffer.alloc(half, key) });
+    }
     const keys = ['a', 'large-1', 'large-2', 'large-1', 'large-2', 'a', 'none'];
     const many = [...keys, ...Array.from({ length: 200 }, () => 'a')];
     const values = await valuesOf(node, { keys: many });

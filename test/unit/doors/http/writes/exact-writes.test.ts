@@ -156,7 +156,8 @@ describe('a node stores what it was given, or refuses', () => {
 
   describe('with a schema registry and no format', () => {
     const user = registered({ type: 'record', name: 'User', fields: [{ name: 'age', type: 'int' }] }, { id: 7 });
-    const [values, keys] = ['subjects/t-value/versions/latest', 'subjects/t-key/versions/latest'];
+    const values = 'subjects/t-value/versions/latest';
+    const keys = 'subjects/t-key/versions/latest';
     const encoded = hex('000000000752');
     let server: ScriptedRegistry;
     let registry: SchemaRegistry;
@@ -195,8 +196,9 @@ describe('a node stores what it was given, or refuses', () => {
         ...['GET', 'DELETE', 'PATCH'].map((method) => ask(node, method, '/rpc?key=ana')),
         batch('{"writes":[{"key":"ana","delete":true}]}'),
       ];
-      for (const answer of answers)
+      for (const answer of answers) {
         expect((await answer).json()).to.include({ status: 400, code: 'parameter_invalid' });
+      }
       expect(node.log.appends).to.equal(0);
     });
 

@@ -57,7 +57,8 @@ describe('PATCH with a merge patch', () => {
     node = await nodeOver([['k', '{}']], 'json');
     const first = await patch('{"a":1}');
     const condition = { 'if-match': first.headers.etag };
-    const [second, third] = [await patch('{"b":2}', 'key=k', condition), await patch('{"c":3}', 'key=k', condition)];
+    const second = await patch('{"b":2}', 'key=k', condition);
+    const third = await patch('{"c":3}', 'key=k', condition);
     expect([second.status, third.status, third.headers.etag]).to.deep.equal([200, 412, second.headers.etag]);
     expect(found().latin1).to.equal('{"a":1,"b":2}');
   });
@@ -79,8 +80,9 @@ describe('PATCH with a merge patch', () => {
       ['value_too_large', `{"a":null}${' '.repeat(1_000)}`],
       ['value_too_large', large.replace('"a"', '"b"')],
       ['body_unexpected', '[]', 'key=k', { 'content-type': 'application/json-patch+json' }],
-    ] as [string, ...Parameters<typeof patch>][])
+    ] as [string, ...Parameters<typeof patch>][]) {
       expect(await outcome(...request), String(request)).to.equal(code);
+    }
     expect([found().offset, found('text').offset, found('deep').offset]).to.deep.equal([0, 1, 2]);
     expect(await outcome(nested(100))).to.equal('written');
   });
@@ -151,8 +153,9 @@ describe('PATCH with a merge patch', () => {
       it(`keeps the Avro schema of the value and the types of its unions, with the format ${format}`, async () => {
         node = await nodeOver([['k', framed(1, type.toBuffer(item))]], format, { server });
         expect(await outcome('{"stock":2,"note":null,"unit":null}')).to.equal('written');
-        for (const body of ['{"color":"blue"}', '{"stock":null}', '{"stock":"many"}'])
+        for (const body of ['{"color":"blue"}', '{"stock":null}', '{"stock":"many"}']) {
           expect(await outcome(body), body).to.equal('value_mismatch');
+        }
         expect(found().value).to.deep.equal(framed(1, type.toBuffer({ ...item, stock: 2, note: null, unit: 'piece' })));
       });
     }

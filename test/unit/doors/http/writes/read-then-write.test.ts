@@ -87,7 +87,8 @@ describe('a value that is read and written again', () => {
   it('keeps the types of its unions, and takes others by name', async () => {
     await start({ 'test-value': 2 });
     const type = avsc.Type.forSchema(unions as avsc.Schema, { wrapUnions: true });
-    const [cat, dog] = [{ 'zoo.Cat': { name: 'c' } }, { 'zoo.Dog': { name: 'd' } }];
+    const cat = { 'zoo.Cat': { name: 'c' } };
+    const dog = { 'zoo.Dog': { name: 'd' } };
     const value = { pets: [dog, cat], note: { string: 'abcd' }, count: { long: 1 } };
     await expectKept('a', framed(2, type.toBuffer(value)));
     await put('b', value);
@@ -97,7 +98,8 @@ describe('a value that is read and written again', () => {
   for (const format of ['registry', 'auto'] as const) {
     it(`keeps its type if subjects are named after the record, with ${format}`, async () => {
       await start({ 'zoo.Cat': 3, 'test-zoo.Dog': 4 }, format);
-      const [cat, dog] = [framed(3, '0241'), framed(4, '0241')];
+      const cat = framed(3, '0241');
+      const dog = framed(4, '0241');
       await expectKept('cat', cat);
       await expectKept('dog', dog);
       const unnamed = await put('new', { name: 'A' });
@@ -131,8 +133,9 @@ describe('a value that is read and written again', () => {
       [6, ''],
       [7, '080a'],
       [7, '0864'],
-    ] as const)
+    ] as const) {
       await store(framed(id, `00${hex}`), Buffer.from(`schema ${id}`));
+    }
     const { entries } = (await ask(node, 'GET', '/rpc/scan?order=key')).json() as {
       entries: { key: string; value: string }[];
     };

@@ -36,7 +36,8 @@ describe('record headers over HTTP', () => {
 
   it('are returned on request only, without those that the node makes, and under their own ETag', async () => {
     await ask('PUT', `/rpc?key=k&ttlMs=1000&${list(a)}`, { headers: { 'content-type': 'text/plain' }, body: 'v' });
-    const [without, withThem] = [await ask('GET', '/rpc?key=k'), await ask('GET', '/rpc?key=k&headers=true')];
+    const without = await ask('GET', '/rpc?key=k');
+    const withThem = await ask('GET', '/rpc?key=k&headers=true');
     expect(without.json).not.to.have.property('headers');
     expect(withThem.json).to.deep.equal({ ...without.json, headers: [a] });
     const statusFor = async (etag: string | null) =>
@@ -104,8 +105,9 @@ describe('record headers over HTTP', () => {
     try {
       node = await startReadyNode({ peers: [`127.0.0.1:${peer.port}`] });
       node.log.holdAfter(0);
-      for (const { log } of [peer, node])
+      for (const { log } of [peer, node]) {
         log.appendForeign(0, Buffer.from('k'), Buffer.from('v'), 1, new Map([['b', Buffer.from('2')]]));
+      }
       await until(() => peer.table.recall(Buffer.from('k')) !== undefined);
       expect(await get()).to.deep.include({ source: 'peer', headers: [b] });
     } finally {

@@ -253,7 +253,8 @@ describe('wait', () => {
       const node = await startReadyNode({ writeTimeoutMs: 20 });
       try {
         // Time stands still until the log has the write, so only the wait for this node can run out.
-        const [time, startMs] = [new FakeClock(), node.clock.monotonicMs()];
+        const time = new FakeClock();
+        const startMs = node.clock.monotonicMs();
         node.clock.monotonicMs = () => startMs + time.monotonicMs();
         node.clock.after = (delayMs, callback) => time.after(delayMs, callback);
         node.log.holdAfter(0);
