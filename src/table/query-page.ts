@@ -78,7 +78,7 @@ export function* cutPage(
   const { lengthMax, showsKeys, isLive, deadline, pinned } = options;
   const pace = paced(table.clock);
   const entries: Match[] = [];
-  const isNamed = query.view.named !== undefined;
+  const { hidesFields } = query.view;
   let length = 0;
   let shownLength = 0;
   const { entries: copied, positions } = result;
@@ -105,9 +105,9 @@ export function* cutPage(
       if (mayEnd && hasCode(error, 'query_too_slow')) break;
       throw error;
     }
-    entries.push({ key, stored: isNamed ? new ShownValue(stored, json) : stored, json, included });
+    entries.push({ key, stored: hidesFields ? new ShownValue(stored, json) : stored, json, included });
     last = place;
-    if (isNamed) shownLength += key.length + json.length;
+    if (hidesFields) shownLength += key.length + json.length;
     length += json.length + (included?.json.length ?? 0);
   }
   const after = entries.length < matches ? last : result.after;
@@ -120,9 +120,9 @@ export function* cutPage(
     groups,
     groupedRows,
     index,
-    examined: isNamed ? (count ?? groupedRows ?? entries.length) : examined,
+    examined: hidesFields ? (count ?? groupedRows ?? entries.length) : examined,
     walked: examined,
-    notJson: isNamed ? 0 : notJson,
+    notJson: hidesFields ? 0 : notJson,
     positions,
     hints,
     included: inclusion?.end(positions),
@@ -137,7 +137,7 @@ export function* hintsOf(
   { explains, deadline }: Pick<PageOptions, 'explains' | 'deadline'>,
   inclusion?: Inclusion,
 ): Steps<Hint[]> {
-  if (query.view.named !== undefined) table.viewChecks.consider(query.view.named, table.relations);
+  table.viewChecks.consider(query.view, table.relations);
   const isEmpty = result.entries.length === 0 && !result.count && !result.groupedRows && result.after === undefined;
   const isDoubtful = explains && query.after === undefined && (isEmpty || !!result.idleFields?.length);
   const doubted = isDoubtful
@@ -149,11 +149,11 @@ export function* hintsOf(
     for (const hint of typeHints(table, query, result.examined)) hints.push(hint);
     if (inclusion !== undefined) hints.push(...(yield* inclusion.hints()));
   }
-  if (result.undecodedField !== undefined && query.view.named === undefined) {
+  if (result.undecodedField !== undefined && !query.view.hidesFields) {
     hints.push(undecodedHint(result.undecodedField));
   }
   // These hints report counts over the whole table, so a client that may see only some rows must not get them.
-  if (query.after === undefined && !query.view.isPrivate) {
+  if (query.after === undefined && !query.view.hidesRows) {
     for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
   }
   return hints;

@@ -112,9 +112,6 @@ export class Rights {
   /**
    * Returns a `View` that describes which rows the client may read. Throws `access_denied` if the request addresses a
    * named view that the client may not read.
-   *
-   * For a named view, methods such as `View.has` check only the client's key prefixes. The caller must also apply the
-   * named view's filter and its choice of fields, which are in `View.named`.
    */
   get readable(): View {
     if (this.named === undefined) return this.view('read');
@@ -209,7 +206,9 @@ export class Rights {
     const shown = this.#prefixes(right).map((prefix) => JSON.stringify(prefix.toString()));
     const what = shown.length === 0 ? 'nothing' : `only keys that begin with ${shown.join(' or ')}`;
     const cure =
-      right === 'read' && !this.named && this.view(right).recordKeys?.length ? ' A query finds those records.' : '';
+      right === 'read' && !this.named && this.view(right).isScattered && !this.view(right).isEmpty
+        ? ' A query finds those records.'
+        : '';
     const detail = `In table "${name}", "${this.#entry!.name}" may ${right === 'history' ? 'see the history of' : right} ${what}.${cure}`;
     const { lack } = this.#entry!;
     return new BitacoraError('access_denied', lack === undefined ? detail : `${detail} ${lack}`);

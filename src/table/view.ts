@@ -1,5 +1,10 @@
+import type { DeclaredFields } from '../formats/declared.ts';
+import type { Projection } from '../formats/documents/projection.ts';
+import type { Bytes, TableFormat } from '../formats/format.ts';
+import type { Document } from '../formats/json/bytes.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
-import type { BoundView, InnerPath } from '../query/named-view.ts';
+import type { Filter } from '../query/filter.ts';
+import type { BoundView, InnerPath, NamedView } from '../query/named-view.ts';
 import type { Place } from '../query/order.ts';
 import type { Query } from '../query/query.ts';
 import type { EntryCursor } from '../store/entry-layout.ts';
@@ -34,7 +39,8 @@ const noPaths: readonly InnerPath[] = [];
 
 /**
  * The rows of a table that one client can see. For that client, no other rows exist, whether it reads, scans, queries,
- * watches, writes, or asks for history or included rows.
+ * watches, writes, or asks for history or included rows. A view comes from key prefixes, from a named view, or from
+ * both. Which of these it has is private: other code asks what follows from them.
  */
 export class View {
   static readonly all = new View(everyKey);
@@ -48,14 +54,11 @@ export class View {
    * the right to all keys.
    */
   readonly granted: Prefixes | undefined;
-  /** In a table of records, a row exists only if the record's own key begins with one of these prefixes. */
-  readonly recordKeys: Prefixes | undefined;
   readonly hasAllKeys: boolean;
-  /**
-   * The named view from the configuration file, if any. Only the method `ask` applies its filter and its choice of
-   * fields; methods such as `has` ignore both.
-   */
-  readonly named: BoundView | undefined;
+  /** In a table of records, a row exists only if the record's own key begins with one of these prefixes. */
+  readonly #recordKeys: Prefixes | undefined;
+  /** The named view from the configuration file, if any. */
+  readonly #named: BoundView | undefined;
   /** If set, the view has only the rows in these partitions. With SHARD, another node may ask for just some of them. */
   readonly #partitions: readonly number[] | undefined;
   #name: string | undefined;
@@ -86,10 +89,10 @@ export class View {
     partitions?: readonly number[],
     named?: BoundView,
   ) {
-    this.named = named;
+    this.#named = named;
     this.prefixes = prefixes;
     this.granted = granted;
-    this.recordKeys = recordKeys;
+    this.#recordKeys = recordKeys;
     this.hasAllKeys = prefixes.some(({ length }) => length === 0);
     this.#partitions = partitions;
   }
@@ -98,8 +101,50 @@ export class View {
    * Whether the client may see only some of the table's rows or fields. A response must then reveal nothing about the
    * others, not even through the number of examined rows, the name of the chosen index, or a hint.
    */
-  get isPrivate(): boolean {
-    return this.granted !== undefined || this.named !== undefined;
+  get hidesRows(): boolean {
+    return this.granted !== undefined || this.#named !== undefined;
+  }
+
+  /**
+   * Whether the client may see only some fields of a row. Errors, hints and counts must then say nothing of stored
+   * values, and a response must not change with a hidden field.
+   */
+  get hidesFields(): boolean {
+    return this.#named !== undefined;
+  }
+
+  /**
+   * Whether the planner may use estimates over the whole table. The estimates affect how many rows are examined, and
+   * the response reports that number, so it could reveal something about hidden rows. Named views need no exception,
+   * because their responses do not report it.
+   */
+  get mayEstimate(): boolean {
+    return this.hasAllKeys && this.granted === undefined;
+  }
+
+  /** Whether the client's rows can lie anywhere in the table, because its prefixes apply to the records' own keys. */
+  get isScattered(): boolean {
+    return this.#recordKeys !== undefined;
+  }
+
+  /** The filter that a row's value must pass, if the key alone does not decide whether the row exists. */
+  get filter(): Filter | undefined {
+    return this.#named?.filter;
+  }
+
+  /** Cuts a row to the fields that the client may see. It is undefined if the client may see all. */
+  get shownFields(): Projection | undefined {
+    return this.#named?.definition.shown;
+  }
+
+  /** The fields that `filter` compares with claims of the client's login. */
+  get claimedFields(): readonly string[] {
+    return this.#named?.definition.claimed ?? [];
+  }
+
+  /** The view as the operator has declared it, for messages to the operator. */
+  get declaration(): NamedView | undefined {
+    return this.#named?.definition;
   }
 
   get isEmpty(): boolean {
@@ -107,7 +152,7 @@ export class View {
   }
 
   get hasAllRows(): boolean {
-    return this.hasAllKeys && this.recordKeys === undefined && this.#partitions === undefined;
+    return this.hasAllKeys && this.#recordKeys === undefined && this.#partitions === undefined;
   }
 
   /** A text that identifies the view. Views with equal names have the same rows. */
@@ -115,16 +160,16 @@ export class View {
     const texts = (keys: Prefixes | undefined) => keys?.map((key) => key.toString('latin1'));
     this.#name ??= JSON.stringify([
       texts(this.prefixes),
-      this.isPrivate,
-      texts(this.recordKeys),
+      this.hidesRows,
+      texts(this.#recordKeys),
       this.#partitions,
-      this.named?.id,
+      this.#named?.id,
     ]);
     return this.#name;
   }
 
   inPartitions(partitions: readonly number[]): View {
-    return new View(this.prefixes, this.granted, this.recordKeys, partitions, this.named);
+    return new View(this.prefixes, this.granted, this.#recordKeys, partitions, this.#named);
   }
 
   /**
@@ -133,13 +178,13 @@ export class View {
    * avoid picking a row that the named view hides.
    */
   keeping(hasRow: (key: Buffer) => boolean): View {
-    const view = this.through(this.named!);
+    const view = this.through(this.#named!);
     view.#hasRow = hasRow;
     return view;
   }
 
   through(named: BoundView): View {
-    return new View(this.prefixes, this.granted, this.recordKeys, this.#partitions, named);
+    return new View(this.prefixes, this.granted, this.#recordKeys, this.#partitions, named);
   }
 
   /**
@@ -148,7 +193,7 @@ export class View {
    */
   ask(query: Query, pinned?: PinnedMatches): ViewedQuery {
     const { texts, grouping, order, limit, after, isCount, index } = query;
-    const narrowed = this.named?.narrow(query);
+    const narrowed = this.#named?.narrow(query);
     const { filter, fields } = narrowed ?? query;
     const view = texts.prefix?.length ? this.within(texts.prefix) : this;
     return {
@@ -167,8 +212,28 @@ export class View {
     };
   }
 
-  /** Whether a row with this key exists for the client. In a table of records, `seesRecord` must also return true. */
-  has(key: Buffer): boolean {
+  /** Whether the client may see the field. */
+  shows(field: string): boolean {
+    return this.#named?.definition.shows(field) ?? true;
+  }
+
+  /** Narrows a schema's field types to the fields that the client may see. */
+  declared(schema: DeclaredFields): DeclaredFields {
+    return this.#named?.definition.declared(schema) ?? schema;
+  }
+
+  /** Removes the hidden members that a query's `inner` paths could reach. Apply `filter` before this call. */
+  withoutDotted(document: Document, inner: readonly InnerPath[]): Document {
+    return this.#named?.withoutDotted(document, inner) ?? document;
+  }
+
+  /** Whether a row passes `filter`. Returns `lacking` if the value's schema has to be fetched first. */
+  hasValue(format: TableFormat, key: Buffer, value: Bytes): boolean | 'lacking' {
+    return this.#named?.has(format, key, value) ?? true;
+  }
+
+  /** Whether the view has this key. Its row exists for the client only if `seesRecord` and `hasValue` agree. */
+  hasKey(key: Buffer): boolean {
     return (
       (this.hasAllKeys || this.prefixes.some((prefix) => beginsWith(key, prefix))) && this.#hasRow?.(key) !== false
     );
@@ -181,17 +246,17 @@ export class View {
 
   sees(entry: EntryCursor): boolean {
     if (this.#partitions?.includes(entry.partition) === false) return false;
-    if (this.recordKeys !== undefined) return hasRecordKey(entry.chunk.bytes, entry.valueStart, this.recordKeys);
+    if (this.#recordKeys !== undefined) return hasRecordKey(entry.chunk.bytes, entry.valueStart, this.#recordKeys);
     for (const prefix of this.prefixes) if (hasPrefix(entry, prefix)) return true;
     return false;
   }
 
   /**
    * In a table of records, returns whether the record's own key is within the client's prefixes. In other tables it
-   * returns true. The caller must also check the row's key with `has`.
+   * returns true. The caller must also check the row's key with `hasKey`.
    */
   seesRecord(stored: StoredValue | undefined): boolean {
-    return this.recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, this.recordKeys));
+    return this.#recordKeys === undefined || (stored !== undefined && hasRecordKey(stored.value, 0, this.#recordKeys));
   }
 
   /**
@@ -202,7 +267,7 @@ export class View {
     const both = this.prefixes.flatMap((each) =>
       beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
     );
-    return new View(both, this.granted, this.recordKeys, this.#partitions, this.named);
+    return new View(both, this.granted, this.#recordKeys, this.#partitions, this.#named);
   }
 }
 

@@ -115,21 +115,19 @@ export class FeedApi extends ApiGroup {
 
   async facts(): Promise<FeedFacts> {
     const { kind, format, completeSince, isCutByAge, replica, rowCount } = this.table;
-    // `isPrivate` is true if the client is limited to key prefixes or a named view. It then gets no facts that depend
-    // on rows which it may not read.
-    const { isPrivate, named } = this.#view();
+    const view = this.#view();
     const types = Object.entries(typeListOf(format.value.types) ?? {});
     return {
       hasRecords: kind.hasRecords ?? false,
-      types: Object.fromEntries(types.filter(([field]) => named?.definition.shows(field) ?? true)),
-      expectedFields: isPrivate || rowCount > 0 ? undefined : await format.value.latestFields?.(),
-      members: named?.definition.shown.names
+      types: Object.fromEntries(types.filter(([field]) => view.shows(field))),
+      expectedFields: view.hidesRows || rowCount > 0 ? undefined : await format.value.latestFields?.(),
+      members: view.shownFields?.names
         .map(Path.of)
         .filter(isValueField)
         .map(({ parts }) => parts[0]!),
       completeSince,
       isCutByAge,
-      unavailable: isPrivate ? [] : Object.keys(replica.unavailable.counts ?? {}),
+      unavailable: view.hidesRows ? [] : Object.keys(replica.unavailable.counts ?? {}),
     };
   }
 
@@ -247,7 +245,7 @@ export class RowFeed {
     if (beginsPass || !isInStep || (this.#moment === undefined && this.#isDone())) await this.#beginPass();
     if (!this.#isOpen()) return undefined;
     const { format, clock } = this.#table!;
-    const writer = new BatchWriter(format, this.#view.named);
+    const writer = new BatchWriter(format, this.#view);
     const removedIds: number[] = [];
     const hasRoom = (): boolean => writer.byteLength < batchBytesMax && ids.length < batchIdsMax && !this.#isDone();
     for (let slices = 0; slices < batchSlicesMax; slices += 1) {
@@ -259,7 +257,7 @@ export class RowFeed {
         // Check the time budget if this step has written a row, or may have decoded one to apply a named view's filter.
         // Otherwise check it only at every 256th id, because reading the clock takes longer than skipping an id that
         // has no row.
-        if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.named !== undefined) {
+        if (writer.byteLength > before || this.#next % 256 === 0 || this.#view.filter !== undefined) {
           goesOn = budget.spend(256 + writer.byteLength - before);
         }
       }
@@ -279,7 +277,7 @@ export class RowFeed {
     for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
       const { store, format } = this.#table!;
       const moment = this.#now();
-      const writer = new BatchWriter(format, this.#view.named);
+      const writer = new BatchWriter(format, this.#view);
       const ids = this.#keysMeantBy(text).flatMap((key) => store.keysWithHash(store.hashOf(key, 0, key.length), 0));
       let lacking: Lacking | undefined;
       for (const id of new Set(ids.map((each) => each.id))) {

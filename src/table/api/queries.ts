@@ -55,7 +55,7 @@ export class QueryApi extends ApiGroup {
     const run = async (): Promise<QueryPage> => {
       const consistency = timed(asked, table);
       const { deadline } = consistency;
-      const pinned = within.view.named && new PinnedRows();
+      const pinned = within.view.hidesFields ? new PinnedRows() : undefined;
       try {
         const matching = table.query(pinned ? { ...within, pinned } : within, consistency);
         const [result] = await Promise.all([matching, includes?.reach(consistency)]);
@@ -74,22 +74,20 @@ export class QueryApi extends ApiGroup {
    */
   async declaredFields({ entries }: QueryPage): Promise<DeclaredFields[]> {
     const { format, rowCount } = this.table;
-    const { isPrivate, named } = this.rights.readable;
+    const view = this.rights.readable;
     const schemas = new Set<DeclaredFields | undefined>();
     const pace = paced(this.table.clock);
     // Collect the schema that each row's stored bytes refer to. Skip the rows of a named view, which have been
     // converted to JSON and so refer to no schema.
-    for (const { stored } of named === undefined ? entries : []) {
+    for (const { stored } of view.hidesFields ? [] : entries) {
       schemas.add(format.value.fieldsOf?.(Buffer.from(stored.latin1, 'latin1'), stored.contentType));
       await pace();
     }
     // The rows name no schema if the client reads a named view, or if the table is empty. Use the table's latest schema
     // then. But a client that is limited to key prefixes gets no schema for an empty table, because that would reveal
     // whether hidden rows exist.
-    if (named !== undefined || (!isPrivate && rowCount === 0)) schemas.add(await format.value.latestFields?.());
-    return [...schemas].flatMap((fields) =>
-      fields === undefined ? [] : [named?.definition.declared(fields) ?? fields],
-    );
+    if (view.hidesFields || (!view.hidesRows && rowCount === 0)) schemas.add(await format.value.latestFields?.());
+    return [...schemas].flatMap((fields) => (fields === undefined ? [] : [view.declared(fields)]));
   }
 
   /**
@@ -203,7 +201,7 @@ export class QueryApi extends ApiGroup {
     const view = this.rights.readable;
     // A named view skips this check, because its error would list all kept fields, even hidden ones. `ask` refuses the
     // fields that the view lacks.
-    if (view.named === undefined) this.table.kind.checkQuery?.(query);
+    if (!view.hidesFields) this.table.kind.checkQuery?.(query);
     return view.ask(queryAt(typedQuery(query, this.table.format.value.types), this.table.clock.nowMs()));
   }
 

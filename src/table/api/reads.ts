@@ -49,7 +49,7 @@ export class ReadApi extends ApiGroup {
     const key = table.keys.recall(text, view, consistency);
     const waitsOnce = consistency.level === 'local' && table.shard === undefined;
     if (key === undefined) return this.#find({ text }, view, waitsOnce ? consistency : timed(consistency, table));
-    if (!view.has(key)) throw this.rights.refusal('read');
+    if (!view.hasKey(key)) throw this.rights.refusal('read');
     const reading = table.read(key, consistency);
     return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);
   }
@@ -79,7 +79,7 @@ export class ReadApi extends ApiGroup {
     const { table } = this;
     const view = this.rights.view('read');
     const key = table.kind.hasRecords ? undefined : table.keys.recall(text, view);
-    const reading = key !== undefined && view.has(key) ? table.recall(key) : undefined;
+    const reading = key !== undefined && view.hasKey(key) ? table.recall(key) : undefined;
     const found = reading && { key: key!, reading };
     if (found === undefined || include === undefined) return found;
     const includes = new Includes(include, this.rights, this.others, true);
@@ -93,14 +93,14 @@ export class ReadApi extends ApiGroup {
   async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
     const { table } = this;
     const view = this.rights.view('read');
-    if (view.recordKeys?.length === 0 && keys.length > 0) throw this.rights.refusal('read');
+    if (view.isScattered && view.isEmpty && keys.length > 0) throw this.rights.refusal('read');
     const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
-    const readings = await (view.recordKeys === undefined
-      ? table.readMany(asked, left, valueBytesMax)
-      : this.#ownRecords(asked, left, valueBytesMax));
+    const readings = await (view.isScattered
+      ? this.#ownRecords(asked, left, valueBytesMax)
+      : table.readMany(asked, left, valueBytesMax));
     let at = -1;
     return rows.map((row): EachFound => {
       if (row !== allowed[at + 1]) {

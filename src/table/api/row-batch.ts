@@ -6,9 +6,10 @@ import { Field } from '../../formats/fields/field.ts';
 import { RowFields } from '../../formats/fields/row-fields.ts';
 import type { Bytes, Format, TableFormat } from '../../formats/format.ts';
 import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
-import { type BoundView, cutDocument } from '../../query/named-view.ts';
+import { cutDocument } from '../../query/named-view.ts';
 import { isUndecoded } from '../../query/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
+import { View } from '../view.ts';
 
 /**
  * Says what a batch holds as a row's value:
@@ -59,7 +60,7 @@ export class BatchWriter {
   readonly #format: TableFormat;
   readonly #reader: DocumentReader;
   readonly #fields: RowFields;
-  readonly #view: BoundView | undefined;
+  readonly #view: View;
   readonly #lists: Omit<RowBatch, 'bytes'> = {
     ids: [],
     forms: [],
@@ -74,7 +75,7 @@ export class BatchWriter {
   #bytes = noBytes;
   #end = 0;
 
-  constructor(format: TableFormat, view?: BoundView) {
+  constructor(format: TableFormat, view = View.all) {
     this.#view = view;
     this.#format = format;
     this.#reader = new DocumentReader(format.value);
@@ -105,16 +106,16 @@ export class BatchWriter {
       this.#fields.decoded(bytes, start, end, contentType) ?? this.#reader.read(bytes, start, end, contentType);
     if (read === 'lacking') return [values, copy()];
     let document: Document | undefined = read === 'not JSON' ? undefined : read;
-    const view = this.#view;
-    if (view !== undefined) {
-      const shown = view.filter.needsShownRow ? ShownRow.of(this.#format, keyText, copy()) : undefined;
-      if (document === undefined || !view.filter.matches(document, shown) || !isJson(document)) return false;
-      document = cutDocument(document, view.definition.shown);
+    const { filter, shownFields, hidesFields } = this.#view;
+    if (filter !== undefined) {
+      const shown = filter.needsShownRow ? ShownRow.of(this.#format, keyText, copy()) : undefined;
+      if (document === undefined || !filter.matches(document, shown) || !isJson(document)) return false;
     }
+    if (shownFields !== undefined) document &&= cutDocument(document, shownFields);
     let form: RowForm = document === undefined ? 'undecoded' : document.isTyped ? 'typed' : 'stored';
-    if (view === undefined && document?.isTyped && isUndecoded(values, document, { copy })) form = 'partial';
+    if (!hidesFields && document?.isTyped && isUndecoded(values, document, { copy })) form = 'partial';
     const isRaw =
-      view === undefined && values.documents === undefined && (names.value === 'string' || names.value === 'bytes');
+      !hidesFields && values.documents === undefined && (names.value === 'string' || names.value === 'bytes');
     if (isRaw && !(document && bytes[document.start] === openBrace && isJson(document))) {
       const value = bytes.subarray(start, end);
       form = names.value === 'bytes' ? 'bytes' : isUtf8(value) ? 'text' : 'undecoded';
@@ -129,7 +130,7 @@ export class BatchWriter {
     lists.ids.push(id);
     lists.forms.push(form);
     const schema = form === 'typed' ? values.fieldsOf?.(bytes.subarray(start, end), contentType) : undefined;
-    lists.schemas.push(schema && (view?.definition.declared(schema) ?? schema));
+    lists.schemas.push(schema && this.#view.declared(schema));
     lists.partitions.push(row.partition);
     lists.offsets.push(row.offset);
     lists.timestampsMs.push(row.timestampMs);

@@ -129,8 +129,8 @@ export class ScanApi extends ApiGroup {
    */
   async rowCount(): Promise<number | undefined> {
     const { table, shown } = this.rights;
-    if (!shown.isPrivate) return table.rowCount;
-    if (shown.recordKeys !== undefined || !table.isReadyHere) return undefined;
+    if (!shown.hidesRows) return table.rowCount;
+    if (shown.isScattered || !table.isReadyHere) return undefined;
     let count = 0;
     const error = await errorAsAnswer(async () => {
       for (const prefix of shown.prefixes) {

@@ -40,7 +40,7 @@ export class ViewReadApi extends ReadApi {
     const { table, rights } = this;
     if (!rights.mayRead || table.kind.hasRecords || !table.replica.hasCaughtUp) return undefined;
     const key = table.keys.recall(text, rights.readable);
-    const stored = key !== undefined && rights.readable.has(key) ? table.view(key)?.copy() : undefined;
+    const stored = key !== undefined && rights.readable.hasKey(key) ? table.view(key)?.copy() : undefined;
     if (stored === undefined) return undefined;
     const includes = include === undefined ? undefined : new Includes(include, rights, this.others, true);
     return atOnce(this.#shown(key!, stored, includes && new Inclusion(includes)));
@@ -90,7 +90,7 @@ export class ViewReadApi extends ReadApi {
     const here = { ...consistency, level: 'local' } as const;
     const own = view.keeping((key) => {
       const stored = table.view(key)?.copy();
-      return stored !== undefined && view.named!.has(table.format, key, stored) !== false;
+      return stored !== undefined && view.hasValue(table.format, key, stored) !== false;
     });
     // Even if the client gave the key as exact bytes, read the row's current spelling. An older spelling may hold an
     // outdated value that still passes the view's filter, although the current value does not.
@@ -129,14 +129,14 @@ export class ViewReadApi extends ReadApi {
     const reading = readingOf(stored, 0, replica);
     const positions = inclusion && [...replica.positions];
     if (!view.seesRecord(stored)) return undefined;
-    let isIn = view.named!.has(format, key, stored);
-    for (; isIn === 'lacking'; isIn = view.named!.has(format, key, stored)) {
+    let isIn = view.hasValue(format, key, stored);
+    for (; isIn === 'lacking'; isIn = view.hasValue(format, key, stored)) {
       yield () => awaitSchema(format.value, stored);
     }
     if (!isIn) return undefined;
     const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
     if (schemas !== undefined) yield schemas;
-    const found = new ShownValue(stored, shownJson(format.value, stored, view.named!.definition.shown));
+    const found = new ShownValue(stored, shownJson(format.value, stored, view.shownFields));
     const more = inclusion && (yield* including({ key, reading }, inclusion, positions!));
     return { ...more, key, reading: { ...reading, found } };
   }

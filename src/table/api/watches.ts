@@ -92,7 +92,7 @@ export class WatchApi extends ApiGroup {
     const { rights, table } = this;
     const latestView = (): View => {
       const view = rights.renew().view('read');
-      if (!view.has('key' in keys ? keys.key : keys.prefix)) throw rights.refusal('read');
+      if (!view.hasKey('key' in keys ? keys.key : keys.prefix)) throw rights.refusal('read');
       return view;
     };
     const next = async (request: WatchRequest): Promise<ChangePage> => {
@@ -101,7 +101,7 @@ export class WatchApi extends ApiGroup {
       const view = latestView();
       // Check the key of each change as well. The watched key text may match stored keys under several of the client's
       // prefixes, and the client's right to one of those prefixes may have been revoked during the wait.
-      if ('key' in keys && page.changes.some(({ key }) => !view.has(key))) throw rights.refusal('read');
+      if ('key' in keys && page.changes.some(({ key }) => !view.hasKey(key))) throw rights.refusal('read');
       return request.expiries?.withoutRepeats(page) ?? page;
     };
     return async ({ after, query, expiries, limit, waitMs, signal }) => {

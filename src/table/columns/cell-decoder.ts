@@ -5,7 +5,7 @@ import type { Format } from '../../formats/format.ts';
 import { isUndecoded, isValueField } from '../../query/undecoded.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
-import { documentIn } from '../index/field-indexes.ts';
+import { documentIn } from '../row-bytes.ts';
 import { type Column, pageBits, pageRows } from './column.ts';
 
 /** The fields of a row with more bytes than this are not cached in columns. */

@@ -105,7 +105,7 @@ export function needing(field: string): FieldFilter {
 export function* idsOf(rows: Rows, view: View): Generator<number, void> {
   // Yield nothing for a named view. This function selects rows only by key and does not apply the view's filter, so the
   // sample would include rows that the client must not see.
-  if (view.named !== undefined) return;
+  if (view.filter !== undefined) return;
   if (view.hasAllKeys) {
     for (let i = 0, { idEnd } = rows, id = 0; i < idEnd; i += 1, id = (id + idStep) % idEnd) yield id;
     return;

@@ -51,7 +51,7 @@ export function walkOf(offer: Offer, search: Search): Walk {
   // Decide whether the index takes turns with a scan in key order, until one of the two has finished. A turn ends after
   // a number of rows that the client may see. So take no turns in a table of records if the client is limited to key
   // prefixes. The prefixes cannot narrow the scan there, and one turn could pass over all records of other clients.
-  const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && view.recordKeys === undefined;
+  const hasRival = isByKey && offer.index !== undefined && offer.expectedRows && !view.isScattered;
   return hasRival ? raced(offer, search) : offer.open();
 }
 
@@ -64,19 +64,12 @@ export function pays(offer: Offer, search: Search): boolean {
   if (offer.expectedRows === undefined || examined < costs.triedRows) return true;
   // A named view never abandons its index. The decision would depend on other clients' rows, and the response would
   // reveal it by naming the index.
-  if (query.view.named !== undefined && offer.index !== undefined) return true;
-  if (mayEstimate(search)) {
+  if (query.view.filter !== undefined && offer.index !== undefined) return true;
+  if (query.view.mayEstimate) {
     return offer.expectedRows(examined) < parts.rows.idEnd / (search.hasColumns ? keyCostWithColumns : keyCost);
   }
   if (best !== undefined || query.view.hasAllKeys) return true;
   return offer.expectedRows(examined) < Math.max(costs.fewRows, search.keyCount * privatePartMax);
-}
-
-function mayEstimate({ query: { view } }: Search): boolean {
-  // Use estimates over the whole table only if the query covers all keys, and the client has the right to all keys. The
-  // estimates affect how many rows are examined, and the response reports that number, so it could reveal something
-  // about hidden rows. Named views need no exception, because their responses do not report it.
-  return view.hasAllKeys && view.granted === undefined;
 }
 
 /**
@@ -86,7 +79,7 @@ function mayEstimate({ query: { view } }: Search): boolean {
 function rivalOf(offer: Offer, search: Search): Walk | undefined {
   const { query, parts } = search;
   const isNarrow =
-    mayEstimate(search) && offer.expectedRows!(Number.POSITIVE_INFINITY) ** 2 < query.limit * parts.rows.idEnd;
+    query.view.mayEstimate && offer.expectedRows!(Number.POSITIVE_INFINITY) ** 2 < query.limit * parts.rows.idEnd;
   return isNarrow ? undefined : byKey(search, Number.POSITIVE_INFINITY)?.open();
 }
 

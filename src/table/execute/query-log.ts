@@ -128,7 +128,7 @@ export class QueryLog {
       return 'It examined few rows, so no index helps. The node was busy or had to wait, or the values are large.';
     }
     const matches = end.count ?? end.groupedRows;
-    const view = query.view?.named?.definition;
+    const view = query.view?.declaration;
     // If a view's query used no index and found nothing, the view's filter may have a misspelled field. Say so before
     // advising an index.
     if (view?.tested.length && !end.index && !matches && !end.entries?.length) {

@@ -4,22 +4,8 @@ import { Sought } from '../../formats/documents/sought.ts';
 import { neededBy } from '../../query/expr.ts';
 import { type Filter, searchBytesPerTurn } from '../../query/filter.ts';
 import { isValueField } from '../../query/undecoded.ts';
-import type { EntryCursor } from '../../store/entry-layout.ts';
-import type { Rows } from '../../store/rows.ts';
-import { documentIn, typeFor } from '../index/field-indexes.ts';
-import { costs } from './search.ts';
-
-const sampledRows = 32;
-/**
- * A query samples rows to estimate how many of them a quick search of their stored bytes would rule out. A sampled row
- * with more bytes than this is not searched, and counts as not ruled out.
- */
-const sampledBytesMax = 8 * 1024;
-/**
- * The fractional parts of this number's multiples spread evenly, so a repeating pattern in the rows cannot bias the
- * sample.
- */
-const goldenRatio = 0.618_033_988_75;
+import type { PlacedRow } from '../row-bytes.ts';
+import { documentIn, typeFor } from '../row-bytes.ts';
 
 /**
  * A quick pre-filter that rules out rows whose stored bytes lack the text of a required `$search` or `$contains`. It
@@ -60,28 +46,14 @@ export class TextSieve {
     this.#rowBytesMax = rowBytesMax;
   }
 
-  rulesOut(entry: EntryCursor): boolean {
+  rulesOut(entry: PlacedRow & { readonly bytes: number }): boolean {
     if (entry.bytes > this.#rowBytesMax) return false;
     const type = typeFor(this.#reader, entry);
     for (let i = 0; i < this.#sought.length; i += 1) if (this.#lacks(this.#sought[i]!, entry, type)) return true;
     return false;
   }
 
-  /**
-   * Whether searching the stored bytes of all rows for the query's text is faster than building columns for the query.
-   * That is so if the table is large, and the search rules out most rows of a small sample.
-   */
-  beatsNewColumns(rows: Rows): boolean {
-    if (rows.idEnd <= costs.fewRows) return false;
-    let score = 0;
-    for (let i = 1; i <= sampledRows; i += 1) {
-      const entry = rows.currentOf(Math.floor(((i * goldenRatio) % 1) * rows.idEnd));
-      if (entry !== undefined) score += entry.bytes <= sampledBytesMax && this.rulesOut(entry) ? 1 : -3;
-    }
-    return score > 0;
-  }
-
-  #lacks(sought: Sought, entry: EntryCursor, type: string | undefined): boolean {
+  #lacks(sought: Sought, entry: PlacedRow, type: string | undefined): boolean {
     const { value } = this.#format;
     const { chunk, keyStart, valueStart, valueEnd } = entry;
     if (value.surelyLacks !== undefined) return value.surelyLacks(sought, chunk, valueStart, valueEnd, type);

@@ -58,7 +58,7 @@ export function timeFieldsOf(
       }
     });
   }
-  if (table.format.hasRecords && !view.isEmpty && view.named?.definition.shows(recordTime) !== false) {
+  if (table.format.hasRecords && !view.isEmpty && view.shows(recordTime)) {
     hasOnlyDates.delete(recordTime);
     hasOnlyDates.set(recordTime, false);
   }
@@ -87,7 +87,7 @@ export async function timeFieldsOfView(
     );
     for (const [, stored] of result.entries) {
       const row = reader.of(stored);
-      rows.push(typeof row === 'string' ? undefined : cutDocument(row, view.named!.definition.shown));
+      rows.push(typeof row === 'string' ? undefined : cutDocument(row, view.shownFields!));
     }
     ({ after } = result);
   } while (after !== undefined && rows.length < limits.timeRows);

@@ -1,5 +1,6 @@
+import type { Filter } from '../../query/filter.ts';
 import type { Relations } from '../../query/include-plan.ts';
-import type { BoundView, NamedView } from '../../query/named-view.ts';
+import type { NamedView } from '../../query/named-view.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { Basics } from '../parts.ts';
 import { inSteps } from '../steps.ts';
@@ -29,18 +30,21 @@ export class ViewChecks {
 
   /**
    * Checks a named view for mistakes in the background, such as a field that no sampled row has, and logs a warning for
-   * each new one. It does nothing if the view was checked within the last minute.
+   * each new one. It does nothing for other views, or if the view was checked within the last minute.
    */
-  consider(view: BoundView, relations: Relations): void {
+  consider({ declaration, filter }: View, relations: Relations): void {
+    if (declaration === undefined || filter === undefined) return;
     const { clock, logger } = this.#parts;
     const nowMs = clock.monotonicMs();
-    const { nextMs = nowMs, logged = new Set<string>() } = this.#states.get(view.definition) ?? {};
+    const { nextMs = nowMs, logged = new Set<string>() } = this.#states.get(declaration) ?? {};
     if (nowMs < nextMs) return;
-    this.#states.set(view.definition, { nextMs: nowMs + checkEveryMs, logged });
-    this.#check(view, relations, logged).catch((err: unknown) => logger.error({ err }, 'the check of a view failed'));
+    this.#states.set(declaration, { nextMs: nowMs + checkEveryMs, logged });
+    this.#check(declaration, filter, relations, logged).catch((err: unknown) =>
+      logger.error({ err }, 'the check of a view failed'),
+    );
   }
 
-  async #check({ definition, filter }: BoundView, relations: Relations, logged: Set<string>): Promise<void> {
+  async #check(definition: NamedView, filter: Filter, relations: Relations, logged: Set<string>): Promise<void> {
     const linking = relations.all
       .filter(({ name }) => definition.settings.relations.some((each) => each.split('.')[0] === name))
       .flatMap(({ link }) => link!.parentFields.map(({ name }) => name));

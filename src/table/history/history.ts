@@ -169,7 +169,9 @@ export class History {
   }
 
   async #contestOf({ key, spellings }: Row, view: View, consistency: Consistency): Promise<Contest> {
-    const keys = (spellings.length === 0 ? [key] : spellings.map((each) => each.key)).filter((each) => view.has(each));
+    const keys = (spellings.length === 0 ? [key] : spellings.map((each) => each.key)).filter((each) =>
+      view.hasKey(each),
+    );
     const copies = await this.#copiesOf(keys, consistency);
     const lasts = keys.flatMap((each, i) => copies[i]!.map((copy): Spelled => ({ key: each, copy })));
     const counting = spellings[0]?.key ?? key;

@@ -178,7 +178,7 @@ export function matchesOf(row: Row, values: KeyValues | undefined, view: View): 
     for (let i = 0; i < count; i += 1) {
       if (keyLengths[i]! < 0 || keyLengths[i]! > keyBytesMax) continue;
       const key = buffer.subarray(keyStarts[i]!, keyStarts[i]! + keyLengths[i]!);
-      if (!view.has(key)) continue;
+      if (!view.hasKey(key)) continue;
       const waiting = values.prepare(key) ?? pace();
       if (waiting !== undefined) await waiting;
       // `wanted` is the row's decoded key, as a string to compare other keys with. That string depends on the order of

@@ -120,7 +120,7 @@ function checkKeyParts({ name, link: { by, names }, source, include }: PlannedIn
   }
   // The field names of the stored keys tell which parts a key has. They are not used if the client may see only some
   // rows, because keys that it may not see must not affect its response.
-  const stored = finder.isWhole && !view.isPrivate ? [...finder.values.orders.shapes] : [];
+  const stored = finder.isWhole && !view.hidesRows ? [...finder.values.orders.shapes] : [];
   const shapes = finder.values.shapes ?? stored.map((shape) => shape.names);
   const fits = (parts: readonly string[]): boolean =>
     parts.length === names.length && names.every((part) => parts.includes(part));

@@ -132,7 +132,7 @@ export class Inclusion {
     const hints: Hint[] = [];
     // A request on a named view gets no hints. Hints are made from samples of the tables, and so could reveal rows and
     // fields that the view hides.
-    if (this.#includes.own.view.named !== undefined) return hints;
+    if (this.#includes.own.view.hidesFields) return hints;
     for (const mismatch of this.#mismatches.values()) hints.push(...(yield* mismatch.hints(this.#deadline)));
     return hints;
   }
@@ -190,7 +190,7 @@ export class Inclusion {
     const [key, stored] = entry;
     const document = yield* documentOf(source, stored);
     if (document === undefined) {
-      return this.#counted(withoutJson(include, stored, this.#includes.own.view.named !== undefined));
+      return this.#counted(withoutJson(include, stored, this.#includes.own.view.hidesFields));
     }
     const matches = where?.matchesInTurns(document, where.rowOf(format, key, stored)) ?? true;
     if (!(matches instanceof Promise ? yield* awaited(() => matches) : matches)) return 'null';

@@ -1,5 +1,4 @@
 import { DocumentReader, type NoDocument } from '../../formats/documents/documents.ts';
-import { type RowFormat, ShownRow } from '../../formats/documents/shown-row.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
@@ -10,6 +9,7 @@ import type { Listener } from '../../store/listeners.ts';
 import { IdSet, TextList, uint32Text } from '../../store/sorted-texts.ts';
 import type { Indexes } from '../memory/memory-budget.ts';
 import type { Basics } from '../parts.ts';
+import { documentIn, typeFor } from '../row-bytes.ts';
 import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
 import { IndexBuilder, type IndexParts } from './index-builder.ts';
@@ -410,19 +410,4 @@ export class FieldIndexes implements Listener, Indexes {
 
 function needsBuild({ isBuilt, failure }: FieldIndex): boolean {
   return !isBuilt && failure === undefined;
-}
-
-export function documentIn(reader: DocumentReader, entry: EntryCursor): Document | NoDocument {
-  return reader.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, typeFor(reader, entry));
-}
-
-/** Returns the row as reads show it. The result is valid until the store changes. */
-export function shownRowIn(format: RowFormat, reader: DocumentReader, entry: EntryCursor): ShownRow {
-  return new ShownRow(format, entry, typeFor(reader, entry));
-}
-
-/** Returns the content type of the entry, if the reader needs it. */
-export function typeFor({ decodes }: DocumentReader, entry: EntryCursor): string | undefined {
-  if (!decodes || !entry.hasContentType) return undefined;
-  return entry.chunk.bytes.toString('latin1', entry.contentTypeStart, entry.contentTypeEnd);
 }

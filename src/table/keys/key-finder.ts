@@ -201,7 +201,7 @@ export class KeyFinder implements Lookup {
       const isAsGiven = (key: Key, i: number): boolean =>
         Buffer.isBuffer(key) ? !this.values.mayHaveValue(key) : encoded[i] === key.text;
       if (this.values.areUnique || keys.every(isAsGiven)) {
-        return encoded.map((key) => rowOfBytes(view.isPrivate ? orThrow(key) : this.#newKeys.orThrow(key)));
+        return encoded.map((key) => rowOfBytes(view.hidesRows ? orThrow(key) : this.#newKeys.orThrow(key)));
       }
     }
     let lookup: Lookup = this;
@@ -396,7 +396,7 @@ export class KeyFinder implements Lookup {
     for (const value of exact) {
       const spellings = lookup.spellings(value);
       const [first] = spellings;
-      if (first === undefined || !view.has(first.key)) continue;
+      if (first === undefined || !view.hasKey(first.key)) continue;
       if (first.copy.isLive) return { key: first.key, value, spellings };
       // The exact match is deleted, which normally ends the search. But if the table's keys are records with a schema,
       // such as `{"id":42}`, then a bare key such as `42` was written by mistake. Skip its tombstone, so that the text
@@ -406,7 +406,7 @@ export class KeyFinder implements Lookup {
     }
     const { values } = this;
     const isBytes =
-      view.has(text) &&
+      view.hasKey(text) &&
       lookup.exactly(text)?.copy.isLive &&
       (values.takesText ? !values.valueOf(text, false) : values.isJsonWithoutValue(text));
     return isBytes ? rowOfBytes(text) : liveAmong(short, lookup, view);
@@ -416,12 +416,12 @@ export class KeyFinder implements Lookup {
     const spellings = value === undefined ? [] : withCopies(lookup.spellings(value), lookup);
     const isNew =
       key[0]! > 1 &&
-      !spellings.some((each) => each.copy.isLive && view.has(each.key)) &&
+      !spellings.some((each) => each.copy.isLive && view.hasKey(each.key)) &&
       !lookup.exactly(key)?.copy.isLive;
     const named = isNew ? this.#stored(key, lookup, view) : undefined;
     const wouldHide = named !== undefined && !named.isAbsent && named.value !== value;
     const [first] = spellings;
-    const isElsewhere = first?.copy.isLive === true && !first.key.equals(key) && view.has(first.key);
+    const isElsewhere = first?.copy.isLive === true && !first.key.equals(key) && view.hasKey(first.key);
     return { key, value, spellings, isElsewhere, wouldHide };
   }
 
@@ -452,7 +452,7 @@ export class KeyFinder implements Lookup {
     // Encoding the client's key can reveal an existing row that the earlier look-up missed, because that look-up tried
     // only the schemas of known keys. If that row has a value, use the bytes of its current spelling, which comes first
     // in `spellings`.
-    if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
+    if (first?.copy.isLive && view.hasKey(first.key)) return { key: first.key, value, spellings };
     return { key, value, spellings, isAbsent: value !== undefined };
   }
 
@@ -484,7 +484,7 @@ export class KeyFinder implements Lookup {
     const encoded = await this.#encoded(keys);
     const isUsable = async (key: Buffer | BitacoraError): Promise<boolean> =>
       Buffer.isBuffer(key) &&
-      view.has(key) &&
+      view.hasKey(key) &&
       (purpose === 'put' || (purpose === 'read' && (await this.#options.read(key, local)).found !== undefined));
     const areUsable = await Promise.all(encoded.map(isUsable));
     if (areUsable.includes(false)) throw notCaughtUp('It does not know all keys yet.');
@@ -507,7 +507,7 @@ function liveAmong(values: readonly string[], lookup: Lookup, view: View): Row |
   for (const value of values) {
     const spellings = lookup.spellings(value);
     const [first] = spellings;
-    if (first?.copy.isLive && view.has(first.key)) return { key: first.key, value, spellings };
+    if (first?.copy.isLive && view.hasKey(first.key)) return { key: first.key, value, spellings };
   }
   return undefined;
 }

@@ -31,7 +31,7 @@ export class NewKeys {
     const { index, values, store, clock } = this.#options;
     // New keys are encoded like an existing example key. For a client with access to all rows, any key can be that
     // example. With SHARD, this node may store no keys, and then uses one that it has seen from another node.
-    if (!view.isPrivate) return index.example ?? (store.size.values === 0 ? values.example : undefined);
+    if (!view.hidesRows) return index.example ?? (store.size.values === 0 ? values.example : undefined);
     for (const prefix of store.isOrdered ? (view.granted ?? []) : []) {
       const [key] = store.scan({ prefix, limit: 1, keysOnly: true }, clock.nowMs()).entries[0] ?? [];
       if (key !== undefined && values.mayHaveValue(key) && !index.isSuperseded(key)) return key;
@@ -57,7 +57,7 @@ export class NewKeys {
     // A text that begins with byte 0 or 1 is already encoded, and names its own schema.
     const isFramed = encoded === text && text[0]! < 2;
     const like = example && !isFramed ? values.spell(text, example, false) : undefined;
-    if (!view.isPrivate) {
+    if (!view.hidesRows) {
       const isUnfit = encoded instanceof BitacoraError && encoded.code === 'parameter_invalid' && !isFramed;
       return like ?? (isUnfit ? values.spellLikeAny(text) : undefined) ?? this.orThrow(encoded);
     }

@@ -62,7 +62,7 @@ export class RowHomes {
     if (found.value === undefined) return found;
     const live = found.spellings[0]?.copy.isLive ? found.spellings[0] : undefined;
     if (live !== undefined && change.effect !== 'read' && !view.grants(live.key)) return { ...found, isForeign: true };
-    const current = live !== undefined && view.has(live.key) ? live : undefined;
+    const current = live !== undefined && view.hasKey(live.key) ? live : undefined;
     const keepsBytes = found.isElsewhere && dependsOnValue(change) && !isOperation(change);
     const row = keepsBytes ? { ...found, key: current!.key, isElsewhere: false } : found;
     if (!this.areRowsJudged) return row;

@@ -35,7 +35,7 @@ export interface RowWatchOptions extends WatchedRows, Pick<Basics, 'store' | 'cl
 export async function watchRows(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
   const { finder, view, clock } = options;
   const { keys } = request;
-  const isWatched = (key: Buffer): boolean => ('prefix' in keys ? beginsWith(key, keys.prefix) : view.has(key));
+  const isWatched = (key: Buffer): boolean => ('prefix' in keys ? beginsWith(key, keys.prefix) : view.hasKey(key));
   const untilMs = clock.monotonicMs() + request.waitMs;
   for (let { after } = request; ; ) {
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
@@ -70,7 +70,7 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   // While the node is still listing the stored keys to the watcher (a *walk*), the watch covers only a part of the
   // table.
   const isWalking = after === 'start' || (after !== 'now' && after.walk !== undefined);
-  const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : view.isPrivate);
+  const isPart = isWalking || ('prefix' in given ? given.prefix.length > 0 : view.hidesRows);
   const needsIndex = text !== undefined || isPart || request.query !== undefined;
   if (needsIndex && !finder.isPlain) await finder.ready(true);
   // If rows have several spellings, the watch needs all changes, whatever the filter. A change of one spelling may hide
@@ -78,7 +78,9 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   const needsAll = index.respelled > 0;
   const spellingsOf = isPart && needsAll ? (key: Buffer) => index.respelledAs(key) : undefined;
   const values = text === undefined ? [] : finder.candidates(text, view);
-  const others = values.flatMap((value) => index.spellings(value).flatMap(({ key }) => (view.has(key) ? [key] : [])));
+  const others = values.flatMap((value) =>
+    index.spellings(value).flatMap(({ key }) => (view.hasKey(key) ? [key] : [])),
+  );
   const keys: WatchedKeys =
     'key' in given ? { key: given.key, others, spellingsOf } : { prefix: given.prefix, spellingsOf };
   const news = needsIndex ? listen(options.store, values, request.signal) : undefined;

@@ -362,7 +362,7 @@ function purposeOf(changes: readonly RowChange[], view: View, { hasChoice }: Row
   // A put only has to find the spelling to write under, which works even before the node has caught up. So does an
   // operation, which its owner judges. But the row's present state decides whether a token with prefixes may write it,
   // and which of several partitions judges a condition.
-  const needsState = view.isPrivate || (hasChoice && changes.some(dependsOnValue));
+  const needsState = view.hidesRows || (hasChoice && changes.some(dependsOnValue));
   return !needsState && changes.every((each) => each.effect === 'put' || isOperation(each)) ? 'put' : 'change';
 }
 

@@ -68,7 +68,7 @@ export function rowOfBytes(key: Buffer): Row {
 
 /** Returns whether the row's key is within the client's view. */
 export function isWithin(view: View, { key, isRefused }: Row): boolean {
-  return !isRefused && view.has(key);
+  return !isRefused && view.hasKey(key);
 }
 
 /**
@@ -77,7 +77,7 @@ export function isWithin(view: View, { key, isRefused }: Row): boolean {
  */
 export function countingKey(view: View, { key, spellings: [first] }: Row): Buffer | undefined {
   if (first === undefined) return key;
-  return view.has(first.key) ? first.key : undefined;
+  return view.hasKey(first.key) ? first.key : undefined;
 }
 
 /** Returns the latest record of the row's own bytes, if it lies outside the partition that judges the write. */

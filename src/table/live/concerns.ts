@@ -6,7 +6,7 @@ import type { Place } from '../../query/order.ts';
 import { isUndecoded, isValueField, mayBe } from '../../query/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { Listener } from '../../store/listeners.ts';
-import { documentIn, shownRowIn } from '../index/field-indexes.ts';
+import { documentIn, shownRowIn } from '../row-bytes.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import { ConstantIndex, type Entered } from '../watch/constant-index.ts';
@@ -198,7 +198,7 @@ export class Concerns {
       const { filter, view } = kept.query;
       if (
         kept.tellsOfUndecoded ||
-        view.named !== undefined ||
+        view.hidesFields ||
         !view.sees(entry) ||
         !(filter.hasSearch || filter.fields.some(({ path }) => isValueField(path)))
       ) {
@@ -240,5 +240,5 @@ export class Concerns {
  * any row of the view changes.
  */
 function coarseFilterOf({ view, inner, filter }: ViewedQuery): Filter | undefined {
-  return inner.length > 0 || filter.hasSearch ? view.named?.filter : undefined;
+  return inner.length > 0 || filter.hasSearch ? view.filter : undefined;
 }

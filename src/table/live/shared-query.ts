@@ -186,7 +186,7 @@ export class SharedQuery implements Kept {
     this.horizon = undefined;
     concerns.arm(this);
     includes?.arm(() => this.outdate());
-    const pinned = this.query.view.named && new PinnedRows();
+    const pinned = this.query.view.hidesFields ? new PinnedRows() : undefined;
     let outcome: LiveOutcome | undefined;
     try {
       outcome = await this.#compute(hasNewcomers, pinned);
@@ -326,7 +326,9 @@ function digestOf(
     const name = showsKeys && !keys.areBytes ? format.key.members(key.toString('latin1')) : key.toString('latin1');
     // For a named view, hash the row's expiry time instead of its version. The version also changes with a write to a
     // hidden field, which must not send clients a new result.
-    const version = view.named ? stored.expiresAtMs : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
+    const version = view.hidesFields
+      ? stored.expiresAtMs
+      : `${stored.partition} ${stored.offset} ${stored.timestampMs}`;
     text += `\n${version} ${name.length} ${json.length} ${name}${json}`;
     if (included !== undefined) text += ` ${included.cut.join()} ${included.json.length} ${included.json}`;
   }

@@ -172,6 +172,7 @@ const tableParts = [
   'key-limits.ts',
   'slices.ts',
   'steps.ts',
+  'row-bytes.ts',
   'consistency.ts',
   'view.ts',
   'kind.ts',

@@ -273,7 +273,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       complete: isBuilt,
       bytes,
     }));
-    const isPartial = own.rights.shown.isPrivate || !seesStatus(entry);
+    const isPartial = own.rights.shown.hidesRows || !seesStatus(entry);
     const indexes = table.indexes?.all.length ? table.indexes.status : undefined;
     const keys = await own.scans.rowCount();
     // Let other requests run between tables, because sampling rows for the `timeFields` of many tables could stall the
@@ -330,7 +330,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
  * able to read all of them.
  */
 function maySee(client: ClientTables, { code, table }: Trouble): boolean {
-  return code !== 'table_empty' || !client.named(table, 'login').rights.shown.isPrivate;
+  return code !== 'table_empty' || !client.named(table, 'login').rights.shown.hidesRows;
 }
 
 /**
@@ -366,7 +366,7 @@ function showCluster(
   client: ClientTables,
 ): void {
   const { state, ready, partitions, lagMs, logAnswers, splitKeys } = tables.status();
-  const isPartial = tables.all.some(({ name }) => client.named(name, 'login').rights.shown.isPrivate);
+  const isPartial = tables.all.some(({ name }) => client.named(name, 'login').rights.shown.hidesRows);
   const own = isShuttingDown() ? { state: 'draining', ready: false } : { state, ready };
   const shard = tables.all[0]?.shard?.toString();
   const self = { id: identity.id, url: cluster.ownUrl, ...own, partitions, lagMs, logAnswers, splitKeys, shard };

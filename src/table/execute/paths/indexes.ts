@@ -1,6 +1,5 @@
 import { successor } from '../../../formats/documents/value-text.ts';
 import { shortText } from '../../../formats/sort-text.ts';
-import type { NamedView } from '../../../query/named-view.ts';
 import type { Visited } from '../../../store/sorted-texts.ts';
 import { idBytes } from '../../index/field-index.ts';
 import { chained, compare, listWalk, type Walk } from '../../index/walk.ts';
@@ -22,7 +21,7 @@ export const throughIndexes: AccessPath = (search) => {
   const { all } = indexes;
   const { view } = query;
   const usable = query.index === undefined ? all : all.filter(({ name }) => name === query.index);
-  const costsOf = view.named ? costsByRule(view.named.definition) : view.isPrivate ? ownCostsOf(search) : undefined;
+  const costsOf = view.filter ? costsByRule(view.claimedFields) : view.hidesRows ? ownCostsOf(search) : undefined;
   const stretches = stretchesOf(query, format, usable, costsOf);
   if (stretches === undefined) return undefined;
   const used = indexesOf(stretches);
@@ -41,7 +40,7 @@ export const throughIndexes: AccessPath = (search) => {
  * 2. has more fields that the filter compares for equality,
  * 3. is in the query's sort order.
  */
-function costsByRule({ claimed }: NamedView): (choices: readonly Stretches[]) => number[] {
+function costsByRule(claimed: readonly string[]): (choices: readonly Stretches[]) => number[] {
   const meritOf = ({ index, fixed }: Stretch): number =>
     2 * fixed + (index.fields.slice(0, fixed || 1).some((name) => claimed.includes(name)) ? 100 : 0);
   return (choices) =>
@@ -59,7 +58,7 @@ export const throughPagingIndex: AccessPath = (search, costToBeat) => {
   if (field === undefined || query.after === undefined || best === undefined || query.index !== undefined) {
     return undefined;
   }
-  if (query.view.isPrivate || !query.view.hasAllKeys) return undefined;
+  if (query.view.hidesRows || !query.view.hasAllKeys) return undefined;
   if (rows.idEnd <= costs.fewRows || costToBeat <= costs.fewRows * costs.jump) return undefined;
   const index = paging?.forPage(field.path.name);
   const stretches =
@@ -90,15 +89,15 @@ class IndexOffer implements Offer {
   cost(): number {
     const { query, best } = this.#search;
     const mayEndEarly = best !== undefined && (query.order.fields.length === 0 || isSorted(this.#stretches));
-    return (mayEndEarly || query.view.isPrivate ? costs.triedRows : entriesOf(this.#stretches)) * costs.jump;
+    return (mayEndEarly || query.view.hidesRows ? costs.triedRows : entriesOf(this.#stretches)) * costs.jump;
   }
 
   expectedRows(examined: number): number {
     const { best, query } = this.#search;
     // Return 0 for a count or a grouping (`best` is undefined), so that the planner never switches to a full scan:
     // `cost` has already counted all entries in the index ranges. The exception is a client that may see only some rows
-    // (`isPrivate`), because its plans get a fixed cost.
-    if (best === undefined && !query.view.isPrivate) return 0;
+    // (`hidesRows`), because its plans get a fixed cost.
+    if (best === undefined && !query.view.hidesRows) return 0;
     this.#entries ??= best === undefined ? ownEntryCount(this.#search, this.#stretches) : entriesOf(this.#stretches);
     return best === undefined ? this.#entries : Math.min(examined, this.#entries);
   }

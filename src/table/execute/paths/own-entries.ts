@@ -1,8 +1,8 @@
 import { DocumentReader } from '../../../formats/documents/documents.ts';
 import { SortedTexts, TextList, uint32Text } from '../../../store/sorted-texts.ts';
 import { type FieldIndex, sections } from '../../index/field-index.ts';
-import { documentIn } from '../../index/field-indexes.ts';
 import { keyWalk, type Walk } from '../../index/walk.ts';
+import { documentIn } from '../../row-bytes.ts';
 import type { Search } from '../search.ts';
 import { indexesOf, type Stretch, type Stretches } from './stretches.ts';
 

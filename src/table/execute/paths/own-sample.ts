@@ -1,7 +1,7 @@
 import { DocumentReader } from '../../../formats/documents/documents.ts';
 import type { FieldIndex } from '../../index/field-index.ts';
-import { documentIn } from '../../index/field-indexes.ts';
 import { keyWalk, type Walk } from '../../index/walk.ts';
+import { documentIn } from '../../row-bytes.ts';
 import type { Search } from '../search.ts';
 import { indexesOf, isSorted, type Stretches } from './stretches.ts';
 
@@ -39,10 +39,10 @@ export function ownCostsOf(search: Search): (choices: readonly Stretches[]) => n
     for (const index of indexesOf(stretches)) rows += 1 / (new Set(sample.get(index)).size + 1);
     return isSorted(stretches) ? rows / sortedFactor : rows;
   };
-  // `recordKeys` is set if the client is limited to key prefixes in a table of records. Its records can then lie
+  // `isScattered` is true if the client is limited to key prefixes in a table of records. Its records can then lie
   // anywhere in the table, and finding a sample of them would take too long. So skip the sampling, and give every
   // candidate index the cost 0.
-  return (choices) => choices.map((each) => (view.recordKeys === undefined ? costOf(each) : 0));
+  return (choices) => choices.map((each) => (view.isScattered ? 0 : costOf(each)));
 }
 
 /**

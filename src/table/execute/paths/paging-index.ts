@@ -5,10 +5,11 @@ import { nextTurn, stepUnits, WorkBudget } from '../../../runtime/turns.ts';
 import type { EntryCursor } from '../../../store/entry-layout.ts';
 import { TextList } from '../../../store/sorted-texts.ts';
 import { FieldIndex } from '../../index/field-index.ts';
-import { documentIn, type FieldIndexes } from '../../index/field-indexes.ts';
+import type { FieldIndexes } from '../../index/field-indexes.ts';
 import { IndexBuilder, type IndexParts } from '../../index/index-builder.ts';
 import type { Cache } from '../../memory/memory-budget.ts';
 import type { Basics } from '../../parts.ts';
+import { documentIn } from '../../row-bytes.ts';
 
 export interface PagingIndexOptions extends IndexParts, Pick<Basics, 'logger'> {
   readonly indexes: FieldIndexes;

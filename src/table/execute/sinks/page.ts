@@ -62,8 +62,8 @@ export class PageSink implements Sink<QueryResult> {
     const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
     // Returning false counts the row in the result's `notJson`. A row that does not get onto the page normally skips
     // that check, so the count depends on the order in which rows are read. That order may depend on rows that are
-    // hidden from the client. So always check the row if the client may see only some rows (`isPrivate`).
-    if (place === undefined || !this.best.admits(place)) return !view.isPrivate || isJson(document);
+    // hidden from the client. So always check the row if the client may see only some rows (`hidesRows`).
+    if (place === undefined || !this.best.admits(place)) return !view.hidesRows || isJson(document);
     return isJson(document) && this.#add(id, place);
   }
 

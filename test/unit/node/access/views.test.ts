@@ -8,6 +8,7 @@ import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { Deadline, linearizable, local } from '../../../../src/table/consistency.ts';
 import { fieldsPerSample } from '../../../../src/table/execute/hints.ts';
 import { Rights } from '../../../../src/table/rights.ts';
+import { View } from '../../../../src/table/view.ts';
 import { ask } from '../../../support/clients/http-client.ts';
 import { LiveStream } from '../../../support/clients/live-stream.ts';
 import { bearer, TestIssuer } from '../../../support/fakes/issuer.ts';
@@ -216,7 +217,8 @@ describe('a view', () => {
     const turns = new TurnCounter(0);
     turns.count(FieldCheck.prototype, 'hint');
     try {
-      table.viewChecks.consider(table.views.get('mine')!.bind(undefined, undefined) as BoundView, table.relations);
+      const view = View.all.through(table.views.get('mine')!.bind(undefined, undefined) as BoundView);
+      table.viewChecks.consider(view, table.relations);
       await until(() => turns.steps === 160);
     } finally {
       turns.stop();

@@ -74,7 +74,7 @@ describe('a path inside a field of a view', () => {
     const rowLists = fc.array(row, { minLength: 1, maxLength: 3 });
     const property = fc.asyncProperty(rowLists, fc.constantFrom('a', 'a.b'), async (whole, field) => {
       const view = viewOf([field]);
-      const shown = await benchOf(whole.map((each) => view.named!.definition.shown.of(each)));
+      const shown = await benchOf(whole.map((each) => view.shownFields!.of(each)));
       for (const bench of [await benchOf(whole, [['a.b.c']]), await benchOf(whole)]) {
         for (const texts of queries) {
           const query = parseQuery(texts);

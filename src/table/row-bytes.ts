@@ -1,0 +1,27 @@
+import type { DocumentReader, NoDocument } from '../formats/documents/documents.ts';
+import { type RowBytes, type RowFormat, ShownRow } from '../formats/documents/shown-row.ts';
+import type { WordBytes } from '../formats/documents/sought.ts';
+import type { Document } from '../formats/json/bytes.ts';
+
+/** Says where a row's key, value and content type are in a buffer. The buffer need not belong to a store. */
+export interface PlacedRow extends RowBytes {
+  readonly chunk: WordBytes;
+  /** It is negative if the value has no content type. */
+  readonly contentTypeStart: number;
+  readonly contentTypeEnd: number;
+}
+
+export function documentIn(reader: DocumentReader, row: PlacedRow): Document | NoDocument {
+  return reader.read(row.chunk.bytes, row.valueStart, row.valueEnd, typeFor(reader, row));
+}
+
+/** Returns the row as reads show it. The result is valid until the buffer changes. */
+export function shownRowIn(format: RowFormat, reader: DocumentReader, row: PlacedRow): ShownRow {
+  return new ShownRow(format, row, typeFor(reader, row));
+}
+
+/** Returns the content type of the row, if the reader needs it. */
+export function typeFor({ decodes }: DocumentReader, row: PlacedRow): string | undefined {
+  if (!decodes || row.contentTypeStart < 0) return undefined;
+  return row.chunk.bytes.toString('latin1', row.contentTypeStart, row.contentTypeEnd);
+}
