@@ -1,5 +1,7 @@
-// Runs a group of test/suites.ts, or some of its suites: tsx test/run.ts full kafka upgrade --costs `--since COMMIT`
-// leaves out the suites whose inputs have not changed. `--list` prints the names as JSON, and runs nothing.
+// Runs a group of test/suites.ts, or some of its suites: tsx test/run.ts full kafka upgrade --costs
+//
+// `--since COMMIT` leaves out the suites whose inputs have not changed. `--list` prints the names as JSON, and runs
+// nothing.
 import { parseArgs } from 'node:util';
 import { groups } from './suites.ts';
 import { memoryFolder } from './support/nodes/memory-folder.ts';
