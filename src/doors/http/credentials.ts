@@ -8,13 +8,12 @@ import { certificateOf } from '../tls.ts';
  * Returns the credentials in `Authorization`, or else the client's certificate. Returns undefined if there is neither,
  * or the scheme is unknown.
  */
-export function credentialsOf({
-  headers,
-  url = '',
-  socket,
-}: Pick<IncomingMessage, 'headers' | 'url' | 'socket'>): Credentials | undefined {
-  if (headers.authorization === undefined) return certificateOf(socket);
-  const [, scheme = '', value = ''] = /^([\w-]+) +(\S+) *$/.exec(headers.authorization) ?? [];
+export function credentialsOf(
+  { headers, url = '', socket }: Pick<IncomingMessage, 'headers' | 'url' | 'socket'>,
+  authorization = headers.authorization,
+): Credentials | undefined {
+  if (authorization === undefined) return certificateOf(socket);
+  const [, scheme = '', value = ''] = /^([\w-]+) +(\S+) *$/.exec(authorization) ?? [];
   switch (scheme.toLowerCase()) {
     case 'bearer':
       return tokenOf(value);

@@ -12,7 +12,8 @@ import type { SqlService } from '../../sql/service.ts';
 import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Watchers } from './handlers/watchers.ts';
-import type { Query } from './parameters.ts';
+import type { Parameter, Parameters, Query, ValuesOf } from './parameters.ts';
+import type { LiveSocket } from './transport/live-socket.ts';
 import type { ResponseWriter } from './transport/response-writer.ts';
 
 export interface NodeIdentity {
@@ -56,18 +57,26 @@ export interface ApiContext {
 /** A request as its handler gets it, with its query parameters parsed and its body read. */
 export interface Call<Values = unknown> {
   readonly api: ApiContext;
-  /**
-   * The request's table, with the client's rights. Despite its type, it may be undefined if the operation has
-   * `findsTables`, or has no parameter `table`.
-   */
-  readonly table: TableApi;
+  /** The tables, with the client's rights. */
   readonly tables: ClientTables;
   readonly values: Values;
   /** The request's body, or undefined if it has none or the operation takes none. */
   readonly body: Buffer | undefined;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
+  /**
+   * The WebSocket on which the request has arrived, if the operation has `acceptsWebSocket`. The response goes there.
+   */
+  readonly webSocket: LiveSocket | undefined;
 }
+
+/** A request to a `tableOperation`. */
+export interface TableCall<Values = unknown> extends Call<Values> {
+  /** The table that the parameter `table` names, with the client's rights. */
+  readonly table: TableApi;
+}
+
+export type BodyKind = 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql' | 'mcp';
 
 export type ResultName =
   | 'value'
@@ -93,7 +102,7 @@ export interface PageResult {
   readonly statuses: Readonly<Record<number, string>>;
 }
 
-/** Describes and handles one HTTP method at one path. */
+/** Describes and handles one HTTP method at one path. `operation` and `tableOperation` make one. */
 export interface Operation {
   /** `operationId` in the OpenAPI document. */
   readonly id: string;
@@ -104,15 +113,43 @@ export interface Operation {
   readonly needs: Need;
   /** Whether nodes send this request to each other. The parameter `table` may then name a topic. */
   readonly isForPeers?: boolean;
-  /** Whether the operation covers all tables. Its handler then checks `needs` for each table. */
-  readonly isForAllTables?: boolean;
-  /** Whether the handler looks up its tables itself, and checks `needs` for them. `Call.table` is then undefined. */
-  readonly findsTables?: boolean;
   readonly query: Query;
-  readonly body?: 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql' | 'mcp';
+  readonly body?: BodyKind;
+  /**
+   * Whether a client may open a WebSocket in place of this POST, and send its login and the body as the first message.
+   */
+  readonly acceptsWebSocket?: boolean;
   /** Describes a successful response: the name of a result in openapi.ts, or the media type and statuses of a page. */
   readonly returns: ResultName | PageResult;
   readonly errors: readonly ErrorCode[];
+  /** Looks up the request's table, and checks `needs` for it. Only a `tableOperation` has this method. */
+  findTable?(tables: ClientTables, values: unknown): TableApi;
   /** Sends the response. If it throws or rejects instead, it must not have sent anything. */
-  handle(call: Call): void | Promise<void>;
+  handle(call: Call | TableCall): void | Promise<void>;
+}
+
+export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
+
+/** Routes by their paths. */
+export type Routes = Readonly<Record<string, Route>>;
+
+/** An operation whose handler TypeScript checks against the parameters in `query`. */
+interface Description<P extends Parameters, HandlerCall> extends Omit<Operation, 'findTable' | 'handle'> {
+  readonly query: Query<P>;
+  readonly handle: (call: HandlerCall) => void | Promise<void>;
+}
+
+/** Makes an operation that has no table of its own. If its handler uses tables, it must check the rights to them. */
+export function operation<P extends Parameters>(description: Description<P, Call<ValuesOf<P>>>): Operation {
+  return description;
+}
+
+/** Makes an operation on the table that the parameter `table` names. The client must have `needs` for that table. */
+export function tableOperation<P extends Parameters & { readonly table: Parameter<string | undefined> }>(
+  description: Description<P, TableCall<ValuesOf<P>>>,
+): Operation {
+  const { needs, isForPeers } = description;
+  const findTable = (tables: ClientTables, { table }: { readonly table: string | undefined }): TableApi =>
+    tables.named(table, needs, isForPeers);
+  return { ...description, findTable };
 }

@@ -1,4 +1,3 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Metrics } from '../../runtime/metrics.ts';
 
 const methods = new Set(['GET', 'HEAD', 'POST', 'PUT', 'DELETE', 'PATCH']);
@@ -81,12 +80,7 @@ export class RequestMetrics {
    * Counts one response and its duration. `route` must come from a fixed set, and unknown methods count as "other", so
    * that clients cannot add labels without limit.
    */
-  count(
-    route: string,
-    { method }: Pick<IncomingMessage, 'method'>,
-    { statusCode: status }: Pick<ServerResponse, 'statusCode'>,
-    durationMs: number,
-  ): void {
+  count(route: string, method: string | undefined, status: number, durationMs: number): void {
     const last = this.#last;
     let count: Count;
     if (last !== undefined && last.route === route && last.method === method && last.status === status) {

@@ -1,19 +1,21 @@
+import { type BodyLimit, valueLimit } from './body.ts';
 import { consolePath } from './console-files.ts';
 import { runBatch } from './handlers/batch.ts';
+import { batchBodyLimit } from './handlers/batch-body.ts';
 import { showHistory } from './handlers/history.ts';
 import { streamResults } from './handlers/live.ts';
-import { serveMcp } from './handlers/mcp.ts';
-import { holdKeys, writeAsOwner } from './handlers/own.ts';
+import { mcpBodyLimit, serveMcp } from './handlers/mcp.ts';
 import { pages } from './handlers/pages.ts';
-import { queryByBody, queryByParameters } from './handlers/query.ts';
+import { groupsLimit, holdKeys, writeAsOwner } from './handlers/peers.ts';
+import { queryBodyLimit, queryByBody, queryByParameters } from './handlers/query.ts';
 import { peekKey, readKey } from './handlers/read.ts';
 import { rehomeKeys } from './handlers/rehome.ts';
 import { scanKeys } from './handlers/scan.ts';
 import { listSlowQueries } from './handlers/slow-queries.ts';
-import { listSqlTables, runSql } from './handlers/sql.ts';
+import { listSqlTables, runSql, sqlBodyLimit } from './handlers/sql.ts';
 import { watchKeys } from './handlers/watch.ts';
 import { deleteKey, patchKey, putKey } from './handlers/write.ts';
-import type { Call, Operation } from './operation.ts';
+import { type BodyKind, operation, type Routes, tableOperation } from './operation.ts';
 import {
   after,
   atomic,
@@ -31,7 +33,6 @@ import {
   keysOnly,
   limit,
   order,
-  type Parameters,
   partitioner,
   prefix,
   Query,
@@ -46,7 +47,6 @@ import {
   table,
   to,
   ttlMs,
-  type ValuesOf,
   value,
   versionLimit,
   wait,
@@ -55,21 +55,6 @@ import {
   withBytes,
   withTypes,
 } from './parameters.ts';
-
-export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
-
-/**
- * Returns the description unchanged. It exists so that TypeScript checks the handler's parameters against those in
- * `query`.
- */
-export function operation<P extends Parameters>(
-  description: Omit<Operation, 'handle'> & {
-    readonly query: Query<P>;
-    readonly handle: (call: Call<ValuesOf<P>>) => void | Promise<void>;
-  },
-): Operation {
-  return description;
-}
 
 const put = {
   summary: 'Sets a key.',
@@ -111,9 +96,9 @@ const sqlErrors = [
  * errors 404 and 405, the refusal of unknown parameters, the route label in metrics, and the OpenAPI document. HEAD is
  * served wherever GET is.
  */
-export const routes: Readonly<Record<string, Route>> = {
+export const routes: Routes = {
   '/rpc': {
-    GET: operation({
+    GET: tableOperation({
       id: 'get',
       headId: 'head',
       summary: 'Reads a key.',
@@ -131,13 +116,13 @@ export const routes: Readonly<Record<string, Route>> = {
       ],
       handle: readKey,
     }),
-    PUT: operation({ id: 'put', ...put }),
-    POST: operation({
+    PUT: tableOperation({ id: 'put', ...put }),
+    POST: tableOperation({
       id: 'putBytes',
       ...put,
       summary: 'Sets a key, as PUT does. Generated clients use it to send raw bytes.',
     }),
-    PATCH: operation({
+    PATCH: tableOperation({
       id: 'patch',
       summary: 'Changes fields of a value, or when it expires.',
       needs: 'write',
@@ -147,7 +132,7 @@ export const routes: Readonly<Record<string, Route>> = {
       errors: ['key_not_found', 'body_unexpected', 'request_malformed', 'value_not_json'],
       handle: patchKey,
     }),
-    DELETE: operation({
+    DELETE: tableOperation({
       id: 'delete',
       summary: 'Deletes a key. Deleting a key that does not exist is not an error.',
       needs: 'write',
@@ -158,7 +143,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/cluster': {
-    GET: operation({
+    GET: tableOperation({
       id: 'getForPeer',
       isForPeers: true,
       headId: 'headForPeer',
@@ -169,7 +154,7 @@ export const routes: Readonly<Record<string, Route>> = {
       errors: ['key_not_found', 'not_caught_up'],
       handle: peekKey,
     }),
-    POST: operation({
+    POST: tableOperation({
       id: 'writeForPeer',
       isForPeers: true,
       summary: 'Makes writes that another node forwards to the owner of a partition.',
@@ -182,7 +167,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/cluster/keys': {
-    POST: operation({
+    POST: tableOperation({
       id: 'getManyForPeer',
       isForPeers: true,
       summary: 'Reads keys for another node, which keeps another part of the table.',
@@ -195,7 +180,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/batch': {
-    POST: operation({
+    POST: tableOperation({
       id: 'batch',
       summary: 'Reads and writes many keys.',
       needs: 'login',
@@ -207,7 +192,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/scan': {
-    GET: operation({
+    GET: tableOperation({
       id: 'scan',
       headId: 'scanHead',
       summary: 'Reads keys in order, from this node’s memory.',
@@ -219,7 +204,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/query': {
-    GET: operation({
+    GET: tableOperation({
       ...query,
       id: 'find',
       query: new Query({
@@ -238,7 +223,7 @@ export const routes: Readonly<Record<string, Route>> = {
       }),
       handle: queryByParameters,
     }),
-    POST: operation({
+    POST: tableOperation({
       ...query,
       id: 'query',
       query: new Query({ table, prefix, consistency }),
@@ -247,13 +232,14 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/live': {
-    POST: operation({
+    POST: tableOperation({
       id: 'queryLive',
       summary: 'Streams the results of queries: each at first, and again whenever it differs.',
       // Any login may send the request. The handler checks the right to read each query's table.
       needs: 'login',
       query: new Query({ table, consistency }),
       body: 'queries',
+      acceptsWebSocket: true,
       returns: 'results',
       errors: [
         'too_many_live_queries',
@@ -271,7 +257,6 @@ export const routes: Readonly<Record<string, Route>> = {
       id: 'sqlTables',
       summary: 'Lists the tables that the client may read with SQL, or the columns of one.',
       needs: 'sql',
-      findsTables: true,
       query: new Query({ table: sqlTable }),
       returns: 'sqlTables',
       errors: sqlErrors,
@@ -281,7 +266,6 @@ export const routes: Readonly<Record<string, Route>> = {
       id: 'sql',
       summary: 'Runs a SQL statement that reads, and streams its rows.',
       needs: 'sql',
-      findsTables: true,
       query: new Query({ consistency, format }),
       body: 'sql',
       returns: 'rows',
@@ -290,7 +274,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/watch': {
-    GET: operation({
+    GET: tableOperation({
       id: 'watch',
       summary: 'Streams changes to a key, or to all keys with a prefix, as they happen.',
       needs: 'read',
@@ -308,7 +292,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/history': {
-    GET: operation({
+    GET: tableOperation({
       id: 'history',
       summary: 'Reads the versions of a key from Kafka, the newest first.',
       needs: 'history',
@@ -328,7 +312,7 @@ export const routes: Readonly<Record<string, Route>> = {
     }),
   },
   '/rpc/rehome': {
-    POST: operation({
+    POST: tableOperation({
       id: 'rehome',
       summary: 'Has all nodes write keys by the topic’s present number of partitions, or by another partitioner.',
       needs: 'admin',
@@ -356,7 +340,6 @@ export const routes: Readonly<Record<string, Route>> = {
       summary: 'Answers a message of the Model Context Protocol, whose tools read tables.',
       // Any login may send the request. Each tool checks the rights to the table that it uses.
       needs: 'login',
-      findsTables: true,
       query: new Query({}),
       body: 'mcp',
       returns: {
@@ -373,7 +356,6 @@ export const routes: Readonly<Record<string, Route>> = {
       id: 'slowQueries',
       summary: 'Lists the slowest recent queries at this node, without their constants.',
       needs: 'admin',
-      isForAllTables: true,
       query: new Query({}),
       returns: {
         mediaType: 'application/json',
@@ -389,3 +371,19 @@ export const routes: Readonly<Record<string, Route>> = {
 
 /** The routes that the docs and the OpenAPI document describe. The console's files are left out. */
 export const apiRoutes = Object.entries(routes).filter(([path]) => !path.startsWith(consolePath));
+
+/** Returns the limit for each kind of body that an operation may name in `body`. */
+export function bodyLimitsFor(valueBytesMax: number): Record<BodyKind, BodyLimit> {
+  const groups = groupsLimit(valueBytesMax);
+  return {
+    value: valueLimit(valueBytesMax),
+    patch: valueLimit(valueBytesMax),
+    batch: batchBodyLimit,
+    groups,
+    question: groups,
+    query: queryBodyLimit,
+    queries: queryBodyLimit,
+    sql: sqlBodyLimit,
+    mcp: mcpBodyLimit,
+  };
+}

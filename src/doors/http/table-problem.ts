@@ -6,14 +6,6 @@ import { problemOf } from './problem.ts';
 import { formatPositions, hasForeignPosition, positionField } from './session-position.ts';
 
 /**
- * Whether the server may need the table's name and topic to build an error response to this request. If not, it skips
- * remembering which table served the request, which saves work for most requests.
- */
-export function mayFailByTopic({ headers }: IncomingMessage, table: TableNames): boolean {
-  return namedTopic(table) !== undefined || (headers['if-match'] ?? headers['bitacora-position']) !== undefined;
-}
-
-/**
  * Returns the response for an error of a table. Its headers have the current positions or version, if the error has
  * them, so that the client can continue from there.
  */

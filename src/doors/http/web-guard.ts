@@ -38,9 +38,13 @@ export class WebGuard {
   /**
    * Checks a request's host and origin, and throws `host_not_allowed` or `origin_not_allowed`. For programs other than
    * browsers, only `Host` is checked. An allowed origin gets the CORS headers. Returns `preflight` if the request is
-   * the CORS preflight of such an origin.
+   * the CORS preflight of such an origin. With `mayBeLink`, any site may lead the user to the node by a link.
    */
-  admit({ method, headers }: IncomingMessage, response: ServerResponse): 'preflight' | undefined {
+  admit(
+    { method, headers }: IncomingMessage,
+    response: ServerResponse,
+    mayBeLink = method === 'GET',
+  ): 'preflight' | undefined {
     const { host, origin, 'sec-fetch-site': site } = headers;
     if (host !== undefined) this.checkHost(host);
     if (origin !== undefined && this.#allowedOrigins.includes(origin)) {
@@ -53,11 +57,7 @@ export class WebGuard {
     } else if (site === 'same-origin' || site === 'none') {
       // "none": the user typed the address or opened a bookmark.
       return;
-    } else if (
-      method === 'GET' &&
-      headers['sec-fetch-mode'] === 'navigate' &&
-      headers['sec-fetch-dest'] === 'document'
-    ) {
+    } else if (mayBeLink && headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document') {
       // The user followed a link to the node. That is safe, because the browser hides the response from the page with
       // the link.
       return;

@@ -5,7 +5,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { packageVersion } from '../../runtime/version.ts';
 import { memberTexts } from '../http/json-members.ts';
 import { problemOf } from '../http/problem.ts';
-import { sqlProblem } from '../http/sql-text.ts';
+import { sqlProblem } from '../http/sql-results.ts';
 import { type Answer, contentOf } from './answers.ts';
 import { descriptions, instructions, type ToolName } from './descriptions.ts';
 import { type Agent, tools } from './tools.ts';

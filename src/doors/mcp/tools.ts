@@ -17,7 +17,7 @@ import { pageOptions, responseOf, textsOf } from '../http/handlers/query.ts';
 import { moreOf } from '../http/handlers/read.ts';
 import { jsonEntry, prepareEntries } from '../http/json.ts';
 import { base64, invalid, text } from '../http/json-members.ts';
-import { columnJson, jsonLines, jsonWriterOf } from '../http/sql-text.ts';
+import { columnJson, jsonLines, jsonWriterOf } from '../http/sql-results.ts';
 import { type Answer, fitting, fittingPage, limits, partOf } from './answers.ts';
 import type { ToolName } from './descriptions.ts';
 

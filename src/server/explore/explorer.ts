@@ -6,7 +6,7 @@ import { type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import { packageVersion } from '../../runtime/version.ts';
 import { maxMessageBytesFor } from '../../table/open-table.ts';
 import { explorerParts, type PartsOptions } from './parts.ts';
-import { enterPath, exploreRoutes } from './routes.ts';
+import { enterPath, exploreVariant } from './routes.ts';
 import { sharedCommand } from './shared-command.ts';
 
 export interface ExplorerOptions extends PartsOptions {
@@ -63,11 +63,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
   const http: HttpServer = new HttpServer({
     tables,
     sql,
-    explore: {
-      routes: exploreRoutes({ topics, open, redeem, command: sharedCommand(config) }),
-      valueBytesMax,
-      onUse: (name) => open.use(name),
-    },
+    variant: exploreVariant({ topics, open, redeem, command: sharedCommand(config) }, valueBytesMax),
     access,
     host,
     port: options.port ?? options.defaultPort,

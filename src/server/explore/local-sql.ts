@@ -1,4 +1,4 @@
-import { resultJson, sqlProblem, tablesJson } from '../../doors/http/sql-text.ts';
+import { resultJson, sqlProblem, tablesJson } from '../../doors/http/sql-results.ts';
 import { sqlClientOf } from '../../node/sql-client.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { Table } from '../../table/table.ts';

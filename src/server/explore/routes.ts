@@ -1,8 +1,9 @@
 import { objectInBody } from '../../doors/http/handlers/query.ts';
+import type { Variant } from '../../doors/http/http-server.ts';
 import { invalid, memberTexts } from '../../doors/http/json-members.ts';
-import type { Call } from '../../doors/http/operation.ts';
+import { type Call, type Operation, operation, type Routes } from '../../doors/http/operation.ts';
 import { type Parameter, Query } from '../../doors/http/parameters.ts';
-import { operation, type Route } from '../../doors/http/routes.ts';
+import { routes as nodeRoutes } from '../../doors/http/routes.ts';
 import { type TypeList, typesProblem } from '../../formats/documents/types/types.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { tableOptions } from '../config/table-options.ts';
@@ -34,11 +35,38 @@ const text: Parameter<string | undefined> = {
 };
 const topicQuery = new Query({ topic: text });
 
+/** Returns everything in which the HTTP server of `bitacora explore` differs from that of a node. */
+export function exploreVariant(parts: RouteParts, valueBytesMax: number): Variant {
+  const adapted = Object.entries(nodeRoutes).map(([path, route]) => [
+    path,
+    Object.fromEntries(Object.entries(route).map(([method, each]) => [method, adapt(path, each, parts.open)])),
+  ]);
+  const routes = { ...Object.fromEntries(adapted), ...exploreRoutes(parts) };
+  // Plain reads are off, because they would use a table without telling `open`.
+  return { mode: 'explore', routes, valueBytesMax, hasPlainReads: false };
+}
+
+/** Returns a node's operation as `explore` serves it. */
+function adapt(path: string, original: Operation, open: RouteParts['open']): Operation {
+  // The health pages need a login, because they reveal topic names, and no orchestrator or peer reads them.
+  if (path.startsWith('/health/')) return { ...original, needs: 'login' };
+  const { findTable } = original;
+  if (findTable === undefined) return original;
+  return {
+    ...original,
+    findTable(tables, values) {
+      const table = findTable(tables, values);
+      open.use(table.name);
+      return table;
+    },
+  };
+}
+
 /**
  * Returns the routes that `bitacora explore` adds to a node's API for the console. docs/contributors/EXPLORE.md
  * describes them.
  */
-export function exploreRoutes({ topics, open, command, redeem }: RouteParts): Record<string, Route> {
+function exploreRoutes({ topics, open, command, redeem }: RouteParts): Routes {
   const described = (id: string, summary: string, mediaType = json) =>
     ({ id, summary, needs: 'login', returns: { mediaType, statuses: { 200: summary } }, errors: [] }) as const;
   return {

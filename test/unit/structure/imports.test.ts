@@ -235,7 +235,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   '@opentelemetry/resources': ['src/runtime/tracing.ts'],
   '@opentelemetry/sdk-trace-node': ['src/runtime/tracing.ts'],
   'wasmoon-lua5.1': ['src/doors/redis/lua/machine.ts'],
-  ws: ['src/doors/http/handlers/live-socket.ts'],
+  ws: ['src/doors/http/transport/live-socket.ts'],
   yaml: ['src/runtime/options/yaml-file.ts'],
   snappy: ['src/kafka/protocol/'],
   'lz4-napi': ['src/kafka/protocol/'],

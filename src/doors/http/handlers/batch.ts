@@ -8,7 +8,7 @@ import { explainVersion, foreignVersion, namedTopic } from '../../other-topic.ts
 import { refuseCondition } from '../conditions.ts';
 import { inflates, isJson, jsonEntry, prepareEntries } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 import { ageFields, formatPositions, positionField } from '../session-position.ts';
 import { explained } from '../table-problem.ts';
 import { parseBatch } from './batch-body.ts';
@@ -32,7 +32,7 @@ interface BatchValues {
  * Serves `POST /rpc/batch`. It performs the writes, and then reads the keys. Each write and each read succeeds or fails
  * by itself, unless the writes are atomic.
  */
-export async function runBatch(call: Call<BatchValues>): Promise<void> {
+export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
   const { table, values, body, request } = call;
   const consistency = consistencyOf(values.consistency, request, table);
   checkType(request.headers['content-type']);

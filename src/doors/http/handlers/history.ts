@@ -4,7 +4,7 @@ import type { Key, KeyVersion, TableApi } from '../../../table/api/table-api.ts'
 import { namedTopic } from '../../other-topic.ts';
 import { topicMember } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 import { headersJson } from '../record-headers.ts';
 
 interface HistoryValues {
@@ -18,7 +18,7 @@ const compactedNote =
   'Kafka has removed records from this topic, by compaction or retention, so versions may be missing.';
 
 /** Serves `GET /rpc/history`, which lists the versions of a key. */
-export async function showHistory(call: Call<HistoryValues>): Promise<void> {
+export async function showHistory(call: TableCall<HistoryValues>): Promise<void> {
   const { versions, jsonOf, closing } = await historyOf(call.table, { text: call.values.key }, call.values);
   const json = new LongResponse(call, '', '{"versions":[');
   await json.add(versions, jsonOf);

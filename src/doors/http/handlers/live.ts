@@ -8,8 +8,19 @@ import type { Consistency } from '../../../table/table.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
 import type { Call } from '../operation.ts';
 import { problemOf } from '../problem.ts';
-import { abortWhenClientLeaves, acceptsEvents, type Chunk, chunkOf, endStream, openStream, send } from '../streams.ts';
-import { frameOf, LiveSocket } from './live-socket.ts';
+import { frameOf, type LiveSocket } from '../transport/live-socket.ts';
+import {
+  abortWhenClientLeaves,
+  acceptsEvents,
+  type Chunk,
+  chunkOf,
+  cork,
+  endStream,
+  openStream,
+  outputOf,
+  send,
+  uncork,
+} from '../transport/streams.ts';
 import { objectInBody, pageOptions, queryMembers, responseOf, textsOf } from './query.ts';
 import { consistencyOf } from './read.ts';
 
@@ -93,7 +104,7 @@ class ResultStream {
   readonly ending = new AbortController();
   readonly #call: Call<LiveValues>;
   /** The client's WebSocket. Without one, the lines go into the HTTP response. */
-  readonly #socket: LiveSocket | undefined;
+  readonly #webSocket: LiveSocket | undefined;
   readonly #format: typeof lines;
   readonly #feeds: Feed[] = [];
   /**
@@ -107,8 +118,8 @@ class ResultStream {
 
   constructor(call: Call<LiveValues>) {
     this.#call = call;
-    this.#socket = LiveSocket.of(call.request);
-    this.#format = this.#socket === undefined && acceptsEvents(call.request) ? serverSentEvents : lines;
+    this.#webSocket = call.webSocket;
+    this.#format = this.#webSocket === undefined && acceptsEvents(call.request) ? serverSentEvents : lines;
   }
 
   async subscribe(): Promise<void> {
@@ -123,7 +134,7 @@ class ResultStream {
     const attempts: Promise<unknown>[] = [];
     for (const { name, table, query } of asked) {
       const head = `${this.#format.start}{"name":${JSON.stringify(name)},`;
-      const feed: Feed = { head, framingKey: `${this.#socket === undefined} ${head}`, table, isDue: true };
+      const feed: Feed = { head, framingKey: `${this.#webSocket === undefined} ${head}`, table, isDue: true };
       this.#feeds.push(feed);
       const subscribed = (subscription: Subscription): void => {
         feed.subscription = subscription;
@@ -145,17 +156,17 @@ class ResultStream {
     const { signal } = this.ending;
     // Tell the client that its queries were accepted. Over HTTP, sending the response headers does that. A WebSocket
     // has no such headers, so it gets an empty line.
-    if (this.#socket === undefined) openStream(this.#call, this.#format.contentType);
+    if (this.#webSocket === undefined) openStream(this.#call, this.#format.contentType);
     else this.#writeParts(this.#format.heartbeat);
     this.#isOpen = !signal.aborted;
     signal.addEventListener('abort', () => {
       this.#isOpen = false;
     });
-    (response.socket ?? response).on('drain', () => this.#flush());
+    outputOf(response).on('drain', () => this.#flush());
     this.#beat();
     if (!signal.aborted) await once(signal, 'abort');
-    if (this.#socket === undefined) endStream(response);
-    else this.#socket.end();
+    if (this.#webSocket === undefined) endStream(response);
+    else this.#webSocket.end();
   }
 
   close(): void {
@@ -180,7 +191,7 @@ class ResultStream {
   /** Whether the stream is open and has room. A client gets nothing more until it has read the earlier lines. */
   get #mayWrite(): boolean {
     const { response } = this.#call;
-    return this.#isOpen && !(response.socket ?? response).writableNeedDrain;
+    return this.#isOpen && !outputOf(response).writableNeedDrain;
   }
 
   #notify(feed: Feed): void {
@@ -195,8 +206,8 @@ class ResultStream {
   #flush(): void {
     if (!this.#mayWrite) return;
     const { response } = this.#call;
-    const sink = response.socket ?? response;
-    response.socket?.cork();
+    const sink = outputOf(response);
+    cork(response);
     for (let left = this.#feeds.length; left > 0 && this.#isOpen; left -= 1) {
       // Stop if the socket is full. The results of the remaining queries are sent after its `drain` event.
       if (sink.writableNeedDrain && sink.writableLength >= gatheredBytesMax) break;
@@ -207,7 +218,7 @@ class ResultStream {
       if (outcome === 'over') this.ending.abort();
       else if (outcome !== undefined) this.#send(feed, outcome);
     }
-    response.socket?.uncork();
+    uncork(response);
   }
 
   #send({ head, framingKey, table }: Feed, outcome: LiveOutcome): void {
@@ -220,18 +231,18 @@ class ResultStream {
     let line = lines.get(framingKey);
     if (line === undefined) {
       if (lines.size === 0) queueMicrotask(() => lines.clear());
-      line = (this.#socket === undefined ? chunkOf : frameOf)(Buffer.from(head), member.bare, Buffer.from(tail));
+      line = (this.#webSocket === undefined ? chunkOf : frameOf)(Buffer.from(head), member.bare, Buffer.from(tail));
       lines.set(framingKey, line);
     }
-    if (this.#socket === undefined) send(this.#call.response, line);
-    else this.#socket.sendFrame(line);
+    if (this.#webSocket === undefined) send(this.#call.response, line);
+    else this.#webSocket.sendFrame(line);
   }
 
   /** Sends the parts of one line. */
   #writeParts(...parts: (Chunk | string)[]): void {
     const chunks = parts.map((part) => (typeof part === 'string' ? chunkOf(Buffer.from(part)) : part));
-    if (this.#socket === undefined) for (const chunk of chunks) send(this.#call.response, chunk);
-    else this.#socket.send(chunks);
+    if (this.#webSocket === undefined) for (const chunk of chunks) send(this.#call.response, chunk);
+    else this.#webSocket.send(chunks);
   }
 }
 

@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../../runtime/errors.ts';
 import type { BodyLimit } from '../body.ts';
 import type { Call } from '../operation.ts';
-import { abortWhenClientLeaves } from '../streams.ts';
+import { abortWhenClientLeaves } from '../transport/streams.ts';
 import { objectInBody, queryBodyLimit } from './query.ts';
 
 export const mcpBodyLimit: BodyLimit = {

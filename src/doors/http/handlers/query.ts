@@ -9,7 +9,7 @@ import type { BodyLimit } from '../body.ts';
 import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry } from '../json.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember, viewField } from '../session-position.ts';
 import type { FieldText } from '../transport/response-writer.ts';
 import { bodyInUtf8 } from './batch-body.ts';
@@ -32,12 +32,12 @@ export interface QueryValues extends QueryTexts {
 }
 
 /** Serves `GET /rpc/query`. */
-export function queryByParameters(call: Call<QueryValues>): Promise<void> {
+export function queryByParameters(call: TableCall<QueryValues>): Promise<void> {
   return respond(call, call.values);
 }
 
 /** Serves `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
-export function queryByBody(call: Call<QueryValues>): Promise<void> {
+export function queryByBody(call: TableCall<QueryValues>): Promise<void> {
   return respond(call, textsInBody(call.body ?? Buffer.alloc(0), call.values.prefix));
 }
 
@@ -103,7 +103,10 @@ function namesIn(value: unknown, place: string): readonly string[] | undefined {
   throw invalid(`"${place}" must be an array of names, such as ["${place === 'sort' ? '-' : ''}price"].`);
 }
 
-async function respond({ api, table, values, request, response }: Call<QueryValues>, texts: QueryTexts): Promise<void> {
+async function respond(
+  { api, table, values, request, response }: TableCall<QueryValues>,
+  texts: QueryTexts,
+): Promise<void> {
   const query = parseQuery(texts);
   const page = await table.queries.page(query, consistencyOf(values.consistency, request, table), pageOptions);
   const { fields, body } = responseOf(table, page, values.types ? await typesMember(table, page) : '');

@@ -9,7 +9,7 @@ import type { Consistency, HeaderList, Reading, StoredValue } from '../../../tab
 import { namedTopic, type TableNames } from '../../other-topic.ts';
 import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry, prepareEntries, versionText } from '../json.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 import { problemOf } from '../problem.ts';
 import { ageFields, formatPosition, parsePositions, topicSuffix, viewField } from '../session-position.ts';
 import type { FieldText } from '../transport/response-writer.ts';
@@ -33,7 +33,7 @@ interface Showing {
  * a promise.
  */
 export function readKey(
-  call: Call<{ key: Buffer; consistency: Consistency['level']; headers: boolean; include: string | undefined }>,
+  call: TableCall<{ key: Buffer; consistency: Consistency['level']; headers: boolean; include: string | undefined }>,
 ): void | Promise<void> {
   const { table, request, values } = call;
   const { key, headers, include } = values;
@@ -51,7 +51,7 @@ export function readKey(
 }
 
 async function readWithHeaders(
-  call: Call,
+  call: TableCall,
   read: (wanted: Consistency) => FoundIncluding | Promise<FoundIncluding>,
   consistency: Consistency,
 ): Promise<void> {
@@ -68,7 +68,7 @@ async function readWithHeaders(
   throw new BitacoraError('headers_gone', detail);
 }
 
-function showReading(call: Call, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
+function showReading(call: TableCall, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
   const { key, reading } = found;
   const { table, request } = call;
   const { format } = table;
@@ -89,7 +89,7 @@ export function moreOf({ included, tables, hints }: FoundIncluding): string | un
  * `GET /rpc/cluster`: returns this node's value of a key to a peer, with headers that say how current it is. Keys and
  * values are raw bytes.
  */
-export function peekKey(call: Call<{ key: Buffer }>): void {
+export function peekKey(call: TableCall<{ key: Buffer }>): void {
   const { key } = call.values;
   const reading = call.table.peers.peek(key);
   const representation = representationOf(call.request);
@@ -121,7 +121,7 @@ export function consistencyOf(
 const notFound = problemOf('key_not_found', 'No value is stored under this key.');
 
 function sendReading(
-  { api, request, response }: Call,
+  { api, request, response }: TableCall,
   key: Buffer,
   { found, source }: Reading,
   showing: Showing,

@@ -1,5 +1,5 @@
 import type { RehomeRequest } from '../../../table/table.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 
 interface RehomeValues {
   readonly partitioner: RehomeRequest['partitioner'];
@@ -7,7 +7,7 @@ interface RehomeValues {
 }
 
 /** Serves `POST /rpc/rehome`, which changes the partitioner or the number of partitions by which nodes write keys. */
-export async function rehomeKeys({ api, table, values, request, response }: Call<RehomeValues>): Promise<void> {
+export async function rehomeKeys({ api, table, values, request, response }: TableCall<RehomeValues>): Promise<void> {
   const rehomed = await table.peers.rehome({
     partitioner: values.partitioner,
     removesOldRecords: values.removeOldRecords,

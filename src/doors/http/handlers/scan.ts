@@ -4,7 +4,7 @@ import type { Consistency, ScanPage } from '../../../table/table.ts';
 import { namedTopic } from '../../other-topic.ts';
 import { hintsMember, inflates, jsonEntry, prepareEntries } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember } from '../session-position.ts';
 import { consistencyOf } from './read.ts';
 
@@ -30,7 +30,7 @@ interface ScanValues {
  * Serves `GET /rpc/scan`. Each page of the store is converted to JSON in its own turn of the event loop, so that a long
  * scan does not delay other requests.
  */
-export async function scanKeys(call: Call<ScanValues>): Promise<void> {
+export async function scanKeys(call: TableCall<ScanValues>): Promise<void> {
   const { table, values, request } = call;
   const { format } = table;
   const topic = namedTopic(table);

@@ -15,7 +15,7 @@ import {
 } from '../../../table/table.ts';
 import { namedTopic } from '../../other-topic.ts';
 import { jsonEntry, LongList, prepareEntries, topicMember } from '../json.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 import {
   abortWhenClientLeaves,
   acceptsEvents,
@@ -23,9 +23,10 @@ import {
   chunkOf,
   endStream,
   openStream,
+  outputOf,
   send,
   sendText,
-} from '../streams.ts';
+} from '../transport/streams.ts';
 
 interface WatchValues {
   readonly key: Buffer | undefined;
@@ -100,7 +101,7 @@ const reset = 'event: reset\ndata: {}\n\n';
  * Serves `GET /rpc/watch`, which streams changes. If the stream has to end, the client reconnects to any node and
  * continues after its last event.
  */
-export async function watchKeys(call: Call<WatchValues>): Promise<void> {
+export async function watchKeys(call: TableCall<WatchValues>): Promise<void> {
   const { api, table, values, request, response } = call;
   const format = acceptsEvents(request) ? serverSentEvents : lines;
   const start = startOf(request, values.initial);
@@ -159,14 +160,14 @@ export async function watchKeys(call: Call<WatchValues>): Promise<void> {
  * one before.
  */
 async function sendChanges(
-  { api, table, response }: Call,
+  { api, table, response }: TableCall,
   format: EventFormat,
   fields: Projection | undefined,
   first: ChangePage,
   next: (after: WatchRequest['after'], waitMs: number) => Promise<ChangePage>,
   signal: AbortSignal,
 ): Promise<void> {
-  const output = response.socket ?? response;
+  const output = outputOf(response);
   const drained = () => once(output, 'drain', { signal }).catch(() => {});
   let isSynced = false;
   // The `synced` event names the node's shard, because the client gets no changes to keys outside it.

@@ -4,7 +4,7 @@ import type { HeaderList, Wait, Written } from '../../../table/table.ts';
 import { namedTopic } from '../../other-topic.ts';
 import { conditionOf, versionTag } from '../conditions.ts';
 import { isJson, topicMember } from '../json.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 import { formatPosition } from '../session-position.ts';
 
 /** curl's default Content-Type. It says nothing about the value, so the node does not store it. */
@@ -25,7 +25,7 @@ interface PutValues extends DeleteValues {
 }
 
 /** Serves `PUT` and `POST /rpc`. */
-export async function putKey(call: Call<PutValues>): Promise<void> {
+export async function putKey(call: TableCall<PutValues>): Promise<void> {
   const { value: parameter, wait, ttlMs, headers, keepHeaders } = call.values;
   const { body, table, request } = call;
   if (parameter !== undefined && body !== undefined && body.length > 0) {
@@ -64,7 +64,7 @@ export async function putKey(call: Call<PutValues>): Promise<void> {
  * Serves `PATCH /rpc`, which changes a value's fields or its expiry. Without `ttlMs`, a request with a body keeps the
  * expiry, and a request without a body removes it.
  */
-export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
+export async function patchKey(call: TableCall<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
   const { key: text, wait, ttlMs } = call.values;
   const { table, request, body } = call;
   const patch = body === undefined || body.length === 0 ? undefined : checkedPatch(body, call);
@@ -74,7 +74,7 @@ export async function patchKey(call: Call<Pick<PutValues, 'key' | 'wait' | 'ttlM
   );
 }
 
-function checkedPatch(body: Buffer, { request }: Call): Buffer {
+function checkedPatch(body: Buffer, { request }: TableCall): Buffer {
   if (!/^application\/merge-patch\+json *(;|$)/i.test(request.headers['content-type'] ?? '')) {
     const detail =
       'To change fields, send the body with Content-Type: application/merge-patch+json. To replace the value, use PUT.';
@@ -84,7 +84,7 @@ function checkedPatch(body: Buffer, { request }: Call): Buffer {
 }
 
 /** Serves `DELETE /rpc`. */
-export async function deleteKey(call: Call<DeleteValues>): Promise<void> {
+export async function deleteKey(call: TableCall<DeleteValues>): Promise<void> {
   const { key: text, wait, headers, keepHeaders: keepsHeaders } = call.values;
   const write = { key: { text }, value: null, onlyIf: conditionOf(call.request, call.table), headers, keepsHeaders };
   sendWritten(call, await call.table.writes.one(write, wait));
@@ -98,7 +98,7 @@ function isRaw(contentType: string | undefined): boolean {
 /**
  * Sends the response to a write. `Bitacora-Topic` tells a client that names no table which views must show the write.
  */
-function sendWritten({ api, table, request, response }: Call, written: Written): void {
+function sendWritten({ api, table, request, response }: TableCall, written: Written): void {
   const { partition, offset, timestampMs } = written;
   const topic = namedTopic(table);
   const fields =

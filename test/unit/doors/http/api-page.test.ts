@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { openApi } from '../../../../src/doors/http/openapi.ts';
 import { positionHeaderMax } from '../../../../src/doors/http/session-position.ts';
+import { headersTimeoutMs, requestTimeoutMs } from '../../../../src/doors/http/transport/connections.ts';
 import { keepAliveTimeoutMs } from '../../../../src/doors/http/transport/response-writer.ts';
 import { errorTable } from '../../../../src/runtime/errors.ts';
 import { keyBytesMax, scanLimitMax } from '../../../../src/table/table.ts';
@@ -36,13 +37,8 @@ describe('docs/API.md', () => {
     expect(page).to.include(`${keyBytesMax.toLocaleString('en-US')} bytes`);
     expect(page).to.include(`the most entries in the page, 1 to ${scanLimitMax.toLocaleString('en-US')};`);
     expect(page).to.include(`unless it has more than ${positionHeaderMax.toLocaleString('en-US')} characters`);
-    const source = readFileSync(new URL('../../../../src/doors/http/http-server.ts', import.meta.url), 'utf8');
-    const seconds = (name: string): string => {
-      const [, ms] = new RegExp(`const ${name} = ([\\d_]+);`).exec(source) ?? [];
-      return `${Number(ms?.replaceAll('_', '')) / 1000} s`;
-    };
-    expect(page).to.include(`headers to arrive | ${seconds('headersTimeoutMs')} |`);
-    expect(page).to.include(`whole request to arrive | ${seconds('requestTimeoutMs')} |`);
+    expect(page).to.include(`headers to arrive | ${headersTimeoutMs / 1_000} s |`);
+    expect(page).to.include(`whole request to arrive | ${requestTimeoutMs / 1_000} s |`);
     expect(page).to.include(`idle connection | ${keepAliveTimeoutMs / 1_000} s |`);
     const targetBytesMax = keyBytesMax * 3 + 16 * 1024;
     expect(page).to.include(`request target (path and query) | ${targetBytesMax.toLocaleString('en-US')} bytes`);

@@ -132,6 +132,28 @@ describe('live results over a WebSocket', () => {
     expect(await answerTo(`\n${all}`, from('http://localhost')).catch(String)).to.include('403');
   });
 
+  it('refuses a socket of another site whose handshake claims to follow a link', async () => {
+    await start();
+    const headers = { 'Sec-Fetch-Site': 'cross-site', 'Sec-Fetch-Mode': 'navigate', 'Sec-Fetch-Dest': 'document' };
+    expect(await answerTo(`\n${all}`, { headers })).to.equal('origin_not_allowed');
+  });
+
+  it('takes the queries from the first message if the handshake announces an empty body', async () => {
+    await start();
+    expect(await answerTo(`\n${all}`, { headers: { 'Content-Length': '0' } })).to.equal('accepted');
+  });
+
+  it('counts a socket as a POST once its first message is in order, and as a GET before', async () => {
+    await start();
+    for (const first of [all, '\n{"queries":{}}']) await (await open(first)).closed;
+    const counts = await until(async () => {
+      const text = await (await fetch(`http://127.0.0.1:${node.port}/metrics`)).text();
+      const lines = text.match(/(?<=^bitacora_http_requests_total\{route="\/rpc\/live",).*/gm);
+      return lines?.length === 2 && lines;
+    });
+    expect(counts).to.have.members(['method="GET",status="400"} 1', 'method="POST",status="400"} 1']);
+  });
+
   it('closes a socket that sends too many fragments, or too many bytes between them', async () => {
     await start();
     const split = await open();

@@ -3,7 +3,7 @@ import { encodeOutcomes, parseCalls, sha256 } from '../../../cluster/owner-calls
 import { BitacoraError } from '../../../runtime/errors.ts';
 import type { BodyLimit } from '../body.ts';
 import { parseObject } from '../json.ts';
-import type { Call } from '../operation.ts';
+import type { TableCall } from '../operation.ts';
 
 /**
  * The base size limit for the body of another node's request, such as writes that it forwards to this node as their
@@ -18,7 +18,7 @@ export function groupsLimit(valueBytesMax: number): BodyLimit {
 }
 
 /** `POST /rpc/cluster`: runs operations that another node has forwarded to the owner of a partition. */
-export async function writeAsOwner(call: Call<{ sha256: string }>): Promise<void> {
+export async function writeAsOwner(call: TableCall<{ sha256: string }>): Promise<void> {
   const { api, table, request, response } = call;
   const calls = parsedBody(call, parseCalls);
   const outcomes = await table.peers.writeAsOwner(calls);
@@ -27,14 +27,14 @@ export async function writeAsOwner(call: Call<{ sha256: string }>): Promise<void
 }
 
 /** `POST /rpc/cluster/keys`: returns this node's records of some keys to a node that keeps other partitions. */
-export async function holdKeys(call: Call<{ sha256: string }>): Promise<void> {
+export async function holdKeys(call: TableCall<{ sha256: string }>): Promise<void> {
   const { api, table, request, response } = call;
   const answer = await table.peers.hold(parsedBody(call, parseQuestion));
   api.responses.send(request, response, 200, 'Content-Type: application/octet-stream\r\n', encodeHeld(answer));
 }
 
 function parsedBody<T>(
-  { values, body = Buffer.alloc(0) }: Call<{ sha256: string }>,
+  { values, body = Buffer.alloc(0) }: TableCall<{ sha256: string }>,
   parse: (body: Readonly<Record<string, unknown>>) => T | undefined,
 ): T {
   // Check the body against the hash in the URL, because the sending node's signature covers only the URL.

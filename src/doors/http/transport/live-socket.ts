@@ -1,13 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { WebSocket } from 'ws';
+import type { Clock } from '../../../runtime/clock.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { packageOnDemand } from '../../../runtime/on-demand.ts';
-import { BodyTooLargeError, mayHaveBody } from '../body.ts';
-import type { ApiContext } from '../operation.ts';
+import { type BodyLimit, BodyTooLargeError, mayHaveBody } from '../body.ts';
 import type { Problem } from '../problem.ts';
-import { originOf } from '../protected-resource.ts';
-import type { Chunk } from '../streams.ts';
-import { queryBodyLimit } from './query.ts';
+import type { Chunk } from './streams.ts';
 
 const loadWs = packageOnDemand<typeof import('ws')>('ws');
 const firstMessageWithinMs = 10_000;
@@ -22,7 +20,6 @@ const socketOptions = {
   noServer: true,
   clientTracking: false,
   perMessageDeflate: false,
-  maxPayload: loginBytesMax + queryBodyLimit.bytesMax,
   maxFragments: 1_024,
   maxBufferedChunks: 1_024,
   // Emit one message per turn of the event loop, so that a client that sends many frames at once cannot block others.
@@ -35,18 +32,13 @@ const lastTextFrame = 0x81;
 const normalClosure = 1000;
 const policyViolation = 1008;
 
-const sockets = new WeakMap<IncomingMessage, LiveSocket>();
-
-export function asksForLiveSocket(path: string, request: IncomingMessage): boolean {
-  const { method, headers } = request;
-  return (
-    path === '/rpc/live' && method === 'GET' && /^websocket$/i.test(headers.upgrade ?? '') && !mayHaveBody(request)
-  );
+export function asksForWebSocket(request: IncomingMessage): boolean {
+  return request.method === 'GET' && /^websocket$/i.test(request.headers.upgrade ?? '') && !mayHaveBody(request);
 }
 
 /**
- * A WebSocket that carries one `POST /rpc/live` and its response. Browsers do not count it among their six connections
- * to a host.
+ * A WebSocket that carries one request for live results and its response. Browsers do not count it among their six
+ * connections to a host.
  *
  * The server has no listener for `upgrade`, because node:http would then hand over every request that offers one, such
  * as Java's `h2c`. Instead, the handshake is an ordinary request whose response never finishes. So its connection is
@@ -55,12 +47,18 @@ export function asksForLiveSocket(path: string, request: IncomingMessage): boole
 export class LiveSocket {
   readonly #webSocket: WebSocket;
   readonly #response: ServerResponse;
+  readonly #bodyLimit: BodyLimit;
   /** The request body from the WebSocket's first message. It is undefined until that message has arrived. */
   body: Buffer | undefined;
+  /** The login from the first message. If it is defined, it counts in place of the handshake's `Authorization`. */
+  authorization: string | undefined;
 
-  private constructor(webSocket: WebSocket, response: ServerResponse) {
+  /** Completes the handshake of the response's request. Throws `request_malformed` if the handshake is invalid. */
+  constructor(response: ServerResponse, bodyLimit: BodyLimit) {
+    const webSocket = takeOver(response.req, loginBytesMax + bodyLimit.bytesMax);
     this.#webSocket = webSocket;
     this.#response = response;
+    this.#bodyLimit = bodyLimit;
     const { socket } = response.req;
     let receivedBytes = 0;
     socket.on('data', ({ length }: Buffer) => {
@@ -74,33 +72,23 @@ export class LiveSocket {
     });
   }
 
-  /** Returns the request's WebSocket, or undefined if the request is plain HTTP. */
-  static of(request: IncomingMessage): LiveSocket | undefined {
-    return sockets.get(request);
-  }
-
-  /**
-   * Accepts a WebSocket for live queries. It completes the handshake and waits for the first message, which has the
-   * client's login and queries. It then rewrites `request` into the equivalent `POST /rpc/live`, so that the usual
-   * handler can serve it.
-   */
-  static async accept(request: IncomingMessage, response: ServerResponse, api: ApiContext): Promise<void> {
-    // Refuse an http page that connects to an https node, unless its origin is allowed. `WebGuard` misses this case:
-    // Chromium sends no `Sec-Fetch-Site` with a WebSocket handshake, and the guard then compares only the host.
-    const isInsecurePage = request.headers.origin?.startsWith('http:') && originOf(api, request).startsWith('https:');
-    if (isInsecurePage && !response.hasHeader('Access-Control-Allow-Origin')) {
-      throw new BitacoraError('origin_not_allowed', 'Open the page with https, or name its origin in ALLOWED_ORIGINS.');
+  /** Waits for the first message, and sets `authorization` and `body` from it. */
+  async readFirstMessage(clock: Clock, shutdown: AbortSignal): Promise<void> {
+    const message = await this.#firstMessage(clock, shutdown);
+    const lineEnd = message.subarray(0, loginBytesMax).indexOf('\n');
+    if (lineEnd < 0) {
+      const detail = `Begin the message with a line of less than ${loginBytesMax} bytes: "Bearer TOKEN", or an empty one. The body follows it.`;
+      throw new BitacoraError('request_malformed', detail);
     }
-    const shutdown = new AbortController();
-    api.watchers.add(shutdown);
-    try {
-      const socket = new LiveSocket(takeOver(request), response);
-      sockets.set(request, socket);
-      const message = await socket.#firstMessage(api, shutdown.signal);
-      socket.#becomePost(request, message);
-    } finally {
-      api.watchers.remove(shutdown);
-    }
+    const body = message.subarray(lineEnd + 1);
+    if (body.length > this.#bodyLimit.bytesMax) throw new BodyTooLargeError(this.#bodyLimit);
+    // A WebSocket client sends its token as the first line of its first message. Use that line as the header
+    // `Authorization`, unless the line is empty. For a web page of another origin, ignore the header even after an
+    // empty line. Browsers add a saved password or a certificate to every WebSocket handshake, and such a page must not
+    // log in with those. CORS prevents that for ordinary requests, but does not apply to WebSockets.
+    const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
+    if (lineEnd > 0 || isOtherOrigin) this.authorization = message.toString('utf8', 0, lineEnd);
+    this.body = body;
   }
 
   /** Sends the parts as one message, without copying them. */
@@ -129,7 +117,7 @@ export class LiveSocket {
     this.#webSocket.close(normalClosure);
   }
 
-  #firstMessage({ clock }: ApiContext, shutdown: AbortSignal): Promise<Buffer> {
+  #firstMessage(clock: Clock, shutdown: AbortSignal): Promise<Buffer> {
     const webSocket = this.#webSocket;
     let cancelTimer: () => void;
     return new Promise<Buffer>((resolve, reject) => {
@@ -145,23 +133,6 @@ export class LiveSocket {
         resolve(message);
       });
     }).finally(() => cancelTimer());
-  }
-
-  #becomePost(request: IncomingMessage, message: Buffer): void {
-    const lineEnd = message.subarray(0, loginBytesMax).indexOf('\n');
-    if (lineEnd < 0) {
-      const detail = `Begin the message with a line of less than ${loginBytesMax} bytes: "Bearer TOKEN", or an empty one. The body follows it.`;
-      throw new BitacoraError('request_malformed', detail);
-    }
-    this.body = message.subarray(lineEnd + 1);
-    if (this.body.length > queryBodyLimit.bytesMax) throw new BodyTooLargeError(queryBodyLimit);
-    // A WebSocket client sends its token as the first line of its first message. Use that line as the header
-    // `Authorization`, unless the line is empty. For a web page of another origin, overwrite the header even with an
-    // empty line. Browsers add a saved password or a certificate to every WebSocket handshake, and such a page must not
-    // log in with those. CORS prevents that for ordinary requests, but does not apply to WebSockets.
-    const isOtherOrigin = this.#response.hasHeader('Access-Control-Allow-Origin');
-    if (lineEnd > 0 || isOtherOrigin) request.headers.authorization = message.toString('utf8', 0, lineEnd);
-    request.method = 'POST';
   }
 }
 
@@ -180,12 +151,12 @@ export function frameOf(...parts: Buffer[]): Chunk {
  * Completes the WebSocket handshake, and detaches node:http's parser from the connection. Throws `request_malformed` if
  * the handshake is invalid.
  */
-function takeOver(request: IncomingMessage): WebSocket {
+function takeOver(request: IncomingMessage, maxPayload: number): WebSocket {
   const { socket } = request;
   const parsers = socket.listeners('data') as (() => void)[];
   let webSocket: WebSocket | undefined;
   let reason = 'The connection has closed';
-  const server = new (loadWs().WebSocketServer)(socketOptions).on('wsClientError', ({ message }) => {
+  const server = new (loadWs().WebSocketServer)({ ...socketOptions, maxPayload }).on('wsClientError', ({ message }) => {
     reason = message;
   });
   server.handleUpgrade(request, socket, Buffer.alloc(0), (accepted) => {

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Call } from './operation.ts';
-import { beginStreaming } from './transport/response-writer.ts';
+import type { Writable } from 'node:stream';
+import type { ClientTables } from '../../../node/tables.ts';
+import { beginStreaming } from './response-writer.ts';
 
 // Helpers for responses that stay open: watches and live results.
 
@@ -13,6 +14,13 @@ export interface Chunk {
   readonly bare: Buffer;
 }
 
+/** The members of a handler's `Call` that a stream needs. */
+interface StreamCall {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly tables: ClientTables;
+}
+
 const chunkEnd = Buffer.from('\r\n');
 
 /** Whether the client wants server-sent events. */
@@ -20,7 +28,11 @@ export function acceptsEvents({ headers }: IncomingMessage): boolean {
   return /text\/event-stream/i.test(headers.accept ?? '');
 }
 
-export function openStream({ request, response }: Call, contentType: string, more?: Record<string, string>): void {
+export function openStream(
+  { request, response }: StreamCall,
+  contentType: string,
+  more?: Record<string, string>,
+): void {
   const fields = {
     'Content-Type': contentType,
     // Without `no-transform`, a proxy that compresses holds events back.
@@ -42,7 +54,7 @@ export function openStream({ request, response }: Call, contentType: string, mor
  * Call the returned function when the stream ends, to remove the listeners.
  */
 export function abortWhenClientLeaves(
-  { request: { socket }, response, tables }: Call,
+  { request: { socket }, response, tables }: StreamCall,
   stream: AbortController,
 ): () => void {
   const stopWaiting = tables.client?.whenLoginEnds?.((error) => stream.abort(error));
@@ -58,9 +70,23 @@ export function abortWhenClientLeaves(
   };
 }
 
+/** Returns the stream to which `send` writes. It tells whether the client keeps up, and emits `drain`. */
+export function outputOf(response: ServerResponse): Writable {
+  return response.socket ?? response;
+}
+
+/** Collects what `send` writes until `uncork`, so that it takes one system call. */
+export function cork(response: ServerResponse): void {
+  response.socket?.cork();
+}
+
+export function uncork(response: ServerResponse): void {
+  response.socket?.uncork();
+}
+
 export function endStream(response: ServerResponse): void {
   // Destroy the response if the client is not reading, so that it cannot delay the node's shutdown.
-  if ((response.socket ?? response).writableNeedDrain) response.destroy();
+  if (outputOf(response).writableNeedDrain) response.destroy();
   else response.end();
 }
 

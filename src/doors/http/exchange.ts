@@ -1,0 +1,58 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { TableApi } from '../../table/api/table-api.ts';
+import type { Operation, Route } from './operation.ts';
+import { asksForWebSocket, type LiveSocket } from './transport/live-socket.ts';
+
+/** A request on its way through the steps, with what its error response and its metrics need to know. */
+export class Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** The path and the query, with one character for each byte. */
+  readonly url: string;
+  /** The URL without its query. */
+  readonly path: string;
+  /** The route at `path`, or undefined if nothing is served there. */
+  readonly route: Route | undefined;
+  /** The operation that the request asks for, or undefined if the route has none for its method. */
+  readonly operation: Operation | undefined;
+  /** Whether the request is the handshake of a WebSocket that `operation` accepts. */
+  readonly isHandshake: boolean;
+  /** The client's WebSocket, once its handshake is complete. */
+  webSocket: LiveSocket | undefined;
+  /** The request's table, once it is found. After a swap, a new look-up by name could find another table. */
+  table: TableApi | undefined;
+
+  constructor(request: IncomingMessage, response: ServerResponse, routes: ReadonlyMap<string, Route>) {
+    this.request = request;
+    this.response = response;
+    this.url = urlOf(request);
+    const queryAt = this.url.indexOf('?');
+    this.path = queryAt < 0 ? this.url : this.url.slice(0, queryAt);
+    this.route = routes.get(this.path);
+    this.isHandshake = this.route?.POST?.acceptsWebSocket === true && asksForWebSocket(request);
+    const method = request.method === 'HEAD' ? 'GET' : (request.method as keyof Route);
+    this.operation = this.isHandshake ? this.route?.POST : this.route?.[method];
+  }
+
+  /** The method in metrics and logs. A WebSocket that has sent its queries is counted with the POSTs of its route. */
+  get methodLabel(): string | undefined {
+    return this.webSocket?.body === undefined ? this.request.method : 'POST';
+  }
+}
+
+/**
+ * Returns the request's URL. If the target has the absolute form `http://host/path`, the host is moved from
+ * the URL into the `Host` header (RFC 9112, 3.2.2).
+ */
+function urlOf(request: IncomingMessage): string {
+  let { url = '' } = request;
+  if (!url.startsWith('/')) {
+    const [, host, rest = ''] = /^[a-z]+:\/\/(?:[^/?#@]*@)?([^/?#]*)(.*)$/is.exec(url) ?? [];
+    if (host !== undefined) {
+      url = rest.startsWith('/') ? rest : `/${rest}`;
+      request.url = url;
+      request.headers.host = host;
+    }
+  }
+  return url;
+}

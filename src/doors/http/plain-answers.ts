@@ -1,0 +1,45 @@
+import type { Access } from '../../node/access.ts';
+import type { Tables } from '../../node/tables.ts';
+import { isTracing } from '../../runtime/tracing.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
+import { namedTopic } from '../other-topic.ts';
+import { type QueryValues, queryPath, responseAtOnce } from './handlers/query.ts';
+import { moreOf } from './handlers/read.ts';
+import { routes } from './routes.ts';
+import { viewField } from './session-position.ts';
+import type { PlainRead, PlainReadsOptions } from './transport/plain-reads.ts';
+
+/** Returns the functions with which `PlainReads` answers from the tables of the main thread. */
+export function plainAnswers(
+  tables: Tables,
+  access: Access | undefined,
+): Pick<PlainReadsOptions, 'recall' | 'query' | 'count'> {
+  /** Returns undefined if node:http must handle the request. */
+  const tableOf = (name: string | undefined, credentials: PlainRead['credentials']): TableApi | undefined =>
+    isTracing() ? undefined : (access?.enterQuietly(credentials) ?? tables).named(name, 'login');
+  return {
+    recall({ table: name, key, include, credentials }) {
+      const table = tableOf(name, credentials);
+      if (table === undefined || table.facts.staleMs !== undefined) return undefined;
+      const found = table.reads.recall(key, include);
+      if (found === undefined || found.tables?.staleMs !== undefined) return undefined;
+      return {
+        key: found.key,
+        reading: found.reading,
+        format: table.format,
+        topic: namedTopic(table),
+        more: moreOf(found),
+        fields: viewField(table),
+      };
+    },
+    query({ url, body, credentials }) {
+      const { query } = routes[queryPath]![body === undefined ? 'GET' : 'POST']!;
+      const values = query.read(url, queryPath.length) as unknown as QueryValues & {
+        readonly table: string | undefined;
+      };
+      const table = tableOf(values.table, credentials);
+      return table && responseAtOnce(table, values, body);
+    },
+    count: (credentials) => access?.count(credentials),
+  };
+}

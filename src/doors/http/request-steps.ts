@@ -1,0 +1,182 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Access } from '../../node/access.ts';
+import type { ClientTables } from '../../node/tables.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
+import { type BodyLimit, mayHaveBody, noBody, readBody } from './body.ts';
+import { credentialsOf } from './credentials.ts';
+import { ErrorResponses, MethodNotAllowedError } from './error-responses.ts';
+import { Exchange } from './exchange.ts';
+import type { ApiContext, BodyKind, Operation, Route } from './operation.ts';
+import { originOf } from './protected-resource.ts';
+import type { RequestMetrics } from './request-metrics.ts';
+import type { RequestHandler } from './transport/connections.ts';
+import { LiveSocket } from './transport/live-socket.ts';
+import { checkFraming, checkTarget } from './transport/malformed.ts';
+import type { WebGuard } from './web-guard.ts';
+
+export interface RequestStepsOptions {
+  readonly api: ApiContext;
+  readonly routes: ReadonlyMap<string, Route>;
+  readonly bodyLimits: Readonly<Record<BodyKind, BodyLimit>>;
+  readonly guard: WebGuard;
+  readonly access: Access | undefined;
+  readonly requestMetrics: RequestMetrics;
+}
+
+/** Takes each request from its parsed head to its response. `#takeSteps` has the whole way. */
+export class RequestSteps implements RequestHandler {
+  readonly #options: RequestStepsOptions;
+  readonly #errors: ErrorResponses;
+
+  constructor(options: RequestStepsOptions) {
+    this.#options = options;
+    this.#errors = new ErrorResponses(options.api);
+  }
+
+  /**
+   * The order of the steps decides which error a client gets. The login is checked before the path and the parameters,
+   * so that a client without a token learns nothing from their errors. A step refuses a request by throwing, and
+   * returns a promise only if it has to wait.
+   */
+  #takeSteps(exchange: Exchange): void | Promise<void> {
+    const { api } = this.#options;
+    const { request, response } = exchange;
+    if (this.#guard(exchange) === 'preflight') return api.responses.send(request, response, 204, '', undefined);
+    return andThen(this.#logIn(exchange), (tables) => {
+      if (tables === 'client left') return;
+      const operation = this.#route(exchange);
+      const values = operation.query.read(exchange.url, exchange.path.length);
+      const table = this.#findTable(exchange, operation, tables, values);
+      return andThen(this.#readBody(exchange, operation), (body) =>
+        operation.handle({ api, table, tables, values, body, request, response, webSocket: exchange.webSocket }),
+      );
+    });
+  }
+
+  /** Takes the steps within the request's span, sends the error if one fails, and counts the response. */
+  respond(request: IncomingMessage, response: ServerResponse, refusal?: BitacoraError): void {
+    const { api, routes } = this.#options;
+    const exchange = new Exchange(request, response, routes);
+    const startedMs = api.clock.monotonicMs();
+    let pending: void | Promise<void>;
+    try {
+      checkFraming(request, response);
+      if (refusal !== undefined) throw refusal;
+      const span = isTracing() ? spanOf(exchange) : undefined;
+      pending = span === undefined ? this.#takeSteps(exchange) : span.run(() => this.#takeSteps(exchange));
+    } catch (error) {
+      pending = this.#errors.send(exchange, error);
+    }
+    if (pending === undefined) {
+      this.#count(exchange, startedMs);
+    } else {
+      void pending
+        .catch((error: unknown) => this.#errors.send(exchange, error))
+        .then(() => this.#count(exchange, startedMs));
+    }
+  }
+
+  bodyLimitOf(request: IncomingMessage, response: ServerResponse): BodyLimit {
+    const { routes, bodyLimits } = this.#options;
+    return bodyLimits[new Exchange(request, response, routes).operation?.body ?? 'value'];
+  }
+
+  /** Refuses an invalid target, an unknown host name, and web pages whose origin is not allowed. */
+  #guard({ url, isHandshake, request, response }: Exchange): 'preflight' | undefined {
+    const { api, guard } = this.#options;
+    checkTarget(url, request);
+    const verdict = guard.admit(request, response);
+    // Refuse an http page that connects to an https node, unless its origin is allowed. `WebGuard` misses this case:
+    // Chromium sends no `Sec-Fetch-Site` with a WebSocket handshake, and the guard then compares only the host.
+    const isInsecurePage =
+      isHandshake && request.headers.origin?.startsWith('http:') && originOf(api, request).startsWith('https:');
+    if (isInsecurePage && !response.hasHeader('Access-Control-Allow-Origin')) {
+      throw new BitacoraError('origin_not_allowed', 'Open the page with https, or name its origin in ALLOWED_ORIGINS.');
+    }
+    return verdict;
+  }
+
+  /** Returns the tables with the client's rights. It waits only for a WebSocket's first message, or to verify a JWT. */
+  #logIn(exchange: Exchange): ClientTables | Promise<ClientTables | 'client left'> {
+    const { request, operation, isHandshake, webSocket } = exchange;
+    if (isHandshake && webSocket === undefined) return this.#openWebSocket(exchange).then(() => this.#logIn(exchange));
+    const { api, access } = this.#options;
+    if (access === undefined) return api.tables;
+    const need = operation?.needs ?? 'login';
+    const credentials = credentialsOf(request, webSocket?.authorization);
+    const entrance = { credentials, need, address: request.socket.remoteAddress };
+    const verifying = need === 'nothing' ? undefined : access.verify(credentials);
+    if (verifying === undefined) return access.enter(entrance);
+    return verifying.then(() => (request.socket.destroyed ? 'client left' : access.enter(entrance)));
+  }
+
+  /** Completes the handshake, and waits for the first message, which has the client's login and the body. */
+  async #openWebSocket(exchange: Exchange): Promise<void> {
+    const { api, bodyLimits, guard } = this.#options;
+    const { request, response, operation } = exchange;
+    const shutdown = new AbortController();
+    api.watchers.add(shutdown);
+    try {
+      exchange.webSocket = new LiveSocket(response, bodyLimits[operation?.body ?? 'value']);
+      await exchange.webSocket.readFirstMessage(api.clock, shutdown.signal);
+    } finally {
+      api.watchers.remove(shutdown);
+    }
+    // The guard lets a GET from another site pass if it claims to follow a link. A link sends no message.
+    guard.admit(request, response, false);
+  }
+
+  #route({ request, path, route, operation }: Exchange): Operation {
+    if (route === undefined) {
+      throw new BitacoraError('path_not_found', `Nothing is served at ${JSON.stringify(path.slice(0, 200))}.`);
+    }
+    if (operation === undefined) throw new MethodNotAllowedError(request.method, path, route);
+    return operation;
+  }
+
+  /** Returns the request's table if the operation has one. Throws if the client lacks the right that it needs. */
+  #findTable(exchange: Exchange, operation: Operation, tables: ClientTables, values: unknown): TableApi | undefined {
+    const table = operation.findTable?.(tables, values);
+    exchange.table = table;
+    if (table !== undefined && isTracing()) describeRequest({ 'db.collection.name': table.name });
+    return table;
+  }
+
+  /** Returns the body. An operation that takes none refuses one, except for a page, which ignores it. */
+  #readBody({ request, webSocket }: Exchange, operation: Operation): Buffer | undefined | Promise<Buffer | undefined> {
+    if (webSocket !== undefined) return webSocket.body;
+    if (operation.body !== undefined) return readBody(request, this.#options.bodyLimits[operation.body]);
+    const isPage = typeof operation.returns !== 'string';
+    return isPage || !mayHaveBody(request) ? undefined : readBody(request, noBody(request.method));
+  }
+
+  #count({ route, path, methodLabel, response }: Exchange, startedMs: number): void {
+    const { api, requestMetrics } = this.#options;
+    const label = route === undefined ? 'other' : path;
+    requestMetrics.count(label, methodLabel, response.statusCode, api.clock.monotonicMs() - startedMs);
+  }
+}
+
+/** Calls `next` with the value, and at once unless it is a promise. Unlike `await`, it keeps a read synchronous. */
+function andThen<T>(value: T | Promise<T>, next: (value: T) => void | Promise<void>): void | Promise<void> {
+  return value instanceof Promise ? value.then(next) : next(value);
+}
+
+/**
+ * Starts the tracing span of a request under `/rpc`, and returns undefined for other routes. The span contains no keys
+ * or values, and ends with the response.
+ */
+function spanOf({ route, path, request, response }: Exchange): RequestSpan | undefined {
+  if (route === undefined || !path.startsWith('/rpc')) return undefined;
+  const { method = '', headers } = request;
+  const span = startRequest(`${method} ${path}`, { 'http.request.method': method, 'http.route': path }, headers);
+  const end = (): void => {
+    response.off('finish', end).off('close', end);
+    const { statusCode } = response;
+    span?.end({ 'http.response.status_code': statusCode }, statusCode >= 500);
+  };
+  response.on('finish', end).on('close', end);
+  return span;
+}
