@@ -1,0 +1,390 @@
+// Shows the page that the URL names, and polls the node's status.
+import { addressOf, changedAddress, readAddress } from './base/address.ts';
+import { ApiError, json, keyText, login, nodeUrl, request, setLogin } from './base/api.ts';
+import { ChangesPage, changesView } from './changes/changes.ts';
+import { addSample, Traffic } from './overview/charts.ts';
+import { button, h, part, show } from './base/dom.ts';
+import { KeysPage } from './rows/keys.ts';
+import { keysView } from './rows/keys-view.ts';
+import { lacksKafka, overview, stateOf } from './overview/overview.ts';
+import { newestFirst } from './rows/query.ts';
+import { may, maySql, readablePrefix, showsRecords } from './base/rights.ts';
+import { viewButtons, zoneStorageName } from './base/share.ts';
+import { Queries, refreshQueries } from './overview/slow-queries.ts';
+import { utc, Zone } from './base/time.ts';
+
+const pollEveryMs = 2_000;
+const progressEveryMs = 250;
+/** A poll needs a timeout, because a hung node keeps its connections open. */
+const pollTimeoutMs = 10_000;
+const withoutKafka =
+  'Kafka does not respond to this node, so writes fail and reads may be out of date. Run "bitacora status" to find the cause.';
+const withoutRights = 'You are logged in, but have no right to any table. Ask whoever runs this node for one.';
+
+/** The state of one login. */
+export class Session {
+  /** `members` is empty for a JWT without the right `status`. @type {{ tables: import('./base/api.ts').Table[], members: import('./base/api.ts').Member[], troubles: import('./base/api.ts').Trouble[] } | undefined} */
+  status;
+  /** The name of the page in the URL. */
+  name = '';
+  /** The table that the Keys or Changes page shows. */
+  shown = '';
+  /** The state of the open Keys or Changes page. @type {KeysPage | ChangesPage | undefined} */
+  page;
+  /** The table and prefix of the last Keys or Changes page, for the navigation links. */
+  last = { table: '', prefix: '' };
+  /** The last URL of the Keys page, to return to from other pages. */
+  lastKeys = { table: '', prefix: '', hash: '' };
+  /** The tables seen so far. If one closes, the page must not switch to the default table, which may have the same keys. @type {Set<string>} */
+  seen = new Set();
+  queries = new Queries();
+  /** @type {import('./sql/sql.ts').SqlPage | undefined} */
+  sql;
+}
+
+/** The app's interface for its pages. It keeps the user's choices until the login changes. */
+export class Host {
+  isLive = true;
+  /** The time zone of the page. A link without a zone does not change it. */
+  zone = Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc;
+  soughtField = '';
+  /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. @type {string | undefined} */
+  revealed;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  prefixTimer;
+  render = () => render();
+  table = shownTable;
+  /** Parses the URL as it is now. A page's own `place` is outdated until `hashchange` fires. */
+  place = () => route().place;
+  explore = () => app.explore;
+  /** @returns {import('./base/api.ts').Table[]} */
+  tables = () => app.session.status?.tables ?? [];
+  context = () => ({ table: this.table(), zone: this.zone });
+  /** @param {AbortSignal} signal */
+  options = (signal) => ({ ...this.context(), signal });
+}
+
+const app = {
+  session: new Session(),
+  host: new Host(),
+  traffic: new Traffic(),
+  /** Why there is no status. @type {Error | undefined} */
+  problem: undefined,
+  /** The pages of `bitacora explore`; a node has none. @type {import('./explore/explore.ts').Explore | undefined} */
+  explore: undefined,
+  /** @type {import('./login/login.ts').LoginPage | undefined} */
+  loginPage: undefined,
+  pollSoon: () => {},
+};
+
+/** Returns the URL's page name and parameters, with defaults filled in. */
+function route() {
+  const { status, seen } = app.session;
+  const { page: name, place } = readAddress(location.hash);
+  const { table } = place;
+  const readable = status?.tables.filter((each) => may(each, 'read')) ?? [];
+  const first = (readable[0]?.keys === 0 && readable.find(({ view }) => view)) || readable[0] || status?.tables[0];
+  const known = app.explore || name === 'sql' || seen.has(table) ? table : (first?.table ?? '');
+  const isList = app.explore && name !== 'sql' && (table === '' || !['keys', 'changes'].includes(name));
+  const about = status?.tables.find((each) => each.table === known);
+  const sort = place.sort || (showsRecords(about) ? newestFirst(place) : '');
+  const zone = encodeURIComponent(app.host.zone.name);
+  return {
+    name: isList ? 'topics' : name,
+    place: { ...place, table: known, prefix: readablePrefix(about, place), sort, zone },
+  };
+}
+
+function hasOverview() {
+  return app.session.status?.members.length !== 0;
+}
+
+/** A view has no Changes page, because it has no watches. @param {string} name */
+function hasChanges(name) {
+  return !app.host.tables().some(({ table, view }) => view && table === name);
+}
+
+/** Redirects to the Keys page if the URL's page is not available. */
+function leaveClosedPage() {
+  const { name, place } = route();
+  const isOpen = name === 'keys' || name === 'sql' || (name === 'changes' ? hasChanges(place.table) : hasOverview());
+  if (!isOpen && place.table !== '') history.replaceState(null, '', addressOf('keys', place));
+}
+
+/** Adopts the time zone in the URL. If the URL has none, adds the current one. */
+function followZone() {
+  const { host } = app;
+  const { page, place } = readAddress(location.hash);
+  const name = keyText(place.zone);
+  if (name !== '' && name !== host.zone.name) host.zone = Zone.named(name) ?? utc;
+  if (name === '' && host.zone.name !== 'UTC' && (page === 'keys' || page === 'changes'))
+    history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
+}
+
+function zoneNotice() {
+  const name = keyText(readAddress(location.hash).place.zone);
+  if (name === '' || Zone.named(name)) return undefined;
+  return `The address names the time zone “${name}”, which does not exist. Times are in UTC.`;
+}
+
+/** @param {string} name */
+function linkOf(name) {
+  const { last, lastKeys, name: page } = app.session;
+  const { table, prefix } = last;
+  if ((name !== 'keys' && name !== 'changes') || table === '') return `#/${name}`;
+  if (name === 'keys' && page !== 'keys' && lastKeys.table === table && lastKeys.prefix === prefix)
+    return lastKeys.hash;
+  return addressOf(name, { table, prefix });
+}
+
+/** Removes the token of `bitacora explore` from the URL, and returns it as a login. */
+function takeToken() {
+  const [, token, view = '/'] = /^#token=([\w.~-]+)(?:&open=(\/.*))?$/.exec(location.hash) ?? [];
+  if (token === undefined) return undefined;
+  history.replaceState(null, '', `#${view}`);
+  return { name: 'explore', token };
+}
+
+/** @param {string | undefined} mode */
+async function enterMode(mode) {
+  if (mode !== 'explore' || app.explore !== undefined) return;
+  const { Explore } = await import('./explore/explore.ts');
+  const pages = new Explore({
+    render: () => render(),
+    zone: () => app.host.zone,
+    open,
+    begin,
+    pollSoon: () => app.pollSoon(),
+  });
+  await pages.start();
+  app.explore = pages;
+}
+
+function open() {
+  const user = takeToken();
+  if (user !== undefined) begin(user);
+  const { session } = app;
+  if (session.status === undefined) return;
+  leaveClosedPage();
+  followZone();
+  const named = route();
+  // Under `bitacora explore`, `visit` opens the topic as a table, returns false until it is ready, and may edit the URL.
+  const hasTable = app.explore?.visit(named.name, named.place.table) !== false;
+  const { name, place } = route();
+  if (name !== session.name) scrollTo(0, 0);
+  // Cancel the debounce timer of the key-prefix input, which would navigate back to the old page.
+  if (name !== session.name || place.table !== session.shown) clearTimeout(app.host.prefixTimer);
+  session.name = name;
+  session.shown = name === 'keys' || name === 'changes' ? place.table : '';
+  if (session.shown !== '') session.last = place;
+  if (name === 'keys') session.lastKeys = { ...place, hash: location.hash };
+  const before = session.page instanceof KeysPage ? session.page.place : undefined;
+  if (!hasTable || name !== 'keys' || before?.table !== place.table) {
+    session.page?.close();
+    session.page = undefined;
+    if (hasTable && name === 'keys') session.page = new KeysPage(app.host, before ?? place);
+    if (hasTable && name === 'changes') session.page = new ChangesPage(app.host, place);
+  }
+  if (session.page instanceof KeysPage) session.page.visit(place);
+  if (name === 'sql') void openSql(session);
+  else session.sql?.cancel();
+  render();
+}
+
+/** @param {Session} session */
+async function openSql(session) {
+  const { SqlPage } = await import('./sql/sql.ts');
+  if (session !== app.session || session.name !== 'sql') return;
+  session.sql ??= new SqlPage(app.host);
+  session.sql.visit(route().place);
+  render();
+}
+
+function needsLogin() {
+  return app.problem instanceof ApiError && app.problem.status === 401;
+}
+
+/** Redraws the page. Polls may skip the main part, because the Keys and Changes pages redraw themselves on new data. */
+function render(withMain = true) {
+  const { status, name: page, queries } = app.session;
+  const { explore, problem } = app;
+  show(part('view'), status && (app.session.shown !== '' || page === 'sql') && viewButtons(app.host, explore));
+  const message = problem?.message ?? zoneNotice();
+  if (explore) return explore.render(app.session, { message, needsLogin: needsLogin(), withMain, pageView });
+  const hasSql = status?.tables.some(maySql);
+  const titles = Object.entries({
+    ...(hasOverview() && { '': 'Overview' }),
+    keys: 'Keys',
+    ...(hasChanges(app.session.last.table || route().place.table) && { changes: 'Changes' }),
+    ...(hasSql && { sql: 'SQL' }),
+  });
+  const title = titles.find(([name]) => name === page)?.[1] ?? (hasOverview() && 'Overview');
+  const self = status?.members.find((member) => member.self);
+  document.title = [status && title, self?.id, 'bitacora'].filter(Boolean).join(' · ');
+  show(
+    part('nav'),
+    Boolean(status?.tables.length || self) &&
+      !needsLogin() &&
+      titles.map(([name, text]) =>
+        h('a', { href: linkOf(name), 'aria-current': name === page ? 'page' : undefined }, text),
+      ),
+  );
+  const user = login();
+  show(
+    part('node'),
+    self !== undefined && !needsLogin() && [h('span.id', self.id), problem === undefined && stateOf(self)],
+    user !== undefined && (user.grant || !needsLogin()) && button(`Log out ${user.name}`, logOut),
+  );
+  const notice = message ?? (self !== undefined && lacksKafka(self) ? withoutKafka : tableNotice());
+  show(part('notice'), notice !== undefined && !needsLogin() && h('p.problem', notice));
+  if (!withMain) return;
+  if (needsLogin())
+    show(part('main'), app.loginPage?.view(problem) ?? h('p.problem', 'Load this page again to log in.'));
+  else if (status === undefined) show(part('main'), h('p.hint', 'Loading …'));
+  else if (!self && status.tables.length === 0)
+    show(part('main'), h('h1.hidden', 'No tables'), h('p.empty', withoutRights));
+  else show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
+}
+
+function pageView() {
+  const { page, name, sql } = app.session;
+  if (name === 'sql') return sql?.view() ?? [h('p.hint', 'Loading …')];
+  return page instanceof KeysPage ? keysView(page) : page && changesView(page);
+}
+
+function tableNotice() {
+  const { status, shown } = app.session;
+  if (status === undefined || shown === '') return undefined;
+  const table = shownTable();
+  if (table === undefined) return `This node no longer serves the table “${shown}”.`;
+  if (table.swap === undefined) return undefined;
+  if (table.swap.state === 'failed')
+    return `The table “${shown}” cannot switch to topic “${table.swap.topic}”. The overview says why.`;
+  return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
+}
+
+/** @returns {import('./base/api.ts').Table | undefined} */
+function shownTable() {
+  return app.host.tables().find((each) => each.table === app.session.shown);
+}
+
+/** Returns a fingerprint of the table. When it changes, the shown keys are outdated. */
+function shownSource() {
+  const table = shownTable();
+  if (table === undefined) return undefined;
+  const { topic, rows, format, keep, keepFields, rights, types, fields } = table;
+  return JSON.stringify([topic, rows, format, keep, keepFields, rights, types, fields]);
+}
+
+/** Returns the parts of the table's status that the page shows. */
+function shownFacts() {
+  const table = shownTable();
+  return JSON.stringify([table?.keys, table?.indexes, table?.columns, table?.hiddenOffsets, table?.timeFields]);
+}
+
+function tableNames() {
+  return app.session.status?.tables.map(({ table }) => table).join();
+}
+
+async function loadLoginPage() {
+  const { LoginPage } = await import('./login/login.ts');
+  app.loginPage ??= new LoginPage({ render: () => render(), begin });
+  return app.loginPage;
+}
+
+async function logOut() {
+  const grant = login()?.grant;
+  begin();
+  if (grant) await (await loadLoginPage()).logOut(grant);
+}
+
+/** Finishes a login after an identity provider has redirected back to this page. */
+async function takeCode() {
+  const answer = new URLSearchParams(location.search);
+  if (!answer.has('state')) return;
+  history.replaceState(null, '', nodeUrl('/'));
+  render();
+  await (await loadLoginPage()).run(({ finishLogin }) => finishLogin(answer));
+}
+
+/** Starts a new session as another user. @param {Parameters<typeof setLogin>[0]} [user] */
+function begin(user) {
+  setLogin(user);
+  app.session.page?.close();
+  app.session.sql?.cancel();
+  clearTimeout(app.host.prefixTimer);
+  app.session = new Session();
+  app.host = new Host();
+  void poll();
+}
+
+async function poll() {
+  // Responses for an earlier session are ignored.
+  const { session } = app;
+  const isFirst = session.status === undefined;
+  const namesBefore = tableNames();
+  const factsBefore = shownFacts();
+  const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
+  const askedAtMs = performance.now();
+  try {
+    const { tables, troubles = [], mode, status: seesStatus = true } = await json('/tables', options);
+    const [{ members }, metrics] = await Promise.all([
+      seesStatus ? json('/cluster', options) : { members: [] },
+      seesStatus && session.name === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
+    ]);
+    await enterMode(mode);
+    if (session !== app.session) return;
+    const [sourceBefore, tableBefore] = [shownSource(), shownTable()];
+    session.status = { tables, members, troubles };
+    for (const each of session.status.tables)
+      each.troubles = session.status.troubles.filter(({ table }) => table === each.table);
+    for (const { table } of tables) session.seen.add(table);
+    if (app.explore) app.explore.observe(tables, askedAtMs);
+    else if (!isFirst && session.page instanceof KeysPage && shownSource() !== sourceBefore) {
+      open();
+      if (session.page instanceof KeysPage) session.page.reload();
+    }
+    if (tableBefore && session.page instanceof KeysPage) session.page.observe(tableBefore);
+    app.problem = undefined;
+    if (metrics !== undefined) addSample(app.traffic, metrics);
+    if (metrics !== undefined) await refreshQueries(session.queries, metrics, options);
+  } catch (error) {
+    const silence = new Error(app.explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
+    // After a 401, test for `bitacora explore`, which alone redirects /explore/enter to the console. Omit credentials to avoid a password prompt.
+    if (error instanceof ApiError && error.status === 401)
+      await fetch(nodeUrl('/explore/enter'), { ...options, credentials: 'omit' })
+        .then(
+          ({ url }) => url === nodeUrl('/'),
+          () => false,
+        )
+        .then(async (isExplore) => (isExplore ? enterMode('explore') : (await loadLoginPage()).readClients()))
+        .catch(() => {});
+    if (session !== app.session) return;
+    app.problem = error instanceof ApiError ? error : silence;
+    if (needsLogin()) session.status = undefined;
+    if (needsLogin() && app.explore?.borrowToken()) return;
+    // The poll failed, so stop showing the tables and nodes as healthy.
+    for (const each of [...(session.status?.tables ?? []), ...(session.status?.members ?? [])]) each.state = 'outdated';
+    if (session.status !== undefined) session.status.troubles = [];
+  }
+  const lacksPage = !hasOverview() && session.shown === '' && session.name !== 'sql';
+  if ((isFirst || lacksPage) && session.status !== undefined) open();
+  else if (app.explore?.showsStatus()) render();
+  else render(session.name === '' || needsLogin() || tableNames() !== namesBefore || shownFacts() !== factsBefore);
+}
+
+addEventListener('hashchange', () => {
+  document.getElementById('dialog')?.remove();
+  open();
+});
+// A narrow histogram has fewer labels.
+matchMedia('(max-width: 900px)').onchange = () => render();
+await takeCode();
+setLogin(takeToken() ?? login());
+for (;;) {
+  if (!document.hidden && !needsLogin()) await poll();
+  await new Promise((resolve) => {
+    app.pollSoon = () => resolve(undefined);
+    setTimeout(resolve, app.explore?.isLoading() && app.problem === undefined ? progressEveryMs : pollEveryMs);
+  });
+}

@@ -1,0 +1,105 @@
+// The buttons that choose the time zone and share a link to the page.
+import { addressOf, changedAddress, readAddress } from './address.ts';
+import { keyText, nodeUrl } from './api.ts';
+import { button, copyButton, h, openDialog, show, verbatim } from './dom.ts';
+import { isoText, Zone } from './time.ts';
+import { withFixedTimes } from '../rows/filter/where.ts';
+
+/** The storage key of the last chosen time zone, for URLs that name none. */
+export const zoneStorageName = 'bitacora-zone';
+
+/** @param {import('../app.ts').Host} host @param {import('../explore/explore.ts').Explore | undefined} explore */
+export function viewButtons({ zone }, explore) {
+  const label = `Time zone: ${zone.name}`;
+  return [
+    button(zone.name, () => chooseZone(zone), { id: 'zone', title: label, 'aria-label': label }),
+    button('Share', () => share(zone, explore)),
+  ];
+}
+
+/** @param {Zone} zone */
+function chooseZone(zone) {
+  const own = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const all = Intl.supportedValuesOf('timeZone');
+  const input = /** @type {HTMLInputElement} */ (h('input', { ...verbatim, list: 'zones', placeholder: 'Asia/Tokyo' }));
+  const choose = (/** @type {string} */ name) => {
+    localStorage.setItem(zoneStorageName, name);
+    dialog.close();
+    location.assign(changedAddress({ zone: encodeURIComponent(name) }));
+  };
+  const onsubmit = (/** @type {SubmitEvent} */ event) => {
+    event.preventDefault();
+    const typed = input.value.trim().replaceAll(' ', '_');
+    const name = all.find((each) => `/${each}`.toLowerCase().endsWith(`/${typed.toLowerCase()}`)) ?? typed;
+    if (Zone.named(name)) return choose(name);
+    input.setCustomValidity('No zone has this name. Write one such as Europe/Madrid.');
+    input.reportValidity();
+  };
+  input.oninput = () => input.setCustomValidity('');
+  const choice = (/** @type {string} */ text, /** @type {string} */ name) =>
+    button(text, () => choose(name), { 'aria-pressed': String(name === zone.name) });
+  const options = all.map((value) => h('option', { value }));
+  const dialog = openDialog(
+    'Time zone',
+    h('p', `All times are in ${zone.name}, and so are those that you type without an offset.`),
+    h('div.actions', choice('UTC', 'UTC'), own !== 'UTC' && choice(`This browser: ${own}`, own)),
+    h(
+      'form',
+      { onsubmit },
+      h('label', 'Another zone', input),
+      h('datalist', { id: 'zones' }, options),
+      h(
+        'div.actions',
+        h('button.primary', 'Apply'),
+        button('Cancel', () => dialog.close()),
+      ),
+    ),
+  );
+  input.focus();
+}
+
+/** @param {Zone} zone @param {import('../explore/explore.ts').Explore | undefined} explore */
+async function share(zone, explore) {
+  const { page, place } = readAddress(location.hash);
+  place.zone = encodeURIComponent(zone.name);
+  const nowMs = Date.now();
+  const fix = (/** @type {string} */ text) => {
+    const ms = zone.moment(text, nowMs);
+    return text.startsWith('now') && !Number.isNaN(ms) ? isoText(ms) : text;
+  };
+  const texts = [fix(keyText(place.from)), fix(keyText(place.to)), withFixedTimes(keyText(place.filter), fix)];
+  const [from = '', to = '', filter = ''] = texts.map(encodeURIComponent);
+  // Escape the characters that would break the link in a chat or a shell.
+  const [relative = '', fixed = ''] = [place, { ...place, from, to, filter }].map((each) =>
+    addressOf(page, each).replace(/[!'()*\\]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`),
+  );
+  const commandView = await explore?.commandView();
+  const body = h('div');
+  const draw = (/** @type {string} */ address) =>
+    show(
+      body,
+      commandView?.(address),
+      h('h3', explore ? 'In this browser' : 'Link'),
+      h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Link' }, nodeUrl(`/${address}`)),
+      h('div.actions', copyButton('Copy the link'), h('span.hint', 'It has no token.')),
+    );
+  draw(fixed);
+  const onchange = (/** @type {{ target: HTMLInputElement }} */ { target }) => draw(target.checked ? fixed : relative);
+  const dialog = openDialog(
+    'Share this view',
+    fixed !== relative &&
+      h(
+        'div.choices',
+        h(
+          'label',
+          h('input', { type: 'checkbox', checked: true, onchange }),
+          'Fix the times, so that others see the same rows later',
+        ),
+      ),
+    body,
+    h(
+      'div.actions',
+      button('Close', () => dialog.close()),
+    ),
+  );
+}

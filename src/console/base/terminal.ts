@@ -1,0 +1,46 @@
+// Requests as curl commands, with the user's login.
+import { login, nodeUrl } from './api.ts';
+import { button, h } from './dom.ts';
+
+/** @param {string} text */
+export function quoted(text) {
+  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
+}
+
+/**
+ * @param {import('../app.ts').Host} host
+ * @param {{ path: string, method?: string, body?: string | undefined, headers?: Record<string, string> }} sent
+ */
+export function curlView(host, { path, method, body, headers = {} }) {
+  const { token, grant } = login() ?? {};
+  const name = host.table()?.rights?.name ?? login()?.name;
+  const isShown = token !== undefined && host.revealed === token;
+  const words = [
+    'curl',
+    grant
+      ? `-H "Authorization: Bearer ${isShown ? token : '$TOKEN'}"`
+      : name !== undefined && `-u ${quoted(isShown ? `${name}:${token}` : name)}`,
+    method && `-X ${method}`,
+    quoted(nodeUrl(path)),
+    ...Object.entries(headers).map((header) => `-H ${quoted(header.join(': '))}`),
+    body && `-d ${quoted(body)}`,
+  ];
+  const toggle = () => {
+    host.revealed = isShown ? undefined : token;
+    host.render();
+  };
+  return h(
+    'div.curl',
+    h('pre.value', words.filter(Boolean).join(' ')),
+    name !== undefined &&
+      h(
+        'p.hint',
+        isShown
+          ? 'This line has your token. '
+          : grant
+            ? 'TOKEN is your token. '
+            : 'curl asks for your token as the password. ',
+        token !== undefined && button(isShown ? 'Hide the token' : 'Put it in the line', toggle, { class: 'link' }),
+      ),
+  );
+}

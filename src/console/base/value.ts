@@ -1,0 +1,133 @@
+// Shows a value as JSON, text or bytes.
+import { fromBase64, hex } from './api.ts';
+import { count, h } from './dom.ts';
+import { parses } from '../rows/filter/where.ts';
+
+/** @typedef {'JSON' | 'Text' | 'Hex'} Form */
+
+/** Longer values are cut, to keep the browser fast. */
+const charactersMax = 100_000;
+const hexBytesMax = 8_192;
+
+/** The stored value in each form that it has. @typedef {{ bytes: Uint8Array, text: string | undefined, json: string | undefined }} Forms */
+
+/** @param {import('./api.ts').Entry} entry @param {Uint8Array} bytes @returns {Forms} */
+export function formsOf({ value, valueJson, schema }, bytes) {
+  const text = textOf(bytes);
+  // The stored text counts as the value's JSON unless the node decoded it to something else, as for a change event.
+  const isJson = text !== undefined && parses(text) && (valueJson ?? text).trim() === text.trim();
+  return { bytes, text, json: isJson ? text : (valueJson ?? (schema ? JSON.stringify(value) : undefined)) };
+}
+
+/** @param {Uint8Array} bytes */
+function textOf(bytes) {
+  try {
+    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what tells bytes from text.
+    return /[\0-\x08\x0e-\x1a]/.test(text) ? undefined : text;
+  } catch {
+    return undefined;
+  }
+}
+
+/** @param {Forms} forms @returns {Form[]} */
+export function formNames({ json, text }) {
+  return /** @type {Form[]} */ (['JSON', 'Text', 'Hex']).filter((_, i) => [json, text, ''][i] !== undefined);
+}
+
+/** @param {Forms} forms @param {Form} name */
+export function valueView({ bytes, text = '', json = '' }, name) {
+  if (name === 'Hex') return cut(hexLines(bytes.subarray(0, hexBytesMax)), bytes.length, hexBytesMax, 'bytes');
+  const all = name === 'Text' ? text : json;
+  const start = all.slice(0, charactersMax);
+  return cut(name === 'JSON' && start === all ? coloredJson(json) : start, all.length, charactersMax, 'characters');
+}
+
+/** @param {import('./dom.ts').Child | import('./dom.ts').Child[]} shown @param {number} length @param {number} maximum @param {string} unit */
+function cut(shown, length, maximum, unit) {
+  return [
+    h(
+      'pre.value',
+      { tabindex: 0, role: 'region', 'aria-label': 'Value' },
+      length === 0 ? h('span.muted', 'empty') : shown,
+    ),
+    length > maximum && h('p.hint', `The first ${count(maximum)} of ${count(length)} ${unit}.`),
+  ];
+}
+
+/** Splits JSON into indented tokens. `JSON.parse` would round long numbers. @param {string} json */
+function tokensOf(json) {
+  let depth = 0;
+  let last = '';
+  /** @type {{ text: string, kind: string }[]} */
+  const tokens = [];
+  const newLine = () => `\n${'  '.repeat(depth)}`;
+  for (const [token, string, colon] of json.matchAll(/(".*?(?<!\\)(?:\\\\)*")(\s*:)?|[{}[\],]|[^\s{}[\],:"]+/gs)) {
+    const isEnd = token === '}' || token === ']';
+    if (isEnd) depth -= 1;
+    const isInside = last === '{' || last === '[';
+    const space = isEnd ? (isInside ? '' : newLine()) : isInside || last === ',' ? newLine() : '';
+    if (token === '{' || token === '[') depth += 1;
+    if (space !== '') tokens.push({ text: space, kind: '' });
+    const kind = colon ? 'name' : string ? 'string' : /^[{}[\],]/.test(token) ? '' : 'literal';
+    tokens.push({ text: string ?? token, kind });
+    if (colon) tokens.push({ text: ': ', kind: '' });
+    last = token;
+  }
+  return tokens;
+}
+
+/** @param {string} json */
+function coloredJson(json) {
+  return tokensOf(json).map(({ text, kind }) => (kind === '' ? text : h(`span.json-${kind}`, text)));
+}
+
+/** @param {string} json */
+export function indent(json) {
+  return tokensOf(json)
+    .map(({ text }) => text)
+    .join('');
+}
+
+/** @param {string} json */
+export function compact(json) {
+  return json.replace(/(".*?(?<!\\)(?:\\\\)*")|\s+/gs, '$1');
+}
+
+/** @param {Uint8Array} bytes */
+function hexLines(bytes) {
+  const lines = [];
+  for (let at = 0; at < bytes.length; at += 8) {
+    const row = bytes.subarray(at, at + 8);
+    const text = Array.from(row, (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '·')).join('');
+    lines.push(`${at.toString(16).padStart(4, '0')}  ${hex(row).join(' ').padEnd(23)}  ${text}\n`);
+  }
+  return h('span.hex', lines.join(''));
+}
+
+/** @param {import('./api.ts').Entry} entry */
+export function preview({ value, valueJson, encoding, decodeError }, lengthMax = 200) {
+  if (encoding === 'base64') return h('span.muted', hex(fromBase64(value.slice(0, 64))).join(' '));
+  const text = valueJson === undefined ? value : compact(valueJson);
+  return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, lengthMax).replace(/\s+/g, ' ')];
+}
+
+/** Shows a field briefly: text without quotes, anything else as JSON. @param {string | undefined} json */
+export function fieldView(json) {
+  if (json === undefined) return undefined;
+  if (json === 'null' || json === '""') return h('i.muted', json);
+  if (json.startsWith('"')) return /** @type {string} */ (JSON.parse(json)).slice(0, 200);
+  return /^[[{]/.test(json) ? h('code', json.slice(0, 200)) : json;
+}
+
+/** @param {Forms} forms */
+export function editable({ json, text }) {
+  return json === undefined ? text : indent(json);
+}
+
+/** Marks the lines that `other` lacks. @param {string} title @param {string} text @param {string} other */
+export function comparison(title, text, other) {
+  const known = new Set(other.split('\n'));
+  const lines = text.split('\n').map((line) => (known.has(line) ? `${line}\n` : h('mark', `${line}\n`)));
+  return [h('h3', title), h('pre.value', { tabindex: 0, role: 'region', 'aria-label': title }, lines)];
+}

@@ -1,0 +1,182 @@
+// The console under `bitacora explore`. Only that mode loads this file and those that it imports.
+import { json, login } from '../base/api.ts';
+import { button, copyButton, h, part, show } from '../base/dom.ts';
+import { previewTable } from './preview.ts';
+import { followAddress, observeTopic, openTopic, topicPage } from './topic.ts';
+import { loadTopics, TopicList, topicsPage } from './topic-list.ts';
+import { showYaml } from './yaml-dialog.ts';
+import { lacksKafka } from '../overview/overview.ts';
+import { quoted } from '../base/terminal.ts';
+
+/**
+ * @typedef {object} Host the functions that app.ts provides to these pages
+ * @property {() => void} render
+ * @property {() => void} open shows what the address names
+ * @property {() => import('../base/time.ts').Zone} zone
+ * @property {() => void} pollSoon
+ * @property {(user: { name: string, token: string }) => void} begin
+ */
+
+/** The `localStorage` key that shares the token with new tabs, since a login is per tab. The token is valid until `bitacora explore` exits. */
+const tokenName = 'bitacora-explore-token';
+const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
+
+/** The state that the pages of `bitacora explore` share. */
+export class Explore {
+  silence = '“bitacora explore” does not respond. If you have stopped it, start it again and open its new link.';
+  page = '';
+  /** The topic that was shown last. */
+  topic = '';
+  /** The state of the page of a topic, while that is shown. @type {import('./topic.ts').Visit | undefined} */
+  opened;
+  list = new TopicList();
+  /** @type {import('../base/api.ts').Table[]} */
+  tables = [];
+  /** The token with which the pages were loaded. @type {string | undefined} */
+  token;
+
+  /** @param {Host} host */
+  constructor(host) {
+    this.host = host;
+  }
+
+  /** Resolves when the pages can be drawn. */
+  start() {
+    addEventListener('storage', ({ key }) => key === tokenName && this.borrowToken());
+    return new Promise((resolve) => {
+      document.head.append(
+        h('link', { rel: 'stylesheet', href: 'console/explore.css', onload: resolve, onerror: resolve }),
+      );
+    });
+  }
+
+  /** Logs in with another tab's token, unless this tab has already tried it. Returns whether a login was started. */
+  borrowToken() {
+    const shared = localStorage.getItem(tokenName);
+    if (shared === null || shared === login()?.token) return false;
+    this.host.begin({ name: 'explore', token: shared });
+    return true;
+  }
+
+  /** Opens the console page `name` for the topic `table`. Returns whether the table is ready to be shown. @param {string} name @param {string} table */
+  visit(name, table) {
+    const isNewLogin = this.token !== login()?.token;
+    if (isNewLogin) {
+      this.token = login()?.token;
+      localStorage.setItem(tokenName, this.token ?? '');
+    }
+    if (isNewLogin || (name === 'topics' && this.page !== name)) void loadTopics(this.list, this.host.render);
+    const isOfTopic = name !== 'topics' && name !== 'sql';
+    if (isNewLogin || !isOfTopic || table !== this.topic) {
+      // Abort the page's requests. The node keeps the table open.
+      this.opened?.leave.abort();
+      this.opened = undefined;
+    }
+    this.page = name;
+    if (!isOfTopic) return false;
+    this.topic = table;
+    const isOpen = this.tables.some((each) => each.table === table);
+    this.opened ??= openTopic(table, isOpen, this.host);
+    followAddress(this.opened);
+    return this.opened.phase === 'ready';
+  }
+
+  /** @param {import('../base/api.ts').Table[]} all @param {number} askedAtMs by `performance.now()` */
+  observe(all, askedAtMs) {
+    this.tables = all;
+    observeTopic(this.opened, all, askedAtMs);
+  }
+
+  /** Returns a function that takes a console URL and draws the `bitacora explore` command that opens that page elsewhere. */
+  async commandView() {
+    /** @type {{ words: string[], needsLogin: boolean } | undefined} */
+    const command = await json('/explore/command').catch(() => undefined);
+    return (/** @type {string} */ address) => {
+      if (command === undefined)
+        return [h('p.problem', '“bitacora explore” does not respond, so its command is missing.')];
+      const words = [...command.words, '--open', address].map((word) =>
+        /^[\w./:-]+$/.test(word) ? word : quoted(word),
+      );
+      const note = command.needsLogin
+        ? 'It has no secrets, so your colleague adds their own login.'
+        : 'It has no secrets.';
+      return [
+        h('h3', 'On another machine'),
+        h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Command' }, words.join(' ')),
+        h('div.actions', copyButton('Copy the command'), h('span.hint', note)),
+        address.startsWith('#/sql') &&
+          h('p.hint', 'The command guesses anew how to read each topic. It does not have the settings that you chose.'),
+        /[?&]since=/.test(address) &&
+          h('p.hint', '“Since” counts from when the command runs, so it may leave out rows that you see.'),
+      ];
+    };
+  }
+
+  /** Returns the preview of the newest rows, which is shown until the first result arrives. @param {import('../base/time.ts').Context} context */
+  preview(context) {
+    const { preview = [], settings } = this.opened?.opening ?? {};
+    return preview.length > 0 && previewTable(preview, settings?.valueFormat, context);
+  }
+
+  /** Whether the page shows the tables' status, and so must be redrawn after each poll. */
+  showsStatus() {
+    return this.page === 'topics' || (this.page !== 'sql' && this.opened?.phase !== 'ready');
+  }
+
+  isLoading() {
+    return this.opened?.phase === 'reading';
+  }
+
+  /**
+   * @param {import('../app.ts').Session} session
+   * @param {{ message: string | undefined, needsLogin: boolean, withMain: boolean, pageView: () => import('../base/dom.ts').Child[] | undefined }} app
+   */
+  render({ status, lastKeys }, { message, needsLogin, withMain, pageView }) {
+    const isList = this.page === 'topics';
+    const isSql = this.page === 'sql';
+    document.title = status ? `${isList ? 'Topics' : isSql ? 'SQL' : this.topic} · bitacora` : 'bitacora';
+    show(part('nav'), status && this.navigation(lastKeys));
+    show(part('node'), status && corner(this.list.listed?.kafka));
+    const notice = message ?? (this.tables.some(lacksKafka) ? withoutKafka : undefined);
+    show(part('notice'), notice !== undefined && !needsLogin && h('p.problem', notice));
+    if (!withMain) return;
+    if (!status) show(part('main'), needsLogin ? withoutToken() : h('p.hint', 'Loading …'));
+    else if (isList) show(part('main'), topicsPage(this.list, this.tables, this.host));
+    else show(part('main'), isSql ? pageView() : topicPage(this.opened, pageView()));
+  }
+
+  /** @param {{ table: string, hash: string }} lastKeys the last address of the page with keys */
+  navigation(lastKeys) {
+    const { page, topic, tables } = this;
+    const link = (/** @type {string} */ name, /** @type {string} */ text, /** @type {string} */ href) =>
+      h('a', { href, 'aria-current': name === page ? 'page' : undefined }, text);
+    const hasTopic = this.opened !== undefined || tables.some(({ table }) => table === topic);
+    return [
+      link('topics', 'Topics', '#/'),
+      hasTopic && link('keys', 'Rows', lastKeys.table === topic ? lastKeys.hash : `#/keys/${topic}`),
+      hasTopic && link('changes', 'Changes', `#/changes/${topic}`),
+      link('sql', 'SQL', '#/sql'),
+    ];
+  }
+}
+
+/** The right side of the header. @param {string | undefined} kafka */
+function corner(kafka) {
+  return [
+    h('span.id', { title: kafka }, kafka),
+    h('span.badge', { title: 'Nothing is written to Kafka' }, 'Read-only'),
+    button('Get YAML', showYaml, { title: 'The configuration that serves the open tables' }),
+  ];
+}
+
+function withoutToken() {
+  return h(
+    'div',
+    { id: 'login' },
+    h('h1', 'Open the link from your terminal'),
+    h('p', h('code', 'bitacora explore'), ' prints a link with a token. This page needs it to read your topics.'),
+    h('p', 'Open that link in another tab of this browser. This tab then shows its view.'),
+    login() !== undefined &&
+      h('p.problem', { role: 'alert' }, 'The token of this page is not valid. Each start makes a new one.'),
+  );
+}

@@ -1,0 +1,223 @@
+// The list of all topics under `bitacora explore`.
+import { json, request } from '../base/api.ts';
+import { button, bytes, count, focus, h, opening, verbatim } from '../base/dom.ts';
+import { moveFocus } from '../rows/list.ts';
+
+/**
+ * @typedef {{ name: string, partitions: number, records?: number, bytes?: number, kind: keyof typeof kinds, problem?: string }} Topic
+ * @typedef {'name' | 'kind' | 'partitions' | 'records' | 'bytes'} Column
+ * @typedef {import('../base/api.ts').Table} Table
+ */
+
+/** The page draws this many topics at first. Searching and sorting cover all topics. */
+const pageTopics = 100;
+const kinds = {
+  compacted: ['Compacted', 'Kafka keeps the last value of each key'],
+  log: ['Log', 'Kafka keeps each record until its retention ends'],
+  internal: ['Internal', 'Kafka or a tool keeps this topic for itself'],
+  unknown: ['Unknown', 'This login may not read the settings of the topic (DescribeConfigs)'],
+};
+/** @type {[Column, string][]} */
+const columns = [
+  ['name', 'Topic'],
+  ['kind', 'Kind'],
+  ['partitions', 'Partitions'],
+  ['records', 'Records'],
+  ['bytes', 'Size'],
+];
+const isNumber = (/** @type {Column} */ column) => column !== 'name' && column !== 'kind';
+const byName = new Intl.Collator('en', { numeric: true });
+
+/** The state of the list. It outlives its page, so that the user returns from a topic to the same search. */
+export class TopicList {
+  search = '';
+  /** @type {{ column: Column, sign: number }} */
+  order = { column: 'name', sign: 1 };
+  showsInternal = false;
+  shownMax = pageTopics;
+
+  /** @type {{ kafka: string, topics: Topic[] } | undefined} */
+  listed;
+  /** @type {Error | undefined} */
+  problem;
+  isBusy = false;
+}
+
+/** Loads the topics. The old list stays visible until the new one arrives. @param {TopicList} list @param {() => void} render */
+export async function loadTopics(list, render) {
+  if (list.isBusy) return;
+  list.isBusy = true;
+  try {
+    list.listed = await json('/explore/topics');
+    list.problem = undefined;
+    sortTopics(list);
+  } catch (error) {
+    list.problem = /** @type {Error} */ (error);
+  }
+  list.isBusy = false;
+  render();
+}
+
+/** @param {TopicList} list */
+function sortTopics({ order, listed }) {
+  const { column, sign } = order;
+  listed?.topics.sort((a, b) => {
+    const [first = -1, second = -1] = [a[column], b[column]];
+    const difference = isNumber(column) ? Number(first) - Number(second) : byName.compare(`${first}`, `${second}`);
+    return sign * difference || byName.compare(a.name, b.name);
+  });
+}
+
+/** Returns the topics whose names contain all words of the search. An exact match comes first. @param {Topic[]} topics @param {string} search */
+function matching(topics, search) {
+  const text = search.trim().toLowerCase();
+  const words = text.split(/\s+/);
+  const found = topics.filter(({ name }) => words.every((word) => name.toLowerCase().includes(word)));
+  const isExact = (/** @type {Topic} */ { name }) => name.toLowerCase() === text;
+  return [...found.filter(isExact), ...found.filter((topic) => !isExact(topic))];
+}
+
+/** @param {number} topics @param {string} [kind] */
+function topicCount(topics, kind = '') {
+  return `${count(topics)} ${kind}${topics === 1 ? 'topic' : 'topics'}`;
+}
+
+/** @param {TopicList} list @param {Table[]} tables the open tables @param {import('./explore.ts').Host} host */
+export function topicsPage(list, tables, host) {
+  const { listed, problem, isBusy, showsInternal, shownMax } = list;
+  const { render } = host;
+  const all = listed?.topics ?? [];
+  const open = new Map(tables.map((table) => [table.table, table]));
+  const isVisible = (/** @type {Topic} */ { kind, name }) => showsInternal || kind !== 'internal' || open.has(name);
+  const found = matching(all, list.search);
+  const visible = found.filter(isVisible);
+  const total = all.filter(isVisible).length;
+  const internal = found.filter(({ kind }) => kind === 'internal').length;
+  const refresh = () => {
+    void loadTopics(list, render);
+    render();
+  };
+  const toggle = () => {
+    list.showsInternal = !showsInternal;
+    render();
+  };
+  const more = () => {
+    list.shownMax += 5 * pageTopics;
+    render();
+  };
+  const summary = visible.length === total ? topicCount(total) : `${count(visible.length)} of ${topicCount(total)}`;
+  const nothing = all.length === 0 ? 'This Kafka has no topic that this login may see.' : 'No topic matches.';
+  return [
+    h(
+      'section',
+      { id: 'topics' },
+      h('div.title', h('h1', 'Topics'), h('span.muted', { role: 'status' }, listed && summary)),
+      h(
+        'div.toolbar',
+        searchField(list, visible[0], render),
+        internal > 0 &&
+          button(`Internal (${count(internal)})`, toggle, { id: 'internal', 'aria-pressed': String(showsInternal) }),
+        button('Refresh', refresh, { id: 'refresh', 'aria-disabled': isBusy && 'true' }),
+      ),
+      problem && h('p.problem', { role: 'alert' }, `The topics cannot be listed. ${problem.message}`),
+      listed === undefined && problem === undefined && h('p.empty', 'Asking Kafka for its topics …'),
+      visible.length > 0 && topicTable(list, visible.slice(0, shownMax), open, host),
+      listed &&
+        visible.length === 0 &&
+        h(
+          'div.empty',
+          h('p', internal > 0 ? 'There are only internal topics here.' : nothing),
+          internal > 0 && button(`Show ${topicCount(internal, 'internal ')}`, toggle),
+        ),
+      visible.length > shownMax &&
+        h(
+          'div.pages',
+          { id: 'more' },
+          h('span', `The first ${count(shownMax)} of ${count(visible.length)}. The search covers all.`),
+          button('Show more', more),
+        ),
+    ),
+  ];
+}
+
+/** @param {TopicList} list @param {Topic | undefined} first the topic that Enter opens @param {() => void} render */
+function searchField(list, first, render) {
+  return h('input', {
+    ...{ type: 'search', value: list.search, placeholder: 'Search topics', 'aria-label': 'Search topics' },
+    ...verbatim,
+    maxlength: 500,
+    // Do not focus on a phone, where the keyboard would cover the list.
+    autofocus: matchMedia('(pointer: fine)').matches,
+    oninput: ({ target }) => {
+      [list.search, list.shownMax] = [target.value, pageTopics];
+      render();
+    },
+    onkeydown: (event) => {
+      if (event.key === 'Enter' && first !== undefined) location.assign(addressOf(first));
+      if (event.key !== 'ArrowDown') return;
+      event.preventDefault();
+      focus('#topics tbody a');
+    },
+  });
+}
+
+/** @param {Topic} topic */
+function addressOf({ name }) {
+  return `#/keys/${encodeURIComponent(name)}`;
+}
+
+/** @param {TopicList} list @param {Topic[]} topics @param {Map<string, Table>} open @param {import('./explore.ts').Host} host */
+function topicTable(list, topics, open, host) {
+  const { listed, order } = list;
+  // Kafka tells sizes only to a login that may describe the cluster.
+  const hasSizes = listed?.topics.some((topic) => topic.bytes !== undefined);
+  const shown = columns.filter(([column]) => column !== 'bytes' || hasSizes);
+  const classOf = (/** @type {Column} */ column) => `of-${column}${isNumber(column) ? ' number' : ''}`;
+  const titles = shown.map(([column, title]) => {
+    const isCurrent = order.column === column;
+    const choose = () => {
+      list.order = { column, sign: isCurrent ? -order.sign : isNumber(column) ? -1 : 1 };
+      sortTopics(list);
+      host.render();
+    };
+    const hint = column === 'records' && 'At most so many: compaction and transactions leave gaps';
+    const sort = isCurrent && (order.sign > 0 ? 'ascending' : 'descending');
+    return h('th', { scope: 'col', class: classOf(column), 'aria-sort': sort }, button(title, choose, { title: hint }));
+  });
+  const lines = topics.map((topic) => {
+    const [kind, meaning] = kinds[topic.kind];
+    const table = open.get(topic.name);
+    const cells = {
+      name: [
+        h('a', { href: addressOf(topic) }, topic.name),
+        table && openMark(table, host),
+        topic.problem !== undefined && h('p', { class: 'reason bad' }, topic.problem),
+      ],
+      kind: h('span', { class: `kind ${topic.kind}`, title: meaning }, kind),
+      partitions: count(topic.partitions),
+      records: topic.records === undefined ? '–' : count(topic.records),
+      bytes: topic.bytes === undefined ? '–' : bytes(topic.bytes),
+    };
+    const line = shown.map(([column]) => h('td', { class: classOf(column) }, cells[column]));
+    return h('tr', { id: `topic-${topic.name}`, onclick: opening(addressOf(topic)) }, line);
+  });
+  const table = h('table', { onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', lines));
+  return h('div.scroll', { id: 'topic-list' }, table);
+}
+
+/** @param {Table} table @param {import('./explore.ts').Host} host */
+function openMark({ table, state }, host) {
+  const [text, color] =
+    state === 'refused' ? ['Cannot be shown', 'bad'] : state.endsWith('-up') ? ['Reading', 'warn'] : ['Open', 'good'];
+  const close = async () => {
+    await request(`/explore/table?topic=${encodeURIComponent(table)}`, { method: 'DELETE' }).catch(() => {
+      // If closing the table fails, the next poll shows it as still open.
+    });
+    host.pollSoon();
+  };
+  return h(
+    'span.opened',
+    h('span', { class: `state ${color}` }, text),
+    button('×', close, { 'aria-label': `Close ${table}`, title: 'Close the table and free its memory' }),
+  );
+}

@@ -1,0 +1,324 @@
+// One topic under `bitacora explore`: opens it as a table, and shows its settings and the progress of loading.
+import { changedAddress, readAddress, settingNames } from '../base/address.ts';
+import { ApiError, keyText, readEntries } from '../base/api.ts';
+import { button, count, duration, h } from '../base/dom.ts';
+import { previewTable } from './preview.ts';
+import { typesButton } from './types-dialog.ts';
+import { fieldsOf, membersOf } from '../base/fields.ts';
+import { parses } from '../rows/filter/where.ts';
+
+/**
+ * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string, types?: Record<string, string> }} Settings
+ * @typedef {{ settings: Settings, guess: { keyKind: string, valueKind: string, sampled: number, notes: string[] },
+ *   formats: { keys: string[], values: string[] }, preview: import('../base/api.ts').Entry[], closed: string[] }} Opening
+ * @typedef {object} Visit
+ * @property {string} topic as the address has it
+ * @property {import('./explore.ts').Host} host
+ * @property {'asking' | 'reading' | 'ready' | 'refused' | 'closed'} phase
+ * @property {number} sinceMs a status requested before this time may describe the previous table
+ * @property {AbortController} leave
+ * @property {string} addressed the settings that the address had last, as JSON
+ * @property {boolean} [showsSettings] whether the settings are unfolded on a narrow screen
+ * @property {Opening} [opening]
+ * @property {boolean} [hasGuessedAgain]
+ * @property {Settings | undefined} [pending] the user's choices that the node has not confirmed
+ * @property {import('../base/api.ts').Table | undefined} [table]
+ * @property {Error | undefined} [problem] why the last request was refused
+ */
+
+const rowKinds = { keys: 'Last of each key', records: 'Every record' };
+const spans = {
+  '': 'The beginning',
+  '15m': '15 minutes ago',
+  '1h': '1 hour ago',
+  '6h': '6 hours ago',
+  '24h': '24 hours ago',
+  '7d': '7 days ago',
+  '30d': '30 days ago',
+};
+
+/**
+ * Returns the settings that the user has chosen for a topic. They survive a reload of the page, and the closing of the table.
+ * @param {string} topic @returns {Settings}
+ */
+function choicesOf(topic) {
+  return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
+}
+
+/** Returns the settings in the URL. The node checks them. @returns {Settings} */
+function addressedSettings() {
+  const { place } = readAddress(location.hash);
+  const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
+  return Object.fromEntries(
+    given.map(([name, text = '']) => [name, name === 'types' && parses(text) ? JSON.parse(text) : text]),
+  );
+}
+
+/**
+ * Whether the open table has the `wanted` settings. `{}` matches any table. Otherwise `since` must match even if `wanted` omits it.
+ * @param {Settings} wanted @param {Opening} opening
+ */
+function fits(wanted, { settings }) {
+  const own = { types: {}, ...settings };
+  const isSame = (/** @type {keyof Settings} */ name) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
+  const names = settingNames.filter((name) => name in wanted);
+  return names.length === 0 || (names.every(isSame) && isSame('since'));
+}
+
+/** Writes the topic's settings into the URL, even guessed ones, so that a link shows the same rows later. @param {Visit} at */
+function writeAddress(at) {
+  if (at.opening === undefined) return;
+  const settings = at.opening.guess.sampled === 0 ? choicesOf(at.topic) : { types: {}, ...at.opening.settings };
+  const texts = settingNames.map((name) => {
+    const value = settings[name] ?? '';
+    return [name, encodeURIComponent(typeof value === 'string' ? value : JSON.stringify(value))];
+  });
+  history.replaceState(null, '', changedAddress(Object.fromEntries(texts)));
+  at.addressed = JSON.stringify(addressedSettings());
+}
+
+/** Reopens the table if the settings in the URL have changed, as after Back. @param {Visit} at */
+export function followAddress(at) {
+  const wanted = addressedSettings();
+  const isNew = at.addressed !== JSON.stringify(wanted) && Object.keys(wanted).length > 0;
+  at.addressed = JSON.stringify(wanted);
+  if (isNew && (at.phase === 'asking' || !at.opening || !fits(wanted, at.opening))) void ask(at, wanted);
+  else if (at.phase !== 'asking') writeAddress(at);
+}
+
+/** @param {string} topic @param {boolean} isOpen @param {import('./explore.ts').Host} host */
+export function openTopic(topic, isOpen, host) {
+  const wanted = addressedSettings();
+  const addressed = JSON.stringify(wanted);
+  /** @type {Visit} */
+  const visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController(), addressed };
+  void ask(visit, isOpen ? undefined : addressed === '{}' ? choicesOf(topic) : wanted);
+  return visit;
+}
+
+/**
+ * Opens the topic with the settings that the user chose. Without `choices`, only fetches its current settings. @param {Visit} at @param {Settings} [choices]
+ * @returns {Promise<void>}
+ */
+async function ask(at, choices) {
+  at.leave.abort();
+  at.leave = new AbortController();
+  const { signal } = at.leave;
+  [at.phase, at.problem, at.table, at.pending] = ['asking', undefined, undefined, choices];
+  const put = choices && {
+    method: 'PUT',
+    headers: { 'Content-Type': 'application/json' },
+    body: JSON.stringify(choices),
+  };
+  try {
+    const isFirst = at.opening === undefined;
+    /** @type {Opening} */
+    const opening = await readEntries(`/explore/table?topic=${encodeURIComponent(at.topic)}`, { ...put, signal });
+    at.opening = opening;
+    if (isFirst && !choices && !fits(addressedSettings(), opening)) return ask(at, addressedSettings());
+    if (choices) sessionStorage.setItem(`bitacora-choices:${at.topic}`, JSON.stringify(choices));
+  } catch (error) {
+    if (signal.aborted) return;
+    const isUnknown = error instanceof ApiError && error.code === 'table_unknown';
+    // The table was closed a moment ago, so open it again.
+    if (isUnknown && choices === undefined) return ask(at, { ...choicesOf(at.topic), ...addressedSettings() });
+    at.problem = /** @type {Error} */ (error);
+  }
+  // If the node refused new settings, `at.opening` still describes the open table, so keep showing it.
+  [at.phase, at.sinceMs, at.pending] = [at.opening ? 'reading' : 'refused', performance.now(), undefined];
+  writeAddress(at);
+  at.host.pollSoon();
+  at.host.render();
+}
+
+/** @param {Visit} at @param {Settings} [choices] */
+function reopen(at, choices) {
+  void ask(at, choices);
+  at.host.open();
+}
+
+/** @param {Visit} at @param {Settings} change a setting that is undefined is guessed again */
+function choose(at, change) {
+  const choices = { ...(at.pending ?? choicesOf(at.topic)), ...change };
+  if (choices.rows === 'keys' || !choices.since) delete choices.since;
+  // Any new setting but `since` or `types` changes what keys and fields mean, so clear the URL's parameters.
+  if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
+  // If the time field gets another type, the URL's time filter no longer fits, so clear it.
+  const field = keyText(readAddress(location.hash).place.time);
+  if (change.types && change.types[field] !== at.opening?.settings.types?.[field])
+    history.replaceState(null, '', changedAddress({ time: '', from: '', to: '', after: '' }));
+  reopen(at, choices);
+}
+
+/** @param {Visit | undefined} at @param {import('../base/api.ts').Table[]} tables @param {number} askedAtMs */
+export function observeTopic(at, tables, askedAtMs) {
+  if (at?.opening === undefined || at.phase === 'asking' || askedAtMs < at.sinceMs) return;
+  const before = at.phase;
+  const table = tables.find((each) => each.table === at.topic);
+  const sourceOf = (/** @type {import('../base/api.ts').Table} */ { rows, format, types }) =>
+    JSON.stringify([rows, format, types]);
+  // Another tab has opened the table anew, so the settings and the rows on this page are outdated.
+  if (table && (before === 'closed' || sourceOf(table) !== sourceOf(at.table ?? table))) return reopen(at);
+  // Guess the formats again, because the first guess found no readable records.
+  if (at.opening.guess.sampled === 0 && table?.keys && !at.hasGuessedAgain) {
+    at.hasGuessedAgain = true;
+    return reopen(at, choicesOf(at.topic));
+  }
+  at.table = table;
+  if (table === undefined) at.phase = 'closed';
+  else if (table.state === 'refused') at.phase = 'refused';
+  // A table that lags behind a busy topic never becomes ready, so show its rows anyway.
+  else if (table.ready || (table.state === 'serving' && (before === 'ready' || table.lagMs > 1_000)))
+    at.phase = 'ready';
+  else at.phase = 'reading';
+  if (at.phase !== before) at.host.open();
+}
+
+/** @param {Visit | undefined} visit @param {import('../base/dom.ts').Child[]} [ordinary] the page with keys or changes */
+export function topicPage(visit, ordinary = []) {
+  if (visit === undefined) return [];
+  const { phase, opening, problem } = visit;
+  const notes = opening?.guess.notes ?? [];
+  const closed = opening?.closed ?? [];
+  const toggle = () => {
+    visit.showsSettings = !visit.showsSettings;
+    visit.host.render();
+  };
+  const isFolded = phase === 'ready' && !visit.showsSettings;
+  const head = h(
+    'section',
+    { id: 'topic', class: isFolded && 'folded', 'aria-label': 'How the topic is read' },
+    h('div.about', h(phase === 'ready' ? 'h2' : 'h1', keyText(visit.topic)), opening && guessLine(opening)),
+    phase === 'ready' && button('Settings', toggle, { id: 'unfold', 'aria-expanded': String(!isFolded) }),
+    opening && settingsForm(visit, opening),
+    notes.map((note) => h('p.note', note)),
+    opening && misfitNote(opening, choicesOf(visit.topic)),
+    closed.length > 0 && h('p.note', `Closed to make room: ${closed.join(', ')}.`),
+    opening && problem && h('p.problem', { role: 'alert' }, `The table was not changed. ${problem.message}`),
+  );
+  if (phase === 'ready') return [head, ...ordinary];
+  return [head, phase === 'asking' || phase === 'reading' ? loadingView(visit) : obstacleView(visit)];
+}
+
+/** Returns a note if the format that the user has chosen cannot decode some of the newest values. @param {Opening} opening @param {Settings} choices */
+function misfitNote({ preview, settings }, { valueFormat }) {
+  if (valueFormat === undefined) return undefined;
+  const reasons = preview.flatMap((entry) => {
+    if (settings.rows !== 'records') return entry.decodeError ?? [];
+    const json = membersOf(fieldsOf(entry, valueFormat)?.get('$record') ?? '{}').get('decodeError');
+    return json === undefined ? [] : JSON.parse(json);
+  });
+  if (reasons.length === 0) return undefined;
+  const share = `${count(reasons.length)} of the newest ${count(preview.length)} values`;
+  return h('p.note', `${valueFormat} cannot decode ${share}. Choose another format, or guess again. ${reasons[0]}`);
+}
+
+/** @param {Opening} opening */
+function guessLine({ guess: { keyKind, valueKind, sampled } }) {
+  const part = (/** @type {string} */ name, /** @type {string} */ kind) =>
+    kind === 'none' ? [`No ${name.toLowerCase()}`] : [`${name}: `, h('strong', kind)];
+  const sample = sampled === 1 ? '1 record' : `${count(sampled)} records`;
+  return h(
+    'p.muted',
+    sampled > 0 && [...part('Keys', keyKind), ' · ', ...part('Values', valueKind), ` · guessed from ${sample}`],
+  );
+}
+
+/** @param {Visit} at @param {Opening} opening */
+function settingsForm(at, opening) {
+  const settings = { ...opening.settings, ...at.pending };
+  const select = (
+    /** @type {string} */ title,
+    /** @type {Exclude<keyof Settings, 'types'>} */ name,
+    /** @type {Record<string, string>} */ known,
+  ) => {
+    const current = settings[name] ?? '';
+    const options = Object.entries({ ...known, [current]: known[current] ?? current }).map(([value, text]) =>
+      h('option', { value, selected: value === current }, text),
+    );
+    const onchange = (/** @type {Event & { target: HTMLSelectElement }} */ { target }) =>
+      choose(at, { [name]: target.value });
+    return h('label', { id: `choice-${name}` }, title, h('select', { 'aria-label': title, onchange }, options));
+  };
+  const named = (/** @type {string[]} */ names) => Object.fromEntries(names.map((name) => [name, name]));
+  const reset = () =>
+    choose(at, Object.fromEntries(['keyFormat', 'valueFormat', 'rows', 'types'].map((name) => [name])));
+  const isChosen = Object.keys(choicesOf(at.topic)).some((name) => name !== 'since');
+  return h(
+    'div.topic-settings',
+    isChosen && button('Guess again', reset, { id: 'guess' }),
+    select('Key format', 'keyFormat', named(opening.formats.keys)),
+    select('Value format', 'valueFormat', named(opening.formats.values)),
+    select('Rows', 'rows', rowKinds),
+    settings.rows === 'records' && select('Since', 'since', spans),
+    typesButton(opening, (types) => choose(at, { types })),
+  );
+}
+
+/** @param {Visit} at */
+function loadingView({ phase, opening, table, host }) {
+  const progress = table?.progress;
+  const left = progress?.remainingMs === undefined ? '' : `, ${duration(progress.remainingMs)} left`;
+  const detail = progress
+    ? `${count(progress.offsetsDone)} of ${count(progress.offsetsTotal)} records${left}`
+    : table?.reason;
+  const entries = phase === 'reading' ? (opening?.preview ?? []) : [];
+  return h(
+    'section',
+    { id: 'loading' },
+    h(
+      'div.result',
+      h(
+        'p',
+        h('strong', { role: 'status' }, phase === 'asking' ? 'Reading a sample …' : 'Reading the topic …'),
+        h('span.muted', detail),
+      ),
+      entries.length > 0 && h('span.muted', 'The newest rows. Search and filters follow when all are read.'),
+    ),
+    h('progress', { max: 100, value: progress?.percent, 'aria-label': 'Reading the topic' }),
+    entries.length > 0 && previewTable(entries, opening?.settings.valueFormat, { table, zone: host.zone() }),
+  );
+}
+
+/** Says why there are no rows, and what the user can do. @param {Visit} at */
+function obstacleView(at) {
+  const { phase, table, problem, opening } = at;
+  const reason = table?.reason ?? '';
+  const again = (/** @type {string} */ text, isPrimary = false) =>
+    button(text, () => reopen(at, choicesOf(at.topic)), { class: isPrimary && 'primary' });
+  const view = (
+    /** @type {string} */ title,
+    /** @type {string} */ why,
+    /** @type {import('../base/dom.ts').Child} */ action,
+  ) =>
+    h(
+      'section',
+      { id: 'obstacle', role: 'alert' },
+      h('h2', title),
+      h('p.why', why),
+      h('div.actions', action, h('a', { href: '#/' }, 'All topics')),
+    );
+  if (phase === 'closed') {
+    const why = 'When memory is short, the least used table makes room for others. The topic itself is unchanged.';
+    return view('This table was closed', why, again('Open it again', true));
+  }
+  if (opening === undefined) {
+    const why = problem instanceof ApiError ? problem.detail : '“bitacora explore” has not responded.';
+    // Retry without the earlier choices: they may be the cause, and there is no form to change them.
+    return view(
+      'This topic cannot be opened',
+      why,
+      button('Try again', () => reopen(at, {})),
+    );
+  }
+  const has = (/** @type {string} */ wanted) => table?.troubles?.some(({ code }) => code === wanted);
+  if (has('topic_missing'))
+    return view('This topic was deleted', 'Kafka no longer has a topic of this name.', again('Try again'));
+  const sentence = `${reason.charAt(0).toUpperCase()}${reason.slice(1)}.`;
+  if (!has('table_too_large')) return view('This topic cannot be shown', sentence, again('Try again'));
+  return view(
+    'This topic is too large for memory',
+    `${sentence} Show the newest records that fit, or run “bitacora explore” with a larger --memory-max.`,
+    button('Show the newest records', () => choose(at, { rows: 'records' }), { class: 'primary' }),
+  );
+}

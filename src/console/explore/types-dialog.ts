@@ -1,0 +1,56 @@
+// The dialog in which the user says which fields of a topic are times and numbers.
+
+import { columnsOf } from '../base/cells.ts';
+import { button, h, openDialog } from '../base/dom.ts';
+import { fieldsOf } from '../base/fields.ts';
+
+const typeNames = {
+  '': 'As stored',
+  time: 'Time as text',
+  epoch_s: 'Seconds since 1970',
+  epoch_ms: 'Milliseconds since 1970',
+  epoch_us: 'Microseconds since 1970',
+  epoch_ns: 'Nanoseconds since 1970',
+  number: 'Number, also in quotes',
+};
+const fieldsMax = 300;
+
+/** @param {import('./topic.ts').Opening} opening @param {(types: Record<string, string>) => void} choose */
+export function typesButton({ settings, preview }, choose) {
+  const types = new Map(Object.entries(settings.types ?? {}));
+  const summary = [...types].map((pair) => pair.join(': ')).join(', ') || 'None';
+  const open = () => {
+    const rows = preview.map((entry) => ({ ...entry, fields: fieldsOf(entry, settings.valueFormat) }));
+    const seen = [...columnsOf(rows, new Map(), undefined).keys()].filter((name) => !/^(\$record\.|$)/.test(name));
+    const names = [...new Set([...types.keys(), ...seen.slice(0, fieldsMax)])];
+    const selects = names.map((name) => {
+      const options = Object.entries(typeNames).map(([value, text]) =>
+        h('option', { value, selected: value === (types.get(name) ?? '') }, text),
+      );
+      return /** @type {HTMLSelectElement} */ (h('select', { 'aria-label': `Type of ${name}` }, options));
+    });
+    const apply = () => {
+      dialog.close();
+      choose(Object.fromEntries(selects.flatMap(({ value }, at) => (value === '' ? [] : [[names[at], value]]))));
+    };
+    const dialog = openDialog(
+      'Types of fields',
+      h(
+        'p',
+        'A field with a type compares, sorts and groups as a time or a number. Its stored values stay as they are.',
+      ),
+      names.length === 0 && h('p.hint', 'The newest values have no fields.'),
+      h(
+        'div.choices',
+        names.map((name, at) => h('label', h('code', name), selects[at])),
+      ),
+      h(
+        'div.actions',
+        button('Apply', apply, { class: 'primary' }),
+        button('Cancel', () => dialog.close()),
+      ),
+    );
+  };
+  const label = `Types: ${summary}`;
+  return h('div', { id: 'choice-types' }, 'Types', button(summary, open, { title: label, 'aria-label': label }));
+}

@@ -1,0 +1,102 @@
+// The login page. The console loads it only when somebody has to log in or out.
+import { login, nodeUrl } from '../base/api.ts';
+import { button, h } from '../base/dom.ts';
+
+/** @typedef {typeof import('./provider.ts')} Provider */
+
+export class LoginPage {
+  /** The issuers at which the console can log in. @type {import('./provider.ts').Client[]} */
+  clients = [];
+  /** Why logging in or out at an issuer failed. @type {string | undefined} */
+  problem;
+  /** Hides the login buttons while a logout may redirect to the provider, as a click would be lost. */
+  isLoggingOut = false;
+
+  /** @param {{ render: () => void, begin: (user?: import('../base/api.ts').Login) => void }} host */
+  constructor(host) {
+    this.host = host;
+  }
+
+  async readClients() {
+    const response = await fetch(nodeUrl('/.well-known/oauth-protected-resource'), { cache: 'no-store' });
+    this.clients = (response.ok && (await response.json()).bitacora_console_clients) || [];
+  }
+
+  /**
+   * Loads provider.ts, and runs a step of a login or logout with it. Shows the error if the step fails.
+   * @param {(provider: Provider) => Promise<void>} step
+   */
+  async run(step) {
+    this.problem = undefined;
+    try {
+      await step(await import('./provider.ts'));
+    } catch (error) {
+      this.problem = /** @type {Error} */ (error).message;
+      this.host.render();
+    }
+  }
+
+  /** @param {import('./provider.ts').Grant} grant */
+  async logOut(grant) {
+    this.isLoggingOut = true;
+    this.host.render();
+    await this.run(({ endLogin }) => endLogin(grant));
+    this.isLoggingOut = false;
+    this.host.render();
+  }
+
+  /** @param {Error | undefined} refusal the node's response to the present login */
+  view(refusal) {
+    if (this.isLoggingOut) return h('p.hint', { role: 'status' }, 'Logging out …');
+    const { clients } = this;
+    const user = login();
+    const problem = this.problem ?? (user && refusalText(user, refusal));
+    /** @param {SubmitEvent} event */
+    const onsubmit = (event) => {
+      event.preventDefault();
+      const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
+      this.problem = undefined;
+      this.host.begin({ name: String(data.get('name')), token: String(data.get('token')) });
+    };
+    const hasProviders = clients.length > 0;
+    const choices = clients.map((client, at) =>
+      button(`Log in with ${client.name}`, () => this.run(({ beginLogin }) => beginLogin(client)), {
+        class: isSecureContext && 'primary',
+        // Browsers give only secure pages the hash function that PKCE needs.
+        disabled: !isSecureContext,
+        autofocus: at === 0,
+      }),
+    );
+    const name = { name: 'name', autocomplete: 'username', autocapitalize: 'none', spellcheck: 'false' };
+    const token = { name: 'token', type: 'password', autocomplete: 'current-password' };
+    return h(
+      'form',
+      { id: 'login', onsubmit },
+      h('h1', 'Log in'),
+      problem !== undefined && h('p.problem', { role: 'alert' }, problem),
+      hasProviders &&
+        h(
+          'div',
+          { id: 'providers' },
+          choices,
+          !isSecureContext &&
+            h('p.hint', 'A login at a provider needs a secure page. Open the console with https, or at localhost.'),
+        ),
+      h('p', `${hasProviders ? 'Or use' : 'Use'} a name and a token from the access file of this node.`),
+      h('label', { id: 'login-name' }, 'Name', h('input', { ...name, required: true, autofocus: !hasProviders })),
+      h('label', { id: 'login-token' }, 'Token', h('input', { ...token, required: true })),
+      !isSecureContext && h('p.hint', 'This connection has no TLS: others on the network can read the token.'),
+      h('button', { class: !hasProviders && 'primary' }, 'Log in'),
+    );
+  }
+}
+
+/** @param {import('../base/api.ts').Login} user @param {Error | undefined} refusal */
+function refusalText({ grant }, refusal) {
+  if (grant === undefined) return 'The name or the token is wrong.';
+  // Tokens count whole seconds, so one may expire a little sooner than its provider has said.
+  if (Date.now() + 2_000 >= (grant.expiresAtMs ?? Number.POSITIVE_INFINITY))
+    return 'Your login has expired. Log in again to return to this page.';
+  const reason = refusal?.message.replace(/^.*(The token is not valid|has no valid token)\. /, '');
+  return `The node does not accept the token from ${grant.client.name}. ${reason}`;
+}

@@ -1,0 +1,211 @@
+// The overview of the node, its tables and its peers.
+import { charts } from './charts.ts';
+import { bytes, count, duration, h } from '../base/dom.ts';
+import { failureNotice, queryState, recentOf, slowSection } from './slow-queries.ts';
+
+/** @typedef {import('../base/api.ts').Table} Table @typedef {import('../base/api.ts').Member} Member */
+
+/** @type {Record<string, [string, string]>} */
+const states = {
+  serving: ['Ready', 'good'],
+  connecting: ['Connecting to Kafka', 'warn'],
+  degraded: ['Serving a snapshot without Kafka', 'warn'],
+  'catching-up': ['Catching up', 'warn'],
+  draining: ['Shutting down', 'warn'],
+  refused: ['Topic unusable', 'bad'],
+  unreachable: ['Not reachable', 'bad'],
+  misaddressed: ['Another node has its address', 'bad'],
+  unknown: ['Not asked yet', 'warn'],
+  outdated: ['Unknown', 'warn'],
+};
+
+/** @typedef {{ state: string, ready: boolean, logAnswers?: boolean }} Condition */
+
+/** Whether a running node cannot reach Kafka. It stays ready, because it still serves reads. @param {Condition} of */
+export function lacksKafka({ state, logAnswers }) {
+  return logAnswers === false && (state === 'serving' || state === 'catching-up');
+}
+
+/** @param {Condition} of */
+export function stateOf(of) {
+  if (lacksKafka(of)) return h('span', { class: 'state bad' }, 'Kafka not reachable');
+  const { state, ready } = of;
+  const [text, color] = state === 'serving' && !ready ? ['Behind Kafka', 'warn'] : (states[state] ?? [state, 'warn']);
+  return h('span', { class: `state ${color}` }, text);
+}
+
+/**
+ * @param {{ tables: Table[], members: Member[], troubles: import('../base/api.ts').Trouble[] }} status
+ * @param {{ traffic: import('./charts.ts').Traffic, queries: import('./slow-queries.ts').Queries, render: () => void }} page
+ */
+export function overview({ tables: all, members, troubles }, { traffic, queries, render }) {
+  const tables = all.filter(({ view }) => !view);
+  const views = all.flatMap(({ table, fields }) =>
+    fields ? [[h('a', { href: `#/keys/${table}` }, table), fields.join(', ')]] : [],
+  );
+  const nodeBytes = traffic.samples.at(-1)?.memoryBytes ?? 0;
+  const self = members.find((member) => member.self);
+  const partitionsOf = (/** @type {string} */ name, served = name) =>
+    self?.partitions?.filter(({ table, topic = table }) => table === name && topic === served) ?? [];
+  const command = h('code', 'API_PORT=8083 npm start');
+  return [
+    h('h1.hidden', 'Overview'),
+    troubles.length > 0 && h('section', { id: 'Troubles' }, h('h2', 'Troubles'), troubles.map(troubleNotice)),
+    failureNotice(queries),
+    h('section', { id: 'traffic', 'aria-label': 'Traffic of this node' }, charts(traffic)),
+    section(
+      'Tables',
+      ['Table', 'State', '#Keys', '#Memory', '#Queries, 5 min', '#Lag', '#Partitions', 'Format'],
+      tables.map(
+        ({
+          table,
+          topic,
+          swap,
+          keys,
+          memoryBytes,
+          lagMs,
+          format,
+          reason,
+          progress,
+          retention,
+          betterFormats,
+          keep,
+          skipped,
+          ...state
+        }) => [
+          [
+            h('a', { href: `#/keys/${table}` }, table),
+            topic !== undefined && h('p.reason', `Topic: ${topic}`),
+            retention && h('p.reason', `Retention: ${retention.effect}.`),
+          ],
+          [
+            stateOf(state),
+            queryState(recentOf(queries, table)),
+            progress && progressOf(progress),
+            reason !== undefined && h('p.reason', reason),
+            skipped &&
+              !troubles.some((each) => each.code === 'table_empty' && each.table === table) &&
+              h('p.reason', h('span.warn', `Skipped ${skipped.summary}.`), ` ${skipped.advice}`),
+            swap && h('p.reason', `Switching to ${swap.topic}`),
+          ],
+          keys === undefined ? '–' : count(keys),
+          memoryBytes === undefined ? '–' : bytes(memoryBytes),
+          count(recentOf(queries, table).all),
+          isLagKnown(state) ? lag(partitionsOf(table, topic), lagMs) : '–',
+          count(partitionsOf(table, topic).length),
+          [
+            format.key === format.value ? format.value : `${format.key} → ${format.value}`,
+            keep && h('p.reason', 'Keeps only rows, read-only.'),
+            betterFormats && h('p.reason', `To see rows, set ${betterFormats}.`),
+          ],
+        ],
+      ),
+    ),
+    views.length > 0 && section('Views', ['View', 'Fields'], views),
+    slowSection(queries, self?.lastSeen ?? Date.now(), render),
+    ...tables.map(({ table, swap }) => swap && swapSection(table, swap, self?.id)),
+    section(
+      'Nodes',
+      ['Node', 'State', '#Lag', '#Last response'],
+      members.map(({ id, url, partitions, lagMs, shard, lastSeen, ...state }) => [
+        state.self ? [id, h('span.muted', ` this node, ${bytes(nodeBytes)} of memory`)] : nodeLink(id, url),
+        [stateOf(state), shard !== undefined && h('span.muted', ` keeps ${shard}`)],
+        lagMs === undefined || !isLagKnown(state) ? '–' : lag(partitions ?? [], lagMs),
+        state.self
+          ? state.state === 'outdated'
+            ? '–'
+            : 'now'
+          : lastSeen === undefined
+            ? 'never'
+            : `${duration(Math.max(0, Number(self?.lastSeen) - lastSeen))} ago`,
+      ]),
+    ),
+    members.length === 1 && h('p.hint', 'This is the only node. To start another one on this machine: ', command),
+  ];
+}
+
+/** @param {import('../base/api.ts').Trouble} trouble */
+function troubleNotice({ code, severity, table, problem, advice }) {
+  return h(
+    'div',
+    { class: `problem ${severity}` },
+    h('p', h('strong', table !== undefined && `Table ${table}: `, problem), ' ', h('code.muted', code)),
+    h('p', advice),
+  );
+}
+
+/** @type {Record<string, [string, string]>} */
+const swapStates = {
+  waiting: ['Waiting', 'warn'],
+  reading: ['Reading the new topic', 'warn'],
+  failed: ['Failed', 'bad'],
+};
+
+/** @param {string} table @param {import('../base/api.ts').Swap} swap @param {string | undefined} selfId */
+function swapSection(table, { topic, state, reason, progress, nodes }, selfId) {
+  const rows = nodes.map(({ id, topic: served, switched }) => {
+    const isSelf = id === selfId;
+    const [text, color] = switched
+      ? ['Switched', 'good']
+      : ((isSelf ? swapStates[state] : undefined) ?? ['Not yet', 'warn']);
+    return [
+      [id, isSelf && h('span.muted', ' this node')],
+      [
+        h('span', { class: `state ${color}` }, text),
+        isSelf && progress && progressOf(progress),
+        isSelf && reason !== undefined && h('p.reason', reason),
+      ],
+      served ?? '–',
+    ];
+  });
+  const done = nodes.filter(({ switched }) => switched).length;
+  const summary = `To topic ${topic}. Nodes that have switched: ${done} of ${nodes.length}.`;
+  return section(`Swap of ${table}`, ['Node', 'State', 'Serves topic'], rows, summary);
+}
+
+/** Links only to HTTP addresses, because the URL comes from another node. @param {string} id @param {string} url */
+function nodeLink(id, url) {
+  return /^https?:/.test(url) ? h('a', { href: url }, id) : id;
+}
+
+/** @param {Condition} of */
+function isLagKnown({ state, logAnswers }) {
+  return logAnswers !== false && state !== 'outdated';
+}
+
+/** @param {{ lag: number }[]} partitions @param {number} ms */
+function lag(partitions, ms) {
+  const offsets = partitions.reduce((sum, { lag }) => sum + lag, 0);
+  return offsets === 0 ? '0' : `${count(offsets)} (${duration(ms)})`;
+}
+
+/** @param {NonNullable<Table['progress']>} progress */
+function progressOf({ percent, offsetsDone, offsetsTotal, offsetsPerSecond, remainingMs }) {
+  const left = remainingMs === undefined ? '' : `, ${duration(remainingMs)} left`;
+  const text = `${count(offsetsDone)} of ${count(offsetsTotal)} records, ${count(Math.round(offsetsPerSecond))}/s${left}`;
+  return h('div.progress', h('progress', { max: 100, value: percent, 'aria-label': 'Catching up' }), text);
+}
+
+/**
+ * Draws a table under the heading `name`. A column title that begins with # marks a numeric column.
+ * @param {string} name @param {string[]} titles
+ * @param {(import('../base/dom.ts').Child | import('../base/dom.ts').Child[])[][]} rows @param {string} [summary]
+ */
+function section(name, titles, rows, summary) {
+  const kinds = titles.map((title) => (title.startsWith('#') ? 'number' : undefined));
+  const head = titles.map((title, i) => h('th', { scope: 'col', class: kinds[i] }, title.replace('#', '')));
+  const body = rows.map((cells) =>
+    h(
+      'tr',
+      cells.map((cell, i) => h('td', { class: kinds[i] }, cell)),
+    ),
+  );
+  const table = h('table', h('thead', h('tr', head)), h('tbody', body));
+  return h(
+    'section',
+    { id: name.replaceAll(' ', '-') },
+    h('h2', name),
+    summary !== undefined && h('p.summary', summary),
+    h('div.scroll', { tabindex: 0, role: 'region', 'aria-label': name }, table),
+  );
+}

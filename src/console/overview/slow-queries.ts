@@ -1,0 +1,124 @@
+// The queries of this node on the overview: how many have failed lately, and for admins the slowest ones.
+import { ApiError, json } from '../base/api.ts';
+import { button, count, digits, duration, h } from '../base/dom.ts';
+
+/**
+ * @typedef {{ table: string, query: string, live: boolean, runs: number, failures: number, lastTime: string, durationMs: number,
+ *   error?: string, index?: string | null, examined?: number, addIndexes: string[][], advice: string }} SlowQuery
+ * @typedef {{ all: number, slow: number, failed: number }} Recent
+ */
+
+const shownMax = 10;
+
+/** The node's recent query counts and slowest queries. */
+export class Queries {
+  showsAll = false;
+  /** The queries of the last five minutes, by table. @type {Map<string, Recent>} */
+  recent = new Map();
+  /** @type {SlowQuery[]} */
+  slowest = [];
+  /** After one 403 the page stops asking, because the node logs each refusal. */
+  isRefused = false;
+}
+
+/** @param {Queries} queries @param {string} metrics in Prometheus' format @param {{ signal: AbortSignal }} options */
+export async function refreshQueries(queries, metrics, options) {
+  queries.recent = new Map();
+  for (const [, labels = '', number] of metrics.matchAll(/^bitacora_recent_queries\{(.*)\} (\S+)$/gm)) {
+    const table = /table="(.*?)"/.exec(labels)?.[1] ?? '';
+    const counts = queries.recent.get(table) ?? { all: 0, slow: 0, failed: 0 };
+    counts.all += Number(number);
+    if (labels.includes('outcome="slow"')) counts.slow += Number(number);
+    else if (!labels.includes('outcome="ok"')) counts.failed += Number(number);
+    queries.recent.set(table, counts);
+  }
+  if (queries.isRefused || !/^bitacora_queries_total\{.*outcome="(?!ok").*\} [1-9]/m.test(metrics)) {
+    queries.slowest = [];
+    return;
+  }
+  try {
+    queries.slowest = (await json('/queries/slow', options)).queries;
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.status !== 403) throw error;
+    [queries.slowest, queries.isRefused] = [[], true];
+  }
+}
+
+/** @param {Queries} queries */
+export function failureNotice({ recent, slowest, isRefused }) {
+  const sum = (/** @type {keyof Recent} */ name) => [...recent.values()].reduce((all, each) => all + each[name], 0);
+  if (sum('failed') === 0) return undefined;
+  const what = `${count(sum('failed'))} of ${count(sum('all'))} queries failed in the last 5 minutes.`;
+  const where = slowest.some(({ failures }) => failures > 0)
+    ? 'The slow queries below say what would help.'
+    : isRefused
+      ? 'An admin sees here which ones were too slow.'
+      : 'Their clients got the reason.';
+  return h('p.problem', { id: 'query-failures' }, h('strong.bad', what), ` ${where}`);
+}
+
+/** @param {Recent} recent */
+export function queryState({ all, slow, failed }) {
+  if (failed > 0)
+    return h('div', h('span', { class: 'state bad' }, `${count(failed)} of ${count(all)} queries failed`));
+  return slow > 0 && h('div', h('span', { class: 'state warn' }, `${count(slow)} of ${count(all)} queries were slow`));
+}
+
+/** @param {Queries} queries @param {string} table @returns {Recent} */
+export function recentOf({ recent }, table) {
+  return recent.get(table) ?? recent.get('') ?? { all: 0, slow: 0, failed: 0 };
+}
+
+/** @param {Queries} queries @param {number} nowMs by the node's clock @param {() => void} render */
+export function slowSection(queries, nowMs, render) {
+  const { slowest, showsAll } = queries;
+  if (slowest.length === 0) return undefined;
+  const rest = slowest.length - shownMax;
+  const more = button(`Show ${rest} more`, () => {
+    queries.showsAll = true;
+    render();
+  });
+  return h(
+    'section',
+    { id: 'slow-queries' },
+    h('h2', 'Slow queries'),
+    h('p.summary', 'The slowest of the last hour at this node. A question mark stands for each constant.'),
+    h(
+      'ol.slow',
+      (showsAll ? slowest : slowest.slice(0, shownMax)).map((each) => item(each, nowMs)),
+    ),
+    rest > 0 && !showsAll && h('p', more),
+  );
+}
+
+/** @param {SlowQuery} slow @param {number} nowMs */
+function item(slow, nowMs) {
+  const { table, query, live, runs, failures, lastTime, durationMs, index, examined, addIndexes, advice } = slow;
+  const agoMs = nowMs - Date.parse(lastTime);
+  const times = runs === 1 ? 'once' : `${count(runs)} times`;
+  const facts = [
+    live && 'live',
+    examined !== undefined && `examined ${count(examined)} ${examined === 1 ? 'row' : 'rows'}`,
+    index !== undefined && (index === null ? 'no index' : `index on ${index}`),
+    agoMs < 1000 ? 'just now' : `${duration(agoMs)} ago`,
+  ];
+  const outcome =
+    failures === 0 ? `Slow ${times}` : `Failed ${failures === runs ? times : `${count(failures)} of ${times}`}`;
+  return h(
+    'li',
+    h(
+      'div.took',
+      h('strong', durationMs < 1000 ? `${durationMs} ms` : `${digits(durationMs / 1000)} s`),
+      h('span', { class: `state ${failures === 0 ? 'warn' : 'bad'}` }, outcome),
+    ),
+    h(
+      'div',
+      h(
+        'code',
+        query.replaceAll(':"?"', ':?').replace(/("(?:[^"\\]|\\.)*")|([:,])/g, (_, text, mark) => text ?? `${mark} `),
+      ),
+      h('p.muted', h('a', { href: `#/keys/${table}` }, table), ` · ${facts.filter(Boolean).join(' · ')}`),
+      h('p', { class: addIndexes.length > 0 ? 'cure' : 'muted' }, advice),
+    ),
+  );
+}

@@ -1,0 +1,128 @@
+// Notes about a table: its indexes and columns, what the last query cost, and what a write does to its topic.
+import { bytes, count, factList, h, rowCount } from '../base/dom.ts';
+import { curlView } from '../base/terminal.ts';
+
+/** @param {import('./query.ts').Page} page */
+export function costNote({ index, examined }) {
+  if (examined === undefined) return undefined;
+  return `Examined ${rowCount(examined)} for this page, ${index ? `with the index on ${index}` : 'without an index'}.`;
+}
+
+/** Returns a note if an open transaction hides records. @param {import('../base/api.ts').Table} table */
+export function hiddenNote({ hiddenOffsets }) {
+  if (hiddenOffsets === undefined) return undefined;
+  const records = hiddenOffsets === 1 ? '1 record' : `up to ${count(hiddenOffsets)} records`;
+  return `An open transaction hides ${records} until it ends. If it stays open, find it with “bitacora transactions list”.`;
+}
+
+/** @param {string | undefined} since as a table of records reports it @param {import('../base/time.ts').Zone} zone */
+export function completeNote(since, zone) {
+  if (since === undefined) return undefined;
+  const time = zone.read(since);
+  return since === 'beginning'
+    ? 'Complete since the beginning of the topic.'
+    : `Complete since ${time ? zone.text(time.ms, time.fraction) : since}. Older records are left out.`;
+}
+
+/**
+ * Returns a note on which records are not shown.
+ * @param {import('../base/api.ts').Table} table @param {string | undefined} since @param {import('../base/time.ts').Zone} zone
+ */
+export function coverageNote(table, since, zone) {
+  const hidden = hiddenNote(table);
+  if (hidden === undefined) return completeNote(since, zone);
+  return since === undefined || since === 'beginning' ? hidden : `${hidden} The oldest records are left out too.`;
+}
+
+/** @param {import('../base/api.ts').Table | undefined} table */
+export function keepNote(table) {
+  if (table?.view) return `“${table.table}” is a read-only view.`;
+  if (!table?.keep) return undefined;
+  return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}.`;
+}
+
+/** Warns that an edit, which is a conditional write, may add old records to the topic. @param {import('../base/api.ts').Table | undefined} table */
+export function oldRecordsWarning(table) {
+  const why = table?.ownership?.whyOldRecords;
+  return (
+    why !== undefined &&
+    h(
+      'p.problem',
+      { id: 'old-records', role: 'status' },
+      'With this change, a node may write records of its own into the topic, with keys that begin with \\0bitacora/. ',
+      `Other consumers that deserialize every record may fail on them. It has to, because ${why}.`,
+    )
+  );
+}
+
+/**
+ * Returns a button and its panel with facts about the table.
+ * @param {import('../base/api.ts').Table} table
+ * @param {import('./query.ts').Page} page
+ * @param {import('../app.ts').Host} host
+ */
+export function aboutTable(table, { sent }, host) {
+  const { format, keys, memoryBytes, topic, indexes = [], columns = [], rights } = table;
+  const facts = Object.entries({
+    Topic: topic ?? table.table,
+    Formats: `${format.key} → ${format.value}`,
+    Rows: keys !== undefined && count(keys),
+    Memory: memoryBytes !== undefined && bytes(memoryBytes),
+  });
+  const mayNotSee = rights !== undefined && memoryBytes === undefined;
+  const terminal = [h('h3', 'These rows in a terminal'), curlView(host, sent)];
+  const panel = { id: 'about', popover: true, role: 'region', tabindex: 0 };
+  const opener = { type: 'button', id: 'about-opener', popovertarget: 'about' };
+  if (table.view) {
+    const fields = factList([['Fields', table.fields?.join(', ')]]);
+    const content = h(
+      'div.panel',
+      { ...panel, 'aria-label': 'About this view' },
+      h('h2', table.table),
+      fields,
+      terminal,
+    );
+    return [h('button', opener, 'About'), content];
+  }
+  return [
+    h('button', opener, 'Indexes'),
+    h(
+      'div.panel',
+      { ...panel, 'aria-label': 'Indexes and columns' },
+      h('h2', table.table),
+      factList(facts),
+      h('h3', 'Indexes'),
+      partList(
+        indexes.map(({ fields, state, reason, bytes }) => ({ name: fields.join(' + '), state, reason, size: bytes })),
+        'None. An index finds few rows among many: add “indexes” to the table’s settings, or set INDEXES.',
+      ),
+      h('h3', 'Columns in memory'),
+      partList(
+        columns.map(({ field, complete, bytes }) => ({
+          name: field,
+          state: complete ? 'ready' : 'building',
+          size: bytes,
+        })),
+        mayNotSee
+          ? 'Only a token for the whole table sees them.'
+          : 'None. The node makes one for each field that a query reads in many rows.',
+      ),
+      terminal,
+    ),
+  ];
+}
+
+/** @param {{ name: string, state: string, reason?: string | undefined, size: number | undefined }[]} parts @param {string} none */
+function partList(parts, none) {
+  if (parts.length === 0) return h('p.hint', none);
+  const items = parts.map(({ name, state, reason, size }) =>
+    h(
+      'li',
+      h('code', name),
+      h('span.muted', size !== undefined && bytes(size)),
+      h('span', { class: `state ${{ ready: 'good', failed: 'bad' }[state] ?? 'warn'}` }, state),
+      reason !== undefined && h('p.reason', reason),
+    ),
+  );
+  return h('ul.parts', items);
+}

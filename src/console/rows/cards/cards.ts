@@ -1,0 +1,201 @@
+// A card for each column that the user has chosen, with bars that filter on a click.
+import { ApiError, keyText } from '../../base/api.ts';
+import { isAbout, narrowed, quotedName, rangeConditions, valueCondition, widened } from '../filter/conditions.ts';
+import { button, count, factList, h, rowCount, svg } from '../../base/dom.ts';
+import { buildingNote } from '../query.ts';
+import { readSummary } from './summary.ts';
+import { fieldView } from '../../base/value.ts';
+import { splitFields, termsOf } from '../filter/where.ts';
+
+/**
+ * @typedef {import('../keys.ts').Place} Place
+ * @typedef {{ summary?: import('./summary.ts').Summary | undefined, problem?: Error | undefined, isBusy?: boolean, isBuilding?: boolean,
+ *   wantsRanges?: boolean }} Card
+ * @typedef {{ filter: string, apply: (filter: string) => void, toggle: (field: string) => void, reload: () => void }} Actions
+ */
+
+const cardsMax = 6;
+
+/** @param {Place} place */
+export function chosenFields({ columns }) {
+  return columns === '' ? [] : [...new Set(splitFields(keyText(columns)))].slice(0, cardsMax);
+}
+
+/** Adds or removes a field's card in the URL parameter `columns`. At the limit, the oldest is dropped. @param {Place} place @param {string} field */
+export function toggledColumns(place, field) {
+  const fields = chosenFields(place);
+  const next = fields.includes(field) ? fields.filter((each) => each !== field) : [field, ...fields];
+  return encodeURIComponent(next.slice(0, cardsMax).map(quotedName).join());
+}
+
+/**
+ * @param {import('../keys.ts').KeysPage} page
+ * @param {{ isUpdate: boolean, shown: import('../../base/fields.ts').Row[] }} load
+ * @param {import('../query.ts').Options} options
+ */
+export async function loadCards({ place, cards, host }, { isUpdate, shown }, options) {
+  const fields = chosenFields(place);
+  for (const field of cards.keys()) if (!fields.includes(field)) cards.delete(field);
+  for (const field of fields) {
+    const card = cards.get(field) ?? {};
+    cards.set(field, card);
+    // If the query timed out, do not retry it on each change.
+    if (isUpdate && card.problem instanceof ApiError && card.problem.code === 'query_too_slow') continue;
+    const onBuilding = () => {
+      card.isBuilding = true;
+      options.onBuilding?.();
+    };
+    const view = { wantsRanges: card.wantsRanges, shown };
+    const outcome = await readSummary(place, field, view, { ...options, onBuilding }).then(
+      (summary) => ({ summary, problem: undefined }),
+      (problem) => ({ summary: undefined, problem }),
+    );
+    if (options.signal.aborted) return;
+    Object.assign(card, outcome, { isBusy: false, isBuilding: false });
+    host.render();
+  }
+}
+
+/** @param {string} field */
+export function cardId(field) {
+  return `card-${encodeURIComponent(quotedName(field))}`;
+}
+
+/** @param {import('../keys.ts').KeysPage} page @param {Actions} actions */
+export function cardList({ place, cards }, actions) {
+  return h(
+    'div',
+    { id: 'cards' },
+    chosenFields(place).map((field) => cardView(field, cards.get(field) ?? {}, actions)),
+  );
+}
+
+/** @param {string} field @param {Card} card @param {Actions} actions */
+function cardView(field, card, actions) {
+  const { filter, apply, toggle, reload } = actions;
+  const { summary, problem, isBusy, isBuilding } = card;
+  const without = widened(filter, (condition) => isAbout(condition, field));
+  const choose = () => {
+    Object.assign(card, { wantsRanges: summary?.histogram === undefined, isBusy: true });
+    reload();
+  };
+  const title = h(
+    'div.title',
+    h('h2', { title: field }, field),
+    without !== filter &&
+      button('Clear', () => apply(without), {
+        id: `${cardId(field)}-clear`,
+        'aria-label': `Clear the filter on ${field}`,
+      }),
+    summary?.hasChoice &&
+      button(summary.histogram ? 'Top values' : 'Histogram', choose, { id: `${cardId(field)}-view` }),
+    button('×', () => toggle(field), {
+      id: `${cardId(field)}-close`,
+      class: 'close',
+      'aria-label': `Close the values of ${field}`,
+    }),
+  );
+  const note = isBuilding ? buildingNote : (problem?.message ?? (summary ? noteOn(summary) : 'Counting …'));
+  return h(
+    'section.card',
+    { id: cardId(field), 'aria-label': `Values of ${field}`, tabindex: -1, 'data-keeps-focus': true },
+    title,
+    h(
+      'div',
+      { 'aria-busy': isBusy && 'true' },
+      summary?.histogram && histogramView(field, summary.histogram, actions),
+      summary && valueList(field, summary, actions),
+    ),
+    h('p', { role: 'status', class: problem && !isBuilding ? 'problem' : 'hint' }, note),
+    summary?.values.note && h('p.hint', summary.values.note),
+    problem && button('Try again', reload),
+  );
+}
+
+/** @param {import('./summary.ts').Summary} summary */
+function noteOn({ values: { top, isWhole, isTooMany }, histogram }) {
+  if (isTooMany) {
+    const what = histogram ? 'Besides numbers, this column has' : 'This column has';
+    return `${what} too many different values to count. Narrow the rows with a search, a filter or a prefix.`;
+  }
+  if (!isWhole) return `The ${top.length} most frequent ${histogram ? 'other ' : ''}values.`;
+  return top.length === 0 && !histogram && 'No values.';
+}
+
+/** @param {string} field @param {import('./summary.ts').Summary} summary @param {Actions} actions */
+function valueList(field, { values: { top, isWhole }, histogram }, { filter, apply }) {
+  const most = Math.max(...top.map(({ rows }) => rows));
+  const present = termsOf(filter);
+  const bars = top.map(({ json, rows }) => {
+    const spellings = [false, true].map((mayHaveTwin) => valueCondition(field, json, mayHaveTwin));
+    const isChosen = spellings.some((each) => present.includes(each));
+    const condition = valueCondition(field, json, !isWhole || top.some((other) => other.json === `"${json}"`));
+    const onclick = () =>
+      apply(isChosen ? widened(filter, (each) => spellings.includes(each)) : narrowed(filter, [condition]));
+    const label = valueLabel(json, histogram !== undefined || top.some((other) => /^[-\dtf]/.test(other.json)));
+    return h(
+      'li',
+      { id: `${cardId(field)}=${encodeURIComponent(json)}` },
+      h(
+        'button',
+        { type: 'button', onclick, 'aria-pressed': String(isChosen), title: json.slice(0, 1_000) },
+        svg('svg', { 'aria-hidden': 'true' }, svg('rect', { width: percent(rows, most), height: '100%', rx: 4 })),
+        h('span.label', label),
+        ' ',
+        h('span', count(rows), h('span.hidden', rows === 1 ? ' row' : ' rows')),
+      ),
+    );
+  });
+  return bars.length > 0 && h('div', histogram && h('h3', 'Other values'), h('ul.bars', bars));
+}
+
+/**
+ * Labels a bar. A string is quoted if it could pass for another value. @param {string} json @param {boolean} isMixed whether the card has numbers or booleans
+ */
+export function valueLabel(json, isMixed) {
+  const needsQuotes =
+    json === '"null"' || /^"\s+"$/.test(json) || (isMixed && /^"(-?\d[\d.e+-]*|true|false)"$/i.test(json));
+  return json === 'null' ? h('i', 'null or missing') : needsQuotes ? json : fieldView(json);
+}
+
+/** @param {string} field @param {import('./summary.ts').Histogram} histogram @param {Actions} actions */
+function histogramView(field, { ranges, min, max, average = Number.NaN }, { filter, apply }) {
+  const most = Math.max(1, ...ranges.map(({ rows }) => rows));
+  const bars = ranges.map((range) => {
+    const text = `${range.from} to under ${range.to}: ${rowCount(range.rows)}`;
+    const onclick = () => apply(narrowed(filter, rangeConditions(field, range)));
+    return h(
+      'button',
+      {
+        type: 'button',
+        id: `${cardId(field)}:${range.from}:${range.to}`,
+        onclick,
+        'aria-label': text,
+        disabled: range.rows === 0,
+      },
+      svg('svg', { 'aria-hidden': 'true' }, svg('rect', { width: '100%', height: percent(range.rows, most), rx: 1.5 })),
+      h('span.readout', text),
+    );
+  });
+  // Hide an average of 1e15 or more, whose last digits would look exact but be wrong.
+  const mean =
+    Math.abs(average) < 1e15 &&
+    String(Math.abs(average) < 1e3 ? Number(average.toPrecision(4)) : Number(average.toFixed(1)));
+  const facts = Object.entries({ Min: min, Average: mean, Max: max });
+  return h(
+    'div',
+    h(
+      'div.histogram',
+      { role: 'group', 'aria-label': 'Histogram' },
+      h('span.peak', `Tallest bar: ${rowCount(most)}`),
+      bars,
+    ),
+    h('div.axis', { 'aria-hidden': 'true' }, h('span', ranges[0]?.from), h('span', ranges.at(-1)?.to)),
+    factList(facts),
+  );
+}
+
+/** Returns a bar's length, with a minimum that keeps it visible. @param {number} rows @param {number} most */
+function percent(rows, most) {
+  return `${rows === 0 ? 0 : Math.max(2, (100 * rows) / most).toFixed(1)}%`;
+}

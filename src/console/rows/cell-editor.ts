@@ -1,0 +1,214 @@
+// The dialog that edits one cell. It is not a child of the row, because the rows may move meanwhile.
+import { oldRecordsWarning } from './about.ts';
+import { ApiError, keyParameter, keyText, readEntries, request, versionOf } from '../base/api.ts';
+import { button, h, show } from '../base/dom.ts';
+import { fieldsOf, membersOf } from '../base/fields.ts';
+import { numberPattern } from './column-types.ts';
+import { compact } from '../base/value.ts';
+import { parses } from './filter/where.ts';
+
+/** @typedef {import('../base/fields.ts').Row} Row */
+
+const attemptsMax = 5;
+const kinds = { text: 'Text', number: 'Number', json: 'JSON' };
+
+/** Converts the user's input to JSON. Throws if it is not of the chosen kind. @param {string} text @param {string} kind */
+function jsonOf(text, kind) {
+  if (kind === 'text') return JSON.stringify(text);
+  const typed = text.trim();
+  if (kind === 'number' && !numberPattern.test(typed)) throw new Error('Write a number such as 12.50, or choose Text.');
+  if (!parses(typed)) throw new Error('Write JSON, such as true or ["a","b"], or choose Text.');
+  if (/^[{n]/.test(typed)) throw new Error('To store an object or null, open the row and edit its whole value.');
+  return compact(typed);
+}
+
+/** @param {Error} error */
+function explanation(error) {
+  if (error instanceof ApiError && error.code === 'key_not_found')
+    return 'Somebody has deleted this row, or it has expired. Nothing was written.';
+  const isUnknown = !(error instanceof ApiError) || [500, 502, 504].includes(error.status);
+  if (!isUnknown) return error.message;
+  const why = error instanceof ApiError ? error.message : 'The node did not respond.';
+  return `The change may or may not have been saved. It is safe to save again. ${why}`;
+}
+
+export function closeCellEditor() {
+  /** @type {HTMLDialogElement | null} */ (document.querySelector('#cell'))?.close();
+}
+
+/**
+ * @param {import('../base/api.ts').Table} table
+ * @param {{ row: Row, path: string[], type: string, opener: Element }} cell `type` is the column's type
+ * @param {() => void} onSaved
+ */
+export function editCell(table, { row, path, type, opener }, onSaved) {
+  const dialog = /** @type {HTMLDialogElement} */ (h('dialog.panel', { id: 'cell', 'aria-labelledby': 'cell-title' }));
+  const seen = cellAt(row, path).json;
+  const isEmpty = seen === undefined || seen === 'null';
+  const isQuoted = !isEmpty && seen.startsWith('"');
+  const before = isEmpty ? '' : isQuoted ? JSON.parse(seen) : seen;
+  const isNumber = type === 'number' || numberPattern.test(seen ?? '');
+  const kind = isNumber ? 'number' : isQuoted || (isEmpty && !/^(boolean|list)$/.test(type)) ? 'text' : 'json';
+  let based = row;
+  let problem = '';
+  let isSaving = false;
+  /** Whether a save was attempted. The cell may then have changed, even without a response. */
+  let hasTried = false;
+
+  const save = async (/** @type {string} */ json) => {
+    if (isSaving) return;
+    [isSaving, hasTried, problem] = [true, true, ''];
+    draw();
+    try {
+      const theirs = await patchCell(table, { row: based, path, json });
+      if (theirs === undefined) {
+        dialog.close();
+        onSaved();
+        return;
+      }
+      based = theirs;
+      const stored = cellAt(theirs, path).json?.slice(0, 300);
+      problem = `Somebody has ${stored === undefined ? 'removed this field' : `changed this field to ${stored}`}. Nothing was written.`;
+    } catch (error) {
+      problem = explanation(/** @type {Error} */ (error));
+    }
+    isSaving = false;
+    if (!dialog.open) open();
+    draw();
+  };
+  const submit = (/** @type {SubmitEvent & { target: HTMLFormElement }} */ event) => {
+    event.preventDefault();
+    if (!isPatchable(based, path)) return;
+    const data = new FormData(event.target);
+    const [typed, chosen] = [String(data.get('value')).replaceAll('\r\n', '\n'), String(data.get('kind'))];
+    // Close without saving if the user has not edited the text. A text area turns CRLF into LF, so a save could alter the value.
+    if (!hasTried && !isEmpty && chosen === kind && typed === before.replace(/\r\n?/g, '\n')) return dialog.close();
+    try {
+      const json = jsonOf(before.includes('\r\n') ? typed.replaceAll('\n', '\r\n') : typed, chosen);
+      // If the API returned the number as a JSON string, as for a decimal, save it as a string too.
+      void save(isQuoted && isNumber && chosen === 'number' ? `"${json}"` : json);
+    } catch (error) {
+      problem = /** @type {Error} */ (error).message;
+      draw();
+    }
+  };
+  const onkeydown = (/** @type {KeyboardEvent & { target: HTMLTextAreaElement }} */ event) => {
+    if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return;
+    event.preventDefault();
+    event.target.form?.requestSubmit();
+  };
+  const rows = Math.min(8, Math.max(before.split('\n').length, Math.ceil(before.length / 40)));
+  const options = Object.entries(kinds).map(([value, title]) =>
+    h('option', { value, selected: value === kind }, title),
+  );
+  const [notes, actions] = [h('div'), h('div.actions')];
+  const input = /** @type {HTMLTextAreaElement} */ (
+    h('textarea', {
+      name: 'value',
+      rows,
+      'aria-label': 'New value',
+      spellcheck: 'false',
+      autocapitalize: 'none',
+      onkeydown,
+    })
+  );
+  input.value = before;
+  dialog.append(
+    h(
+      'form',
+      { onsubmit: submit },
+      h(
+        'h2',
+        { id: 'cell-title' },
+        path.join('.'),
+        h('span.muted', ` of ${keyText(keyParameter(row.key, row.keyEncoding))}`),
+      ),
+      oldRecordsWarning(table),
+      h('div.toolbar', input, h('select', { name: 'kind', 'aria-label': 'Type' }, options)),
+      notes,
+      actions,
+    ),
+  );
+
+  function draw() {
+    const canSave = isPatchable(based, path);
+    show(notes, problem !== '' && h('p.problem', { role: 'alert' }, problem));
+    show(
+      actions,
+      canSave && h('button.primary', { 'aria-disabled': String(isSaving) }, based === row ? 'Save' : 'Save mine'),
+      button('Cancel', () => dialog.close()),
+      canSave &&
+        cellAt(based, path).json !== undefined &&
+        button('Remove field', () => save('null'), { class: 'link' }),
+    );
+  }
+  function open() {
+    document.body.append(dialog);
+    dialog.showModal();
+    const { left, bottom, top } = opener.getBoundingClientRect();
+    // Leave room for an error message.
+    const fitsBelow = bottom + dialog.offsetHeight + 90 < innerHeight;
+    dialog.style.left = `${Math.max(8, Math.min(left, innerWidth - dialog.offsetWidth - 8))}px`;
+    dialog.style.top = fitsBelow ? `${bottom + 4}px` : 'auto';
+    dialog.style.bottom = fitsBelow ? 'auto' : `${Math.max(8, innerHeight - top + 4)}px`;
+  }
+  dialog.onclose = () => dialog.open || dialog.remove();
+  draw();
+  open();
+  input.select();
+}
+
+/**
+ * Returns the row's JSON at a path. `isBlocked` means that a parent is not an object, so a merge patch of the cell would overwrite that parent.
+ * @param {Row} row @param {string[]} path
+ * @returns {{ json: string | undefined, isBlocked: boolean }}
+ */
+function cellAt({ fields }, [first = '', ...rest]) {
+  if (fields === undefined) return { json: undefined, isBlocked: true };
+  let json = fields.get(first);
+  for (const member of rest) {
+    if (json === undefined || json === 'null') return { json: undefined, isBlocked: false };
+    if (!json.startsWith('{')) return { json: undefined, isBlocked: true };
+    json = membersOf(json).get(member);
+  }
+  return { json, isBlocked: false };
+}
+
+/** Whether a patch can set the cell. A patch merges objects, so it cannot replace one. @param {Row} row @param {string[]} path */
+export function isPatchable(row, path) {
+  const { json, isBlocked } = cellAt(row, path);
+  return !isBlocked && !json?.startsWith('{');
+}
+
+/**
+ * Sets the cell to `json` with a conditional merge patch; `null` removes the field. Values stay JSON text, so no number is rounded.
+ * If others have changed only other fields, it retries on their version.
+ * Returns undefined if the cell has the value now, and otherwise the conflicting row. Throws what `request` throws.
+ * @param {import('../base/api.ts').Table} table
+ * @param {{ row: Row, path: string[], json: string }} edit
+ * @returns {Promise<Row | undefined>}
+ */
+async function patchCell({ table, format }, { row, path, json }) {
+  const url = `/rpc?table=${table}&key=${keyParameter(row.key, row.keyEncoding)}`;
+  const body = path.reduceRight((inner, member) => `{${JSON.stringify(member)}:${inner}}`, json);
+  const seen = cellAt(row, path).json;
+  let based = row;
+  for (let attempt = 1; ; attempt += 1) {
+    const { topic } = based;
+    const headers = { 'Content-Type': 'application/merge-patch+json', 'If-Match': `"${versionOf(based)}"` };
+    try {
+      await request(url, { method: 'PATCH', headers, body });
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 412) || attempt === attemptsMax) throw error;
+    }
+    const entry = await readEntries(`${url}&consistency=linearizable`);
+    based = { ...entry, fields: fieldsOf(entry, format.value) };
+    if (!isPatchable(based, path)) return based;
+    const stored = cellAt(based, path).json;
+    // An earlier attempt may have written the value although it got no response.
+    if (stored === (json === 'null' ? undefined : json)) return undefined;
+    // A changed cell is a conflict. So is a swap, after which the key names another row.
+    if (stored !== seen || based.topic !== topic) return based;
+  }
+}

@@ -1,0 +1,71 @@
+// Saves all pages of a result as a file for spreadsheets.
+import { keyParameter, keyText } from '../base/api.ts';
+import { cellsOf, columnsOf, recordKey, recordTime } from '../base/cells.ts';
+import { count, rowCount, saveFile } from '../base/dom.ts';
+import { namesOf } from '../base/fields.ts';
+import { readAll } from './query.ts';
+
+const limits = { rows: 100_000, characters: 50_000_000 };
+/** With more fields than this, the field names are probably data, so the CSV has whole values in one column, `_value`. */
+const columnsMax = 200;
+
+/** @typedef {{ stop?: AbortController, text?: string, problem?: string }} Download `stop` is set while the download runs. */
+
+/** @param {import('./keys.ts').KeysPage} page @param {import('../base/api.ts').Table} table */
+export async function download(page, table) {
+  if (page.download.stop) return;
+  const { place, host } = page;
+  const chosen = place.fields === '' ? undefined : [...(page.lead ? [page.lead.time] : []), ...page.shownNames];
+  const stop = new AbortController();
+  const { signal } = stop;
+  page.download = { stop, text: 'Reading the rows …' };
+  host.render();
+  try {
+    const { rows, isWhole } = await readAll(place, limits, host.options(signal));
+    // Export all fields by default: other pages may have more.
+    const names = chosen ?? (table.rows === 'records' ? recordColumns(rows) : undefined);
+    saveFile(`${place.table}.csv`, csvOf(rows, names), 'text/csv');
+    const cut = `The file has only the first ${count(rows.length)} rows: a download ends at 100,000 rows or 50 MB. Narrow the filter, or run "bitacora dump".`;
+    page.download = isWhole ? { text: `Downloaded ${rowCount(rows.length)}.` } : { problem: cut };
+  } catch (error) {
+    if (signal.aborted) return;
+    page.download = { problem: `Nothing was downloaded. ${/** @type {Error} */ (error).message}` };
+  }
+  host.render();
+}
+
+/** @param {import('../base/fields.ts').Row[]} rows */
+function recordColumns(rows) {
+  return [...new Set([recordTime, recordKey, ...columnsOf(rows, new Map(), undefined).keys()])];
+}
+
+/** Returns CSV with a column for each field. A value without fields goes into the column `_value`. @param {import('../base/fields.ts').Row[]} rows @param {string[]} [chosen] only these columns */
+export function csvOf(rows, chosen) {
+  const all = chosen ?? namesOf(rows);
+  const names = all.length > columnsMax ? [] : all;
+  const isWhole = (/** @type {import('../base/fields.ts').Row} */ row) => row.fields === undefined || all.length > columnsMax;
+  const hasWhole = rows.some(isWhole);
+  const lines = rows.map((row) => {
+    const cells = names.map((name) => cell(chosen ? cellsOf(row).get(name)?.json : row.fields?.get(name)));
+    if (hasWhole) cells.push(isWhole(row) ? cell(row.valueJson ?? JSON.stringify(row.value)) : '');
+    return line([guarded(row.keyEncoding ? keyText(keyParameter(row.key, row.keyEncoding)) : row.key), ...cells]);
+  });
+  const text = line(['_key', ...names.map(guarded), ...(hasWhole ? ['_value'] : [])]) + lines.join('');
+  // Without a BOM, Excel does not read the file as UTF-8.
+  return /[^\0-~]/.test(text) ? `\ufeff${text}` : text;
+}
+
+/** @param {string} [json] */
+export function cell(json = 'null') {
+  return json === 'null' ? '' : json.startsWith('"') ? guarded(JSON.parse(json)) : json;
+}
+
+/** Puts an apostrophe before text that a spreadsheet might run as a formula, as `bitacora dump` does. @param {string} text */
+export function guarded(text) {
+  return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
+}
+
+/** Returns a line of CSV. Cells with semicolons or tabs are quoted too, because a spreadsheet may split there. @param {string[]} cells */
+export function line(cells) {
+  return `${cells.map((each) => (/[",;\t\r\n]/.test(each) ? `"${each.replaceAll('"', '""')}"` : each)).join()}\n`;
+}

@@ -1,0 +1,37 @@
+// Shows keys so that they can be told apart in a narrow column.
+import { h } from '../base/dom.ts';
+import { membersOf } from '../base/fields.ts';
+import { compact } from '../base/value.ts';
+import { parses } from './filter/where.ts';
+
+const keyLengthMax = 120;
+
+/** @param {string} key */
+function partsOf(key) {
+  return key.startsWith('{"') && parses(key) ? membersOf(compact(key)) : undefined;
+}
+
+/** Returns the keys' field names if all keys are objects with the same fields, and otherwise ''. @param {string[]} keys */
+export function keyFields(keys) {
+  const [first = '', ...others] = new Set(keys.map((key) => [...(partsOf(key)?.keys() ?? [])].join(' · ')));
+  return others.length === 0 ? first : '';
+}
+
+/** @param {string} key @param {boolean} isNamed the column's header names the key's fields, so show only their values */
+export function keyLabel(key, isNamed) {
+  const parts = isNamed ? partsOf(key) : undefined;
+  if (parts === undefined) return shortened(key) || '""';
+  return [...parts.values()].flatMap((json, at) => {
+    const text = json.startsWith('"') ? JSON.parse(json) : json;
+    // Quotes tell the text "1" from the number.
+    const needsQuotes = parses(text) || /^$|^\s|\s$|·/.test(text);
+    return [at > 0 && h('span.muted', ' · '), h('span.part', shortened(needsQuotes ? json : text))];
+  });
+}
+
+/** Cuts the middle out of a long key, because keys mostly differ at their end. @param {string} text */
+function shortened(text) {
+  return text.length > keyLengthMax
+    ? `${text.slice(0, keyLengthMax / 3)}…${text.slice((-2 * keyLengthMax) / 3)}`
+    : text;
+}

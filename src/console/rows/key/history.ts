@@ -1,0 +1,187 @@
+// The tab "History" of a key: its versions in Kafka, what each has changed, and how to restore one.
+import { oldRecordsWarning } from '../about.ts';
+import { ApiError, fromBase64, readEntries, request, versionOf } from '../../base/api.ts';
+import { button, count, h } from '../../base/dom.ts';
+import { changedNames, fieldsOf } from '../../base/fields.ts';
+import { preview } from '../../base/value.ts';
+
+/**
+ * @typedef {import('../../base/api.ts').Entry & { deleted?: true, author?: string, current?: true, lost?: string, spelling?: string, bytes?: string,
+ *   headers?: { name: string, value?: string }[] }} Version
+ * @typedef {{ versions: Version[], after?: string, searched?: { offsetsLeft: number }, note?: string, mayWrite?: boolean, topic?: string }} Page
+ * @typedef {import('./key.ts').KeyPanel} KeyPanel
+ * @typedef {object} View
+ * @property {KeyPanel} panel
+ * @property {Page} page the last page, with the versions of all pages
+ * @property {boolean} isLoading
+ * @property {string} [problem]
+ * @property {string} [message]
+ * @property {Version | undefined} [chosen] the version to restore
+ */
+
+/** After this many pages, the search continues only if the user asks. */
+const pagesAtOnce = 5;
+const versionsAtOnce = 20;
+const changesMax = 50;
+
+/** @param {KeyPanel} panel @param {Pick<View, 'problem' | 'message'>} [news] */
+export function openHistory(panel, news) {
+  panel.history = { panel, page: { versions: [] }, isLoading: true, ...news };
+  return search(panel.history);
+}
+
+/**
+ * Reloads the history, unless the user is confirming a restore. The restore is conditional on the version that the user saw, which a reload would replace.
+ * @param {KeyPanel} panel
+ */
+export function refreshHistory(panel) {
+  const { history } = panel;
+  if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });
+}
+
+/** @param {View} own */
+async function search(own) {
+  const { panel } = own;
+  const wanted = own.page.versions.length + versionsAtOnce;
+  own.isLoading = true;
+  try {
+    for (let pages = 0; pages < pagesAtOnce && panel.history === own; pages += 1) {
+      panel.host.render();
+      const { versions, after } = own.page;
+      const path = `${panel.path().replace('?', '/history?')}&bytes=true${after ? `&after=${after}` : ''}`;
+      const next = await readEntries(path);
+      own.page = { ...next, versions: [...versions, ...next.versions] };
+      if (next.after === undefined || own.page.versions.length >= wanted) break;
+    }
+  } catch (error) {
+    own.problem = /** @type {Error} */ (error).message;
+  }
+  own.isLoading = false;
+  if (panel.history === own) panel.host.render();
+}
+
+/**
+ * Restores a version by writing its bytes again. Fails if the key has changed since the list was loaded.
+ * @param {View} own @param {Version} version @param {string} format
+ */
+async function restore(own, { bytes = '', contentType, schema, decodeError }, format) {
+  const { panel, page } = own;
+  const current = page.versions.find((each) => each.current && !each.deleted);
+  const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
+  /** @type {Record<string, string>} */
+  const headers = isLive ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` } : { 'If-None-Match': '*' };
+  // Send an encoded value as octet-stream, which the node stores without encoding it again. Keep the content type's parameters: they may name the schema.
+  const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;
+  const parameters = /;.*/.exec(contentType ?? '')?.[0] ?? '';
+  const type = isText ? contentType : `application/octet-stream${parameters}`;
+  if (type !== undefined) headers['Content-Type'] = type;
+  const keep = isLive && (isText || parameters === '') ? '&keepHeaders=true' : '';
+  try {
+    await request(panel.path() + keep, { method: 'PUT', headers, body: fromBase64(bytes) });
+    if (panel.history !== own) return;
+    panel.page.showWritten(panel.key);
+    await openHistory(panel, { message: 'Restored.' });
+  } catch (error) {
+    const isConflict = error instanceof ApiError && error.status === 412;
+    const changed = 'Somebody has changed this key meanwhile. Nothing was written. This is its history now.';
+    const problem = isConflict ? changed : /** @type {Error} */ (error).message;
+    if (panel.history === own) await openHistory(panel, { problem });
+  }
+}
+
+const cut = (/** @type {string} */ text) => (text.length > 300 ? `${text.slice(0, 300)}…` : text);
+
+/** @param {View} own */
+export function historyView(own) {
+  const { panel, page, isLoading, problem, message } = own;
+  const format = panel.host.table()?.format.value ?? 'auto';
+  const { versions, after, searched, note } = page;
+  const left = `${count(searched?.offsetsLeft ?? 0)} offsets are left to search.`;
+  return [
+    message && h('p.message', { role: 'status' }, message),
+    problem !== undefined && h('p.problem', { role: 'alert' }, problem),
+    h(
+      'ol.versions',
+      versions.map((version, i) =>
+        h(
+          'li',
+          heading(version, panel.host.zone),
+          changes(version, versions[i + 1], format),
+          version.deleted && lastValue(versions[i + 1], format),
+          actions(own, version, format),
+        ),
+      ),
+    ),
+    isLoading && h('p.hint', { role: 'status' }, 'Searching the topic…'),
+    !isLoading &&
+      after &&
+      h(
+        'div.actions',
+        button('Search further', () => search(own)),
+        h('span.hint', left),
+      ),
+    !isLoading && !after && !problem && versions.length === 0 && h('p.empty', 'Kafka has no record of this key.'),
+    note && h('p.hint', note),
+  ];
+}
+
+/** @param {Version} version @param {import('../../base/time.ts').Zone} zone */
+function heading(version, zone) {
+  const { timestamp, author, current, lost, spelling, expiresAt, headers } = version;
+  return [
+    h(
+      'div.version',
+      h('strong', zone.text(timestamp)),
+      author !== undefined && h('span', `by ${author}`),
+      h('span.muted', `version ${versionOf(version)}`, spelling && ', another spelling'),
+      expiresAt !== undefined && h('span.muted', `expiry ${zone.text(expiresAt)}`),
+      current && h('span.tag', 'current'),
+      lost && h('span.tag', { class: 'tag lost' }, 'lost'),
+    ),
+    lost && h('p.hint', lost),
+    headers && h('p.hint', cut(`Headers: ${headers.map(({ name, value = null }) => `${name}=${value}`).join(', ')}`)),
+  ];
+}
+
+/** The fields that differ from the version before. @param {Version} version @param {Version | undefined} older @param {string} format */
+function changes(version, older, format) {
+  if (version.deleted) return h('p.muted', 'Deleted.');
+  const [before, after] = [older && !older.deleted ? fieldsOf(older, format) : undefined, fieldsOf(version, format)];
+  if (after === undefined) return h('p', h('code', preview(version)));
+  const names = changedNames(before ?? new Map(), after);
+  if (names.length === 0) return h('p.muted', 'No field has changed.');
+  const rows = names.slice(0, changesMax).map((name) => {
+    const [was, is] = [before?.get(name), after.get(name)];
+    const now = is === undefined ? h('i.muted', 'removed') : h(before ? 'ins' : 'span', cut(is));
+    return h('div', h('dt', name), h('dd', was === undefined ? [] : [h('del', cut(was)), ' → '], now));
+  });
+  return [h('dl', rows), names.length > changesMax && h('p.hint', `And ${count(names.length - changesMax)} more.`)];
+}
+
+/** Shows the version before a deletion. @param {Version | undefined} older @param {string} format */
+function lastValue(older, format) {
+  return older && !older.deleted && h('div', h('p.muted', 'The version before it:'), changes(older, undefined, format));
+}
+
+/** @param {View} own @param {Version} version @param {string} format */
+function actions(own, version, format) {
+  if (!own.page.mayWrite || version.deleted || (version.current && version.expiresAt === undefined)) return undefined;
+  const choose = (/** @type {Version | undefined} */ next) => {
+    own.chosen = next;
+    own.panel.host.render();
+  };
+  if (own.chosen !== version)
+    return h(
+      'div.actions',
+      button('Restore this version', () => choose(version)),
+    );
+  return [
+    h(
+      'div.actions',
+      button('Cancel', () => choose(undefined)),
+      button('Restore', () => restore(own, version, format), { class: 'primary' }),
+      h('span', 'This writes the value again, without an expiry.'),
+    ),
+    oldRecordsWarning(own.panel.host.table()),
+  ];
+}

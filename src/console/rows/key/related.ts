@@ -1,0 +1,173 @@
+// Shows the rows of other tables that the setting `relations` links to the selected key.
+import { parseEntries, request } from '../../base/api.ts';
+import { count, h, pause, rowCount } from '../../base/dom.ts';
+import { fieldsOf, itemsOf, membersOf } from '../../base/fields.ts';
+import { cellView } from '../../base/time.ts';
+import { compact, fieldView } from '../../base/value.ts';
+
+/**
+ * @typedef {{ table?: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation A view tells only the names and fields of its relations.
+ * @typedef {{ name: string, relation: Relation, rows: string[], isList?: boolean, isCut?: boolean, values?: string[], where?: string | undefined,
+ *   problem?: string }} Related `rows`, `where` and the parent's `values` are JSON
+ */
+
+const rowsMax = 10;
+const columnsMax = 12;
+/** Related rows are polled, because the key's watch does not cover other tables. */
+const refreshEveryMs = 3_000;
+
+/** Reads the related rows now, and again from time to time. @param {import('./key.ts').KeyPanel} panel @param {AbortSignal} signal */
+export async function followRelated(panel, signal) {
+  const path = panel.path();
+  while (!signal.aborted) {
+    const startMs = performance.now();
+    const table = panel.host.table();
+    const next = [];
+    // Each relation has a request of its own, so that one that fails does not hide the others.
+    for (const [name, relation] of Object.entries(table?.relations ?? {})) {
+      const found = await read(path, table, name, relation, signal).catch(({ message }) => ({
+        rows: [],
+        problem: message,
+      }));
+      next.push({ name, relation, ...found });
+    }
+    if (signal.aborted) return;
+    if (JSON.stringify(next) !== JSON.stringify(panel.related)) {
+      panel.related = next;
+      panel.host.render();
+    }
+    await pause(Math.max(refreshEveryMs, 9 * (performance.now() - startMs)), signal);
+  }
+}
+
+/** @param {string} path @param {import('../../base/api.ts').Table | undefined} table @param {string} name @param {Relation} relation @param {AbortSignal} signal */
+async function read(path, table, name, relation, signal) {
+  const text = compact(await (await request(`${path}&include=${encodeURIComponent(name)}`, { signal })).text());
+  const entry = parseEntries(text);
+  const found = at(text, 'included', name) ?? 'null';
+  const rows = found.startsWith('[') ? itemsOf(found) : found === 'null' ? [] : [found];
+  const parent = fieldsOf(entry, table?.format.value) ?? new Map();
+  const own = (/** @type {string} */ field) => {
+    const [first = '', ...rest] = field.split('.');
+    return at(parent.get(first), ...rest) ?? parent.get(field) ?? 'null';
+  };
+  const where = relation.on && relation.where && (await whereOf(table?.table, name, signal));
+  const { key, on } = relation;
+  const values = (typeof key === 'string' ? [key] : Object.values(key ?? on ?? {})).map(own);
+  return { rows, isList: found.startsWith('['), isCut: entry.cut?.includes(name), values, where };
+}
+
+/** Returns the JSON text at a path. @param {string | undefined} outer @param {...string} path */
+function at(outer, ...path) {
+  return path.reduce(
+    (text, part) =>
+      text?.[0] === '{' ? membersOf(text).get(part) : text?.[0] === '[' ? itemsOf(text)[+part] : undefined,
+    outer,
+  );
+}
+
+/**
+ * Fetches a relation's filter as JSON text, so that no number is rounded.
+ * @param {string | undefined} table @param {string} name @param {AbortSignal} signal
+ */
+async function whereOf(table, name, signal) {
+  const tables = itemsOf(at(compact(await (await request('/tables', { signal })).text()), 'tables') ?? '[]');
+  return at(
+    tables.find((each) => at(each, 'table') === JSON.stringify(table)),
+    'relations',
+    name,
+    'where',
+  );
+}
+
+/**
+ * Returns the URL parameters that show a relation's rows on the Keys page.
+ * @param {Related} related
+ * @param {import('../../base/api.ts').Table[]} tables
+ */
+function searchOf({ relation: { table, key, on, sort }, values = [], where }, tables) {
+  if (typeof key === 'string') {
+    const [value = ''] = values;
+    // Turn the field's JSON into a key of the related table. Unquote a string, unless the keys are JSON.
+    const isText = value[0] === '"' && tables.find((each) => each.table === table)?.format.key !== 'json';
+    return `key=${encodeURIComponent(isText ? JSON.parse(value) : value.replace(/\.0+$/, ''))}`;
+  }
+  const members = Object.keys(key ?? on ?? {}).map((name, i) => {
+    const value = values[i] ?? '';
+    return `${JSON.stringify(name)}:${on && value[0] === '{' ? `{"$eq":${value}}` : value}`;
+  });
+  if (key) return `key=${encodeURIComponent(`{${members}}`)}`;
+  const filter = where ? `{"$and":[{${members}},${where}]}` : `{${members}}`;
+  return `q=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
+}
+
+/** @param {Related[]} all @param {import('../../base/api.ts').Table[]} tables @param {import('../../base/time.ts').Zone} zone */
+export function relatedView(all, tables, zone) {
+  return h(
+    'div',
+    { id: 'related' },
+    all.map((related) => relationView(related, tables, zone)),
+  );
+}
+
+/** @param {Related} related @param {import('../../base/api.ts').Table[]} tables @param {import('../../base/time.ts').Zone} zone */
+function relationView(related, tables, zone) {
+  const { name, relation, rows, isList, isCut, values, problem } = related;
+  const { table } = relation;
+  const total = `${isCut ? 'More than ' : ''}${rowCount(rows.length)}`;
+  const shown = rows.slice(0, rowsMax);
+  const none = values?.includes('null')
+    ? 'None, because this row has no value to look for.'
+    : `No row${table ? ` of ${table}` : ''} matches.`;
+  return h(
+    'section',
+    { 'aria-label': `Related: ${name}` },
+    h(
+      'h3',
+      name,
+      isList && rows.length > 0 && h('span.muted', total),
+      table &&
+        rows.length > 0 &&
+        h('a', { href: `#/keys/${table}?${searchOf(related, tables)}` }, `Open in ${table} →`),
+    ),
+    problem === undefined ? rows.length === 0 && h('p.hint', none) : h('p.problem', problem),
+    rows.length > 0 && gridOf(shown, name, { table: tables.find((each) => each.table === table), zone }),
+    (isCut || shown.length < rows.length) &&
+      h(
+        'p.hint',
+        `Showing the first ${count(shown.length)}.`,
+        isCut && ` The relation cuts the list at ${count(rows.length)}.`,
+      ),
+  );
+}
+
+/** @param {string[]} rows @param {string} label @param {import('../../base/time.ts').Context} context */
+function gridOf(rows, label, context) {
+  const fields = rows.map((row) => (row.startsWith('{"') ? membersOf(row) : new Map()));
+  const names = [...new Set(fields.flatMap((each) => [...each.keys()]))].filter(
+    (name) => !/^\$(included|decodeError)$/.test(name),
+  );
+  const shown = names.slice(0, columnsMax);
+  const body = fields.map((row, i) =>
+    h(
+      'tr',
+      row.has('$decodeError') || row.size === 0
+        ? h(
+            'td',
+            { colspan: shown.length || 1 },
+            row.size > 0 && h('span.bad', 'not decoded '),
+            fieldView(row.get('$decodeError') ?? rows[i]),
+          )
+        : shown.map((name) => h('td', cellView(row.get(name), name, context))),
+    ),
+  );
+  const head = shown.map((name) => h('th', { scope: 'col' }, name));
+  return [
+    h(
+      'div.scroll',
+      { tabindex: 0, role: 'group', 'aria-label': label },
+      h('table', h('thead', h('tr', head)), h('tbody', body)),
+    ),
+    names.length > shown.length && h('p.hint', `Showing ${columnsMax} of ${count(names.length)} fields.`),
+  ];
+}

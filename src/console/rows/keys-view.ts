@@ -1,0 +1,266 @@
+// Draws the Keys page: a list of keys or rows, and one key in detail.
+import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.ts';
+import { addressOf, unfiltered } from '../base/address.ts';
+import { keyParameter, keyText } from '../base/api.ts';
+import { cardId, cardList, toggledColumns } from './cards/cards.ts';
+import { columnChooser } from './chooser.ts';
+import { button, count, h, rowCount } from '../base/dom.ts';
+import { filterBar } from './filter/filter.ts';
+import { begin } from './key/key.ts';
+import { keyDetail } from './key/key-view.ts';
+import { follow, load } from './keys.ts';
+import { entryTable, toolbar } from './list.ts';
+import { buildingNote, isQuery, midnightNote, undecodedNote } from './query.ts';
+import { beginsWith, may, maySql, noRightNote } from '../base/rights.ts';
+import { rowTable } from './rows.ts';
+import { searchBox } from './filter/search.ts';
+import { curlView } from '../base/terminal.ts';
+import { timelineView } from './timeline/timeline-view.ts';
+
+/** @typedef {import('./keys.ts').KeysPage} KeysPage @typedef {import('../base/api.ts').Table} Table */
+
+/** @param {KeysPage} page @param {string} text */
+function applyFilter(page, text) {
+  const filter = encodeURIComponent(text);
+  if (filter === page.host.place().filter) void load(page);
+  else location.assign(page.address({ filter, after: '' }));
+}
+
+/** Puts the search into the URL. Back undoes the whole search, not each letter. @param {KeysPage} page @param {string} search */
+function applySearch(page, search) {
+  const place = page.host.place();
+  if (search !== place.search)
+    location[place.search === '' ? 'assign' : 'replace'](page.address({ search, after: '' }));
+}
+
+/** Opens or closes the card of a column. The focus goes to the card, or back to the column. @param {KeysPage} page @param {string} field */
+function toggleCard(page, field) {
+  const moveFocus = () => {
+    const opener = [...document.querySelectorAll('th button')].find(
+      ({ ariaLabel }) => ariaLabel === `Values of ${field}`,
+    );
+    /** @type {HTMLElement | undefined} */ (document.getElementById(cardId(field)) ?? opener)?.focus();
+  };
+  addEventListener('hashchange', moveFocus, { once: true });
+  location.assign(page.address({ columns: toggledColumns(page.host.place(), field) }));
+}
+
+/** @param {KeysPage} page */
+export function keysView(page) {
+  const { host, place, panel } = page;
+  const table = host.table();
+  const detail = keyDetail(panel);
+  const create = may(table, 'write') && button('New key', () => begin(panel, 'new'), { id: 'new', class: 'primary' });
+  const search = searchBox(page.searchBox, place.search, (text) => applySearch(page, text));
+  const filter = filterBar(page.completion, keyText(place.filter), (text) => applyFilter(page, text));
+  const boxes = page.showsRows ? [search, filter] : [];
+  return [
+    h('h1.hidden', 'Keys'),
+    h(
+      'div',
+      { id: 'browser', class: detail ? 'open' : page.showsRows && 'wide' },
+      h(
+        'section',
+        { id: 'list', 'aria-label': 'Keys' },
+        toolbar('keys', host, place, ...boxes, create),
+        listView(page, table),
+      ),
+      h(
+        'section',
+        { id: 'detail', 'aria-label': 'Chosen key', tabindex: -1 },
+        detail ?? h('p.empty', 'Choose a key to see its value.'),
+      ),
+    ),
+  ];
+}
+
+/** @param {KeysPage} page @param {Table | undefined} table */
+function listView(page, table) {
+  const { place, list, problem, isBuilding, trail, total } = page;
+  if (table === undefined) return h('p.empty', 'Choose another table.');
+  if (noRightNote(table) !== undefined) return h('p.empty', noRightNote(table));
+  if (problem !== undefined && !isBuilding) {
+    const all = isQuery(place) && h('a', { href: page.address(unfiltered) }, 'Show all rows');
+    return [h('p.problem', { role: 'alert' }, problem.message), all];
+  }
+  if (list === undefined || problem !== undefined) {
+    const newest = page.host.explore()?.preview(page.host.context());
+    const meanwhile = newest && ' Meanwhile, these are the newest rows of the whole topic.';
+    return [h('p.hint', { role: 'status' }, isBuilding ? buildingNote : 'Loading …', meanwhile), newest];
+  }
+  const { rows, next } = list;
+  const isPart = place.after !== '' || next !== undefined;
+  if (rows.length === 0 && !isPart && (!isQuery(place) || page.isWholeTable)) return emptyList(page, table);
+  const previous = trail[trail.indexOf(place.after) - 1];
+  const links = [
+    previous !== undefined && h('a', { href: page.address({ after: previous, key: '' }) }, '← Previous'),
+    next && h('a', { href: page.address({ after: next, key: '' }) }, 'Next →'),
+  ];
+  const pages = (/** @type {import('../base/dom.ts').Child} */ text) =>
+    h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
+  const all = page.isWholeTable && isPart ? table.keys : undefined;
+  if (page.showsRows)
+    return [
+      ...rowsView(page, table, list, all ?? total),
+      isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
+    ];
+  return [
+    hiddenNote(table) && h('p.hint', hiddenNote(table)),
+    entryTable(rows, (key) => page.address({ key }), page.host.context(), place.key),
+    pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
+  ];
+}
+
+/** @param {KeysPage} page @param {Table} table @param {import('./query.ts').Page} list @param {KeysPage['total']} all */
+function rowsView(page, table, list, all) {
+  const { host, place, lead, columns, live, isEditing, isBuilding, download: saving } = page;
+  const { rows, next, notJson, hints = [] } = list;
+  const toggleEditing = () => {
+    page.isEditing = !page.isEditing;
+    host.render();
+  };
+  const mayEdit = rows.some((row) => row.fields && may(table, 'write', keyParameter(row.key, row.keyEncoding)));
+  const toggle = () => {
+    host.isLive = !host.isLive;
+    follow(page);
+    host.render();
+  };
+  const counted = typeof all === 'number' ? rowCount(all) : all === undefined ? 'Counting …' : 'Not counted';
+  const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
+  const notes = [
+    isBuilding && buildingNote,
+    coverageNote(table, list.completeSince ?? table.completeSince, host.zone),
+    keepNote(table),
+    !table.view && costNote(list),
+    notJson && 'Values that are not JSON are left out.',
+    undecodedNote(hints),
+    isEditing && mayEdit && 'Click a cell to edit it.',
+    saving.text,
+  ];
+  const filter = keyText(place.filter);
+  const toggleField = (/** @type {string} */ field) => toggleCard(page, field);
+  const reload = () => {
+    void load(page);
+    host.render();
+  };
+  const openInSql = () =>
+    location.assign(addressOf('sql', { ...host.place(), every: page.timeline.chart?.step.text ?? '' }));
+  // Skip the histogram's hint if the rows' query gave a hint about the same field.
+  const fields = hints.map(({ field }) => field);
+  const chartHint = page.timeline.hints.find(({ field }) => field && !fields.includes(field));
+  const shownHints = [...hints, ...(chartHint ? [chartHint] : [])].filter((hint) => !undecodedNote([hint]));
+  const reasons = [midnightNote(place, host.context()) ?? [], shownHints.map(({ message }) => message)].flat();
+  return [
+    timelineView(page),
+    h(
+      'div.result',
+      { id: 'result' },
+      h(
+        'p',
+        { role: 'status' },
+        h('strong', counted),
+        notes.map(
+          (note) =>
+            Boolean(note) &&
+            h('span.muted', note === costNote(list) ? { class: 'muted cost', title: note } : {}, note, ' '),
+        ),
+      ),
+      h(
+        'div.tools',
+        columnChooser(
+          { all: [...columns.keys()], shown: page.shownNames, lead, typeOf: (name) => page.typeOf(name) },
+          (fields) => location.replace(page.address({ fields })),
+          host,
+        ),
+        aboutTable(table, list, host),
+        mayEdit && button('Edit cells', toggleEditing, { id: 'editing', 'aria-pressed': String(isEditing) }),
+        button('Live', toggle, {
+          id: 'live',
+          class: live && !live.problem && 'on',
+          'aria-pressed': String(host.isLive),
+        }),
+        h(
+          'button',
+          {
+            type: 'button',
+            id: 'download',
+            onclick: async () => (await import('./download.ts')).download(page, table),
+            'aria-label': 'Download CSV',
+            title: 'All pages, up to 100,000 rows or 50 MB',
+          },
+          h('span', 'Download '),
+          'CSV',
+        ),
+        maySql(table) && button('Open in SQL', openInSql),
+      ),
+    ),
+    h(
+      'div',
+      { id: 'troubles' },
+      problems.map((text) => text && h('p.problem', { role: 'alert' }, text)),
+      rows.length > 0 && reasons.map((text) => h('p', { class: 'problem advice' }, text)),
+    ),
+    h(
+      'div',
+      { id: 'data' },
+      cardList(page, { filter, apply: (text) => applyFilter(page, text), toggle: toggleField, reload }),
+      rows.length > 0
+        ? rowTable(rows, page, { table, toggle: toggleField })
+        : h(
+            'div.empty',
+            { role: 'status' },
+            h('p', next ? 'No row on this page matches.' : 'No row matches.'),
+            reasons.map((text) => h('p.why', text)),
+            historyNote(page),
+            place.search !== '' && !page.isRecords && !table.view && headersNote(page),
+            place.from + place.to !== '' &&
+              h('a', { href: page.address({ from: '', to: '', after: '' }) }, 'Look at all times'),
+          ),
+    ),
+  ];
+}
+
+/** @param {KeysPage} page */
+function historyNote(page) {
+  const { prefix, search } = page.place;
+  const key = beginsWith(search, prefix) ? search : prefix;
+  if (key === '' || page.isRecords || !may(page.host.table(), 'history', key)) return undefined;
+  const href = page.address({ key, tab: 'history' });
+  return h('p.why', `Was the key “${keyText(key)}” deleted? `, h('a', { href }, 'Show its history'));
+}
+
+/** @param {KeysPage} page */
+function headersNote(page) {
+  const href = page.address({ rows: 'records', prefix: '', after: '', key: '' });
+  return h(
+    'p.why',
+    'In a table of keys, the search does not look at headers or earlier values. ',
+    page.host.explore() && h('a', { href }, 'Search every record'),
+  );
+}
+
+/** @param {KeysPage} page @param {Table} shown */
+function emptyList(page, shown) {
+  const { skipped, completeSince } = shown;
+  const { table, prefix } = page.place;
+  const hidden = hiddenNote(shown);
+  if (hidden) return h('p.empty', hidden);
+  if (shown.view && prefix === '') return h('p.empty', `The view “${table}” has no rows.`);
+  if (page.isRecords)
+    return h(
+      'div.empty',
+      h('p', `The table “${table}” has no records.`),
+      h('p', completeNote(completeSince, page.host.zone)),
+    );
+  if (prefix !== '') return h('div.empty', h('p', `No key begins with “${keyText(prefix)}”.`), historyNote(page));
+  if (skipped) {
+    const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;
+    return h('div.empty', h('p', `The table “${table}” has no keys.`), h('p.why', why));
+  }
+  if (!may(shown, 'write', 'city')) return h('p.empty', `The table “${table}” has no keys yet.`);
+  return h(
+    'div.empty',
+    h('p', `The table “${table}” has no keys yet. Create one here, or in a terminal:`),
+    curlView(page.host, { method: 'PUT', path: `/rpc?table=${table}&key=city&value=Sevilla` }),
+  );
+}

@@ -1,0 +1,330 @@
+// The state of the Keys page, which follows the URL and the table's changes. keys-view.ts draws it.
+import { addressOf, unfiltered } from '../base/address.ts';
+import { ApiError, keyText, watch } from '../base/api.ts';
+import { loadCards } from './cards/cards.ts';
+import { closeCellEditor } from './cell-editor.ts';
+import { changedCells, columnsOf, recordTime } from '../base/cells.ts';
+import { shownColumns } from './chooser.ts';
+import { pause } from '../base/dom.ts';
+import { Completion, learnNames } from './filter/filter.ts';
+import { KeyPanel, load as loadKey, showTab } from './key/key.ts';
+import {
+  followsClock,
+  isNarrowed,
+  isQuery,
+  liveBody,
+  newestFirst,
+  readCount,
+  readPage,
+  timeFieldOf,
+  watchParameters,
+} from './query.ts';
+import { noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
+import { showSearch } from './filter/search.ts';
+import { isTimeField } from '../base/time.ts';
+import { loadTimeline, Timeline } from './timeline/timeline.ts';
+import { learnTypes, typeOf } from './column-types.ts';
+import { closeValueMenu } from './value-menu.ts';
+
+/** @typedef {import('../base/address.ts').Place} Place */
+/** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
+
+const pageKeys = 100;
+/** With a time filter such as "last hour", the page reloads this often, because rows age out. */
+const clockEveryMs = 5_000;
+
+export class KeysPage {
+  /** Whether a click on a cell edits it. */
+  isEditing = false;
+  /** The cursor of each page that the user has visited. */
+  trail = [''];
+
+  /** @type {import('./query.ts').Page | undefined} */
+  list;
+  /** The number of rows on all pages, or why the node could not count. @type {number | Error | undefined} */
+  total;
+  /** @type {Error | undefined} */
+  problem;
+  /** Whether most values of the last page were JSON objects. */
+  hasObjects = false;
+  /** Each column's path, by name. The order stays as the user pages through rows. @type {Map<string, string[]>} */
+  columns = new Map();
+  /** @type {Map<string, import('./cards/cards.ts').Card>} */
+  cards = new Map();
+  /** @type {import('./column-types.ts').QuotedNumbers} */
+  quotedNumbers = new Map();
+  timeline = new Timeline();
+
+  /** The cells that the last update has changed, by key. @type {Map<string, string[]>} */
+  changed = new Map();
+  /** Whether the URL has changed and its rows are still loading. */
+  isBusy = false;
+  /** Whether the rows or their count wait for the node to build columns. */
+  isBuilding = false;
+  /** Whether the table has changed since the last load began. */
+  isStale = false;
+  /** Whether a load or the pause after it is under way. Changes to the table cause no reload until it ends. */
+  isResting = false;
+  isClosed = false;
+  loading = new AbortController();
+  /** The watch that keeps the rows current. @type {Live | undefined} */
+  live;
+  /** @type {import('./download.ts').Download} */
+  download = {};
+  /** @type {import('./filter/search.ts').Box} */
+  searchBox = {};
+  completion = new Completion();
+  /** The message about the last edit, such as “Saved.” */
+  done = { key: '', text: '' };
+
+  /** @param {import('../app.ts').Host} host @param {Place} before the address until now */
+  constructor(host, before) {
+    this.host = host;
+    this.place = { ...before, table: '' };
+    this.panel = new KeyPanel(this, '');
+  }
+
+  get isRecords() {
+    return showsRecords(this.host.table());
+  }
+
+  get isView() {
+    return this.host.table()?.view === true;
+  }
+
+  get showsRows() {
+    const { place } = this;
+    return this.hasObjects || this.isView || isQuery(place) || place.columns !== '' || place.fields !== '';
+  }
+
+  /** The first two columns of a table of records: the fields that the histogram plots and splits by. @returns {import('./chooser.ts').Lead} */
+  get lead() {
+    if (!this.isRecords) return undefined;
+    return { time: timeFieldOf(this.place, this.host.table()) ?? recordTime, split: keyText(this.place.split) };
+  }
+
+  get shownNames() {
+    return shownColumns([...this.columns.keys()], this.place.fields, this.lead);
+  }
+
+  /** Whether the URL selects all rows. A sort drops non-JSON values, but a table of records has none. */
+  get isWholeTable() {
+    const { place } = this;
+    // The status has no count for a view.
+    if (this.isView) return false;
+    if (!this.isRecords) return place.prefix === '' && !isQuery(place);
+    return !isNarrowed(place) && prefixesOf(this.host.table(), 'read').includes('');
+  }
+
+  /** @param {string} name of a column */
+  typeOf(name) {
+    return isTimeField(this.host.table(), name) ? 'time' : typeOf(this.list?.rows ?? [], name, this.quotedNumbers);
+  }
+
+  /** @param {Partial<Place>} change */
+  address(change) {
+    const place = this.host.place();
+    const isOtherKey = change.key !== undefined && change.key !== place.key;
+    const next = { ...place, ...(isOtherKey && { tab: '' }), ...change };
+    if (this.isRecords && next.sort === newestFirst(place)) next.sort = '';
+    return addressOf('keys', next);
+  }
+
+  /** Loads the rows and the selected key of a new URL. @param {Place} next */
+  visit(next) {
+    const { place } = this;
+    const keeps = (/** @type {(keyof Place)[]} */ ...names) =>
+      next.table === place.table && names.every((name) => next[name] === place[name]);
+    const isSameRows = keeps('prefix', 'search', 'filter', 'time', 'from', 'to', 'zone');
+    const isSameList = isSameRows && keeps('sort');
+    const isSamePage = isSameList && keeps('after');
+    const left = this.address({ key: place.key, tab: '' });
+    closeValueMenu();
+    if (!keeps('search')) showSearch(this.searchBox, next.search);
+    // The Back button can change the filter while its input has the focus. A redraw skips a focused input, so set it here.
+    const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
+    if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
+    this.place = next;
+    if (!keeps('prefix')) this.columns = new Map();
+    if (!isSameRows) {
+      this.total = undefined;
+      // Dim the cards until they are reloaded.
+      for (const card of this.cards.values()) card.isBusy = true;
+    }
+    if (!isSameList) {
+      this.download.stop?.abort();
+      [this.trail, this.download] = [[''], {}];
+    }
+    if (!this.trail.includes(next.after)) this.trail.push(next.after);
+    this.isBusy ||= !isSamePage;
+    if (!isSamePage) document.getElementById('rows')?.scrollTo({ top: 0 });
+    if (!isSamePage || !keeps('columns') || (next.key === '' && keeps('fields'))) void load(this);
+    else if (!keeps('fields')) void loadTypes(this);
+    if (isSamePage && !keeps('split', 'every')) void loadTimeline(this);
+    if (keeps('key')) return showTab(this.panel);
+    // A phone shows either the list or the key, so move the focus off a hidden element.
+    queueMicrotask(() => {
+      const { activeElement, body } = document;
+      if (activeElement !== body && activeElement?.checkVisibility()) return;
+      const link = [...document.querySelectorAll('#list a')].find((each) => each.getAttribute('href') === left);
+      /** @type {HTMLElement | undefined} */ (next.key === '' ? link : document.querySelector('#detail'))?.focus();
+    });
+    this.panel.close();
+    this.panel = new KeyPanel(this, next.key);
+    showTab(this.panel);
+  }
+
+  /** Reloads the rows after the table was closed, opened or swapped. The detail panel updates itself. */
+  reload() {
+    this.quotedNumbers.clear();
+    this.timeline.question = '';
+    void load(this);
+  }
+
+  /** Reloads the rows if a poll shows a change that no watch reports, such as new time fields. @param {import('../base/api.ts').Table} before the previous status */
+  observe(before) {
+    const table = this.host.table();
+    const timesOf = (/** @type {typeof before} */ { timeFields, dateFields }) => `${timeFields};${dateFields}`;
+    if (table && timesOf(table) !== timesOf(before)) return void load(this, true);
+    if (table === undefined || this.live !== undefined || !this.host.isLive) return;
+    const hasFirstRows = before.keys === 0 && Boolean(table.keys);
+    if (hasFirstRows || (before.hiddenOffsets && !table.hiddenOffsets)) void load(this, true);
+  }
+
+  /** @param {string} key */
+  showWritten(key) {
+    void load(this);
+    location.assign(this.address({ key }));
+  }
+
+  close() {
+    this.isClosed = true;
+    this.loading.abort();
+    this.download.stop?.abort();
+    clearTimeout(this.searchBox.timer);
+    this.timeline.loading.abort();
+    closeCellEditor();
+    closeValueMenu();
+    this.panel.close();
+    follow(this);
+  }
+}
+
+/** @param {KeysPage} page */
+async function loadTypes({ host, list, shownNames: names, quotedNumbers, loading: { signal } }) {
+  const table = host.table();
+  if (table && list && (await learnTypes(table, { rows: list.rows, names, quotedNumbers, signal }))) host.render();
+}
+
+/** @param {KeysPage} page @param {boolean} [isUpdate] a change in the table caused the load */
+export async function load(page, isUpdate = false) {
+  if (page.isClosed) return;
+  page.loading.abort();
+  page.loading = new AbortController();
+  const { signal } = page.loading;
+  const { host, place, completion } = page;
+  if (noRightNote(host.table()) !== undefined) {
+    page.list = undefined;
+    return follow(page);
+  }
+  let startMs = performance.now();
+  [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
+  // Called while the node builds columns. Restarts `startMs`, so that this one-time wait does not lengthen the pause between loads.
+  const waitForColumns = (/** @type {boolean} */ isForRows) => {
+    if (signal.aborted) return;
+    [startMs, page.isBuilding] = [performance.now(), isForRows];
+    host.render();
+  };
+  const options = { ...host.options(signal), onBuilding: () => waitForColumns(true) };
+  try {
+    const found = await readPage(place, pageKeys, options);
+    learnNames(completion, found.rows);
+    const before = new Map(isUpdate ? page.list?.rows.map((row) => [row.key, row]) : []);
+    page.changed = new Map(found.rows.map((row) => [row.key, changedCells(before.get(row.key), row)]));
+    [page.list, page.isBusy] = [found, false];
+    // Keep the sort field's column even if these rows lack it, so that the user can change the order.
+    const sortedBy = /^-?([^,]+)$/.exec(keyText(place.sort))?.[1];
+    if (found.rows.length > 0) page.columns = columnsOf(found.rows, page.columns, sortedBy);
+    if (found.rows.length > 0)
+      page.hasObjects = found.rows.filter(({ fields }) => fields).length > found.rows.length / 2;
+    page.problem = undefined;
+    if (isUpdate && page.isView && page.panel.key !== '') void loadKey(page.panel);
+    void loadTypes(page);
+    void loadTimeline(page);
+    // The user will correct a filter that finds nothing, so fetch field names for completion.
+    if (found.rows.length === 0 && place.filter !== '' && completion.known.size === 0) {
+      const all = { ...place, ...unfiltered };
+      readPage(all, pageKeys, options).then(
+        ({ rows }) => learnNames(completion, rows),
+        () => {},
+      );
+    }
+    if (place.after === '' && found.next === undefined) page.total = found.rows.length;
+    // Without a `total`, the page shows the row count from the node's status.
+    else if (page.isWholeTable) page.total = undefined;
+    // If the count failed, do not retry it on each change.
+    else if (page.showsRows && !(isUpdate && page.total instanceof Error)) {
+      host.render();
+      const counted = await readCount(place, options).catch((error) => error);
+      if (signal.aborted) return;
+      page.total = counted;
+    }
+    page.isBuilding = false;
+    if (page.place.columns !== '') host.render();
+    const onBuilding = () => waitForColumns(false);
+    await loadCards(page, { isUpdate, shown: found.rows }, { ...options, onBuilding });
+    if (signal.aborted) return;
+  } catch (error) {
+    if (signal.aborted) return;
+    [page.problem, page.isBuilding] = [/** @type {Error} */ (error), false];
+    // The node is still reading the topic, or the user is over a limit.
+    if (error instanceof ApiError && [429, 503].includes(error.status))
+      setTimeout(() => signal.aborted || load(page), 2_000);
+  }
+  // Pause nine times as long as the load took, so that this page takes at most a tenth of the node's time.
+  const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
+  setTimeout(() => {
+    if (signal.aborted) return;
+    page.isResting = false;
+    if (page.isStale && page.live !== undefined) void load(page, true);
+  }, restMs);
+  // Poll if a time filter is relative, such as "last hour". Also poll a view with several pages, since its live query covers only one.
+  if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined)))
+    void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
+      signal.aborted ? undefined : page.live && load(page, true),
+    );
+  follow(page);
+  host.render();
+}
+
+/** Starts or stops the watch, as the page needs it. @param {KeysPage} page */
+export function follow(page) {
+  const { host, problem } = page;
+  // Do not watch after a refusal, which would recur. A TypeError is only a network failure.
+  const isRefused = problem !== undefined && !(problem instanceof TypeError);
+  const isWanted = !page.isClosed && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
+  const queryOf = () =>
+    page.isView ? page.list && liveBody(page.place, page.list) : watchParameters(page.place, host.context());
+  const query = isWanted && !isRefused ? queryOf() : undefined;
+  if (query === page.live?.query) return;
+  page.live?.stop.abort();
+  page.live = undefined;
+  if (query === undefined) return;
+  /** @type {Live} */
+  const own = { query, stop: new AbortController() };
+  page.live = own;
+  const update = () => {
+    page.isStale = true;
+    if (!page.isResting) void load(page, true);
+  };
+  void watch(query, {
+    signal: own.stop.signal,
+    onEvents: (events) => events.length > 0 && update(),
+    // Reload, because a row may have changed between the load and the start of the watch. A view need not: its live query sends a first result.
+    onOpen: () => page.isView || update(),
+    onProblem: (error) => {
+      own.problem = error;
+      host.render();
+    },
+  });
+}

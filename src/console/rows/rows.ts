@@ -1,0 +1,169 @@
+// Draws JSON objects as rows, with a column for each field.
+import { keyParameter, keyText } from '../base/api.ts';
+import { chosenFields } from './cards/cards.ts';
+import { editCell, isPatchable } from './cell-editor.ts';
+import { cellsOf, hasNullValue, recordKey, recordTime } from '../base/cells.ts';
+import { button, h, opening, svg } from '../base/dom.ts';
+import { keyFields, keyLabel } from './key-label.ts';
+import { load } from './keys.ts';
+import { isMisfit, linkedKey } from './key/misfit-key.ts';
+import { newestFirst } from './query.ts';
+import { may, mayName } from '../base/rights.ts';
+import { cellView } from '../base/time.ts';
+import { fieldView, preview } from '../base/value.ts';
+import { offerValue } from './value-menu.ts';
+
+/**
+ * @typedef {import('../base/fields.ts').Row} Row
+ * @typedef {import('./keys.ts').KeysPage} KeysPage
+ * @typedef {{ table: import('../base/api.ts').Table, toggle: (field: string) => void }} View `toggle` opens or closes a card
+ */
+
+/** The longest value that a click can filter by. A longer one would not fit into the URL. */
+const filteredLengthMax = 4_000;
+
+/** Draws the rows. In a table of records, each row begins with its time instead of its key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
+export function rowTable(rows, page, view) {
+  const { shownNames: names, isRecords, lead, changed, isBusy } = page;
+  const context = page.host.context();
+  const types = names.map((name) => page.typeOf(name));
+  const ownKeys = rows.map((row) => (isRecords ? cellsOf(row).get(recordKey)?.json : keyOf(row)) ?? 'null');
+  const fieldsOfKeys = keyFields(ownKeys.filter((key) => key !== 'null' || !isRecords));
+  const isKey = (/** @type {string} */ name) => isRecords && name === recordKey;
+  const body = rows.map((row) => {
+    const key = linkedKey(row, view.table);
+    const href = page.address({ key });
+    const cells = names.map((name, at) => {
+      const json = cellsOf(row).get(name)?.json;
+      const edit = editorOf(page, view.table, row, name);
+      const shown = isKey(name) ? recordKeyView(json, fieldsOfKeys !== '') : cellView(json, name, context);
+      const classes = [
+        types[at] === 'number' && 'number',
+        isKey(name) && 'own-key',
+        changed.get(row.key)?.includes(name) && 'changed',
+      ];
+      const onclick = (/** @type {{ currentTarget: Element }} */ { currentTarget }) => edit?.(currentTarget);
+      const label = `Edit ${name} of ${keyText(key)}`;
+      const offer = (/** @type {{ currentTarget: HTMLElement }} */ { currentTarget: opener }) =>
+        json && getSelection()?.isCollapsed && offerValue(page, { field: name, json, opener, href });
+      const canFilter =
+        name !== '' && mayName(view.table, name) && json !== undefined && json.length <= filteredLengthMax;
+      const value = canFilter ? h('span.pick', { tabindex: -1, onclick: offer }, shown) : shown;
+      return h(
+        'td',
+        { class: classes.filter(Boolean).join(' '), title: json?.slice(0, 1_000) },
+        edit ? h('button.cell', { type: 'button', tabindex: -1, 'aria-label': label, onclick }, shown) : value,
+      );
+    });
+    const label = lead ? timeLabel(row, context, lead.time) : keyLabel(keyText(key), fieldsOfKeys !== '');
+    return h(
+      'tr',
+      { id: `row-${key}-${row.partition}`, onclick: opening(href) },
+      h(
+        'th',
+        { scope: 'row' },
+        h('a', { href, title: keyText(key), 'aria-current': key === page.place.key && 'true' }, label),
+      ),
+      row.fields ? cells : h('td.whole', { colspan: Math.max(1, names.length) }, preview(row)),
+    );
+  });
+  const head = h(
+    'tr',
+    lead
+      ? title(lead.time, page.typeOf(lead.time), page, view)
+      : h('th', { scope: 'col', 'data-type': fieldsOfKeys }, 'Key'),
+    names.map((name, at) => title(name, (isKey(name) && fieldsOfKeys) || (types[at] ?? ''), page, view)),
+    names.length === 0 &&
+      h('th', { scope: 'col' }, rows.some(({ fields }) => !fields) ? 'Value' : 'No column is chosen'),
+  );
+  return h(
+    'div.scroll',
+    { id: 'rows', 'aria-busy': isBusy && 'true' },
+    h('table.rows', h('thead', head), h('tbody', { onkeydown: moveFocus }, body)),
+  );
+}
+
+/**
+ * Returns a function that opens the cell's editor, or undefined if the cell is not editable.
+ * @param {KeysPage} page @param {View['table']} table @param {Row} row @param {string} name
+ */
+function editorOf(page, table, row, name) {
+  if (!page.isEditing || isMisfit(row, table)) return undefined;
+  const path = cellsOf(row).get(name)?.path ?? page.columns.get(name);
+  const key = keyParameter(row.key, row.keyEncoding);
+  if (path === undefined || !isPatchable(row, path) || !may(table, 'write', key)) return undefined;
+  return (/** @type {Element} */ opener) =>
+    editCell(table, { row, path, type: page.typeOf(name), opener }, () => void load(page, true));
+}
+
+/** @param {Row} row */
+function keyOf({ key, keyEncoding }) {
+  return keyText(keyParameter(key, keyEncoding));
+}
+
+/** @param {string | undefined} json @param {boolean} isNamed */
+export function recordKeyView(json = 'null', isNamed = false) {
+  if (json === 'null') return fieldView(json);
+  return json.startsWith('"') ? keyLabel(JSON.parse(json), false) : keyLabel(json, isNamed);
+}
+
+/** @param {Row} row @param {import('../base/time.ts').Context} context */
+export function timeLabel(row, context, field = recordTime) {
+  const json = cellsOf(row).get(field)?.json ?? 'null';
+  const time = json !== 'null' && cellView(json, field, context);
+  return hasNullValue(row)
+    ? [time, time && ' ', h('strong', 'Deleted or null')]
+    : time || h('span.muted', `record ${row.key}`);
+}
+
+/** @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
+function title(name, type, page, { table, toggle }) {
+  const [first] = keyText(page.place.sort).split(',');
+  const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
+  const isTime = page.isRecords && keyText(newestFirst(page.place)).startsWith(`-${name},`);
+  // Maps the column's order to the next sort. '' is the default sort, which for a record's time (`isTime`) is newest first.
+  const orders = isTime ? { ascending: '', descending: name } : { ascending: `-${name}`, descending: '' };
+  const next = order === undefined ? (isTime ? '' : name) : orders[order];
+  const choose = () => location.assign(page.address({ sort: encodeURIComponent(next), after: '' }));
+  // Queries refuse a field name that is empty or begins with $, except `$record.…`.
+  const canName = !/^(\$(?!record\.)|$)/.test(name) && mayName(table, name);
+  const canSort = canName && !/^-|,/.test(name);
+  const label = `Values of ${name}`;
+  const values = h(
+    'button.values',
+    {
+      type: 'button',
+      onclick: () => toggle(name),
+      title: label,
+      'aria-label': label,
+      'aria-expanded': String(chosenFields(page.place).includes(name)),
+    },
+    svg('svg', { viewBox: '0 0 12 12', 'aria-hidden': 'true' }, svg('path', { d: 'M2 11V6M6 11V1M10 11V4' })),
+  );
+  return h(
+    'th',
+    { scope: 'col', class: type === 'number' && 'number', 'aria-sort': canSort && order, 'data-type': type },
+    canSort ? button(name, choose, { class: 'sort', title: `Sort by ${name}` }) : name || '""',
+    canName && name !== recordTime && values,
+  );
+}
+
+/** Moves the focus between keys and values with the arrow keys. Enter clicks a value. @param {KeyboardEvent & { target: HTMLElement }} event */
+function moveFocus(event) {
+  if (event.key === 'Enter' && event.target.matches('.pick')) {
+    event.preventDefault();
+    event.target.click();
+  }
+  const step = { ArrowDown: 1, ArrowUp: -1, ArrowRight: 1, ArrowLeft: -1 }[event.key];
+  const cell = /** @type {HTMLTableCellElement | null} */ (event.target.closest('td, th'));
+  const row = cell?.closest('tr');
+  if (step === undefined || !cell || !row || event.altKey || event.metaKey) return;
+  const isVertical = /Up|Down/.test(event.key);
+  const line = isVertical
+    ? [...(row.parentElement?.children ?? [])].map((each) => each.children[cell.cellIndex])
+    : [...row.cells];
+  const stops = line.flatMap((each) => each?.querySelector('a, button, .pick') ?? []);
+  const next = /** @type {HTMLElement | undefined} */ (stops[stops.indexOf(event.target) + step]);
+  if (next !== undefined || isVertical) event.preventDefault();
+  next?.focus();
+}

@@ -1,0 +1,107 @@
+import { keyText } from '../../base/api.ts';
+import { button, h, part, verbatim } from '../../base/dom.ts';
+import { timeAdvice } from '../query.ts';
+import { isoText, utc } from '../../base/time.ts';
+
+/** @typedef {import('../keys.ts').KeysPage} KeysPage @typedef {import('./time-counts.ts').Span} Span @typedef {import('../../base/time.ts').Zone} Zone */
+
+/** @type {Record<string, string>} */
+const usual = {
+  'now-5m': 'Last 5 minutes',
+  'now-15m': 'Last 15 minutes',
+  'now-1h': 'Last hour',
+  'now-6h': 'Last 6 hours',
+  'now-24h': 'Last 24 hours',
+  'now-7d': 'Last 7 days',
+  'now-30d': 'Last 30 days',
+  'now-1y': 'Last year',
+  '': 'All time',
+};
+
+/**
+ * Puts the time range into the address. The field is included, because another node may choose another default field.
+ * @param {KeysPage} page @param {string} field @param {string[]} ends
+ */
+function showRange(page, field, ends) {
+  const [from = '', to = '', time = ''] = [...ends, field].map(encodeURIComponent);
+  location.assign(page.address({ from, to, time, after: '' }));
+}
+
+/** @param {KeysPage} page @param {string} field @param {Span} span */
+export function showSpan(page, field, { from, to }) {
+  showRange(page, field, [from, to].map(isoText));
+}
+
+/** Triples the time range. A range such as "last hour" stays relative to now. @param {KeysPage} page @param {string} field */
+export function zoomOut(page, field) {
+  const ends = [page.place.from, page.place.to].map(keyText);
+  const [, amount, unit] = /^now-(\d+)(\w+),now$/.exec(ends.join()) ?? [];
+  const [from = 0, to = 0] = ends.map((end) => page.host.zone.moment(end));
+  if (amount) showRange(page, field, [`now-${3 * Number(amount)}${unit}`, 'now']);
+  else if (from < to) showSpan(page, field, { from: 2 * from - to, to: 2 * to - from });
+  else showRange(page, field, ['', '']);
+}
+
+/** Formats a span so that both ends can be pasted into a filter. @param {Span} span @param {Zone} zone */
+export function spanText({ from, to }, zone) {
+  return [from, to].map((ms) => zone.text(ms).replace(/(:\d\d):00(?=[-+Z])/, '$1')).join(' to ');
+}
+
+/** @param {KeysPage} page @param {string} field */
+export function rangePicker(page, field) {
+  const { zone } = page.host;
+  const [from = '', to = ''] = [page.place.from, page.place.to].map(keyText).map((text) => {
+    const time = zone.read(text);
+    return time ? zone.text(time.ms, time.fraction) : text;
+  });
+  const choose = (/** @type {string[]} */ ends) => {
+    part('range').hidePopover();
+    showRange(page, field, ends);
+  };
+  const onsubmit = (/** @type {SubmitEvent & { target: HTMLFormElement }} */ event) => {
+    event.preventDefault();
+    const inputs = [...event.target.querySelectorAll('input')];
+    const texts = inputs.map(({ value }) => value.trim());
+    const [start = 0, end = 0] = texts.map((text) => zone.moment(text));
+    const wrong = texts.findIndex((text) => text !== '' && Number.isNaN(zone.moment(text)));
+    if (wrong >= 0) inputs[wrong]?.setCustomValidity(timeAdvice);
+    else if (start >= end) inputs[1]?.setCustomValidity('The end must be later than the start.');
+    const fixed = (/** @type {string} */ text) => {
+      const time = zone.read(text);
+      return time ? utc.text(time.ms, time.fraction).replace(' ', 'T') : text;
+    };
+    if (event.target.reportValidity()) choose(texts.map(fixed));
+  };
+  const oninput = (/** @type {{ currentTarget: HTMLFormElement }} */ { currentTarget }) => {
+    for (const input of currentTarget.querySelectorAll('input')) input.setCustomValidity('');
+  };
+  const input = (/** @type {string} */ title, /** @type {string} */ value, /** @type {string} */ placeholder) =>
+    h('label', title, h('input', { ...verbatim, value, placeholder }));
+  const known = to === (from && 'now') && Object.hasOwn(usual, from) ? usual[from] : undefined;
+  // Shorten the times, but keep their UTC offsets if those differ.
+  const short = (/** @type {string} */ text) =>
+    from.slice(-6) !== to.slice(-6) && zone.name !== 'UTC'
+      ? text
+      : text.replace(/(:\d\d)(:00)?(Z|[-+]\d\d:\d\d)$/, '$1');
+  const end = to.startsWith(from.slice(0, 11)) && zone.read(from) ? to.slice(11) : to;
+  const title = known ?? `${short(from) || 'The beginning'} to ${short(end) || 'the end'}`;
+  const ranges = Object.entries(usual).map(([start, text]) =>
+    button(text, () => choose([start, start && 'now']), { 'aria-pressed': String(text === known) }),
+  );
+  return [
+    h('button', { type: 'button', id: 'range-opener', popovertarget: 'range', title: 'Range of time' }, title),
+    h(
+      'div.panel',
+      { id: 'range', popover: true, role: 'group', 'aria-label': 'Range of time' },
+      h('div.usual', ranges),
+      h(
+        'form',
+        { onsubmit, oninput },
+        input('From', from, 'now-2h'),
+        input('To', to, zone.parts(Date.now()).slice(0, 2).join(' ')),
+        h('p.hint', `Times without an offset are in ${zone.name}.`),
+        h('div.actions', h('button.primary', 'Apply')),
+      ),
+    ),
+  ];
+}

@@ -1,0 +1,262 @@
+// Draws the histogram of rows over time. Dragging in it selects a time range.
+import { keyText } from '../../base/api.ts';
+import { valueLabel } from '../cards/cards.ts';
+import { button, count, h, part, rowCount, show, svg } from '../../base/dom.ts';
+import { timeFieldOf } from '../query.ts';
+import { dayMs, isTimeField } from '../../base/time.ts';
+import { edgesOf, leftOutNote, stepFor } from './time-counts.ts';
+import { rangePicker, showSpan, spanText, zoomOut } from './time-picker.ts';
+import { isOutdated, loadTimeline } from './timeline.ts';
+import { offerValue } from '../value-menu.ts';
+
+/** @typedef {import('../keys.ts').KeysPage} KeysPage @typedef {import('./timeline.ts').Chart} Chart @typedef {import('./time-counts.ts').Bar} Bar */
+
+/** @type {Record<string, string>} */
+const unitNames = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week', mo: 'month', y: 'year' };
+const dayFormat = new Intl.DateTimeFormat('en-US', { timeZone: 'UTC', month: 'short', day: 'numeric' });
+
+/** @param {KeysPage} page */
+export function timelineView(page) {
+  const { place, host, timeline } = page;
+  const table = host.table();
+  const field = timeFieldOf(place, table);
+  if (field === undefined) return undefined;
+  const { chart, extent, problem } = timeline;
+  const isBusy = isOutdated(page);
+  /** @param {string} title @param {'time' | 'split' | 'every'} name @param {string[]} all @param {(value: string) => string} textOf */
+  const select = (title, name, all, textOf) => {
+    const current = name === 'time' ? field : keyText(place[name]);
+    const onchange = (/** @type {{ target: HTMLSelectElement }} */ { target }) =>
+      location.assign(page.address({ [name]: encodeURIComponent(target.value), after: '' }));
+    const options = [...new Set([...all, current])].map((value) =>
+      h('option', { value, selected: value === current }, textOf(value)),
+    );
+    return h('select', { id: `timeline-${name}`, 'aria-label': title, title, onchange }, options);
+  };
+  const splits = [...page.columns.keys()].filter((name) => name !== '' && !isTimeField(table, name));
+  const hasRange = place.from !== '' || place.to !== '';
+  const drawn = chart?.step.text;
+  const intervals = ['', ...(chart?.choices ?? []).map(({ text }) => text)];
+  const auto = drawn && place.every === '' ? `${perText(drawn)} (auto)` : 'auto';
+  const isUnfit = drawn && !isBusy && place.every !== '' && place.every !== drawn;
+  const notes = [
+    isUnfit && `The interval does not fit this range, so the bars are ${perText(drawn)}.`,
+    extent && leftOutNote(hasRange ? { ...extent, distant: 0 } : extent),
+    chart?.note,
+  ];
+  const retry = () => {
+    timeline.question = '';
+    void loadTimeline(page);
+  };
+  const absence = problem
+    ? [`The histogram is missing. ${problem.message} `, button('Try again', retry, { class: 'link' })]
+    : extent && !isBusy
+      ? extent.timeless > 0
+        ? 'No row has a time to draw.'
+        : 'There are no rows to draw.'
+      : 'Counting …';
+  return h(
+    'section',
+    { id: 'timeline', 'aria-label': 'Rows over time', 'aria-busy': isBusy && 'true' },
+    h(
+      'div.tools',
+      rangePicker(page, field),
+      hasRange && button('Zoom out', () => zoomOut(page, field), { id: 'zoom-out' }),
+      select('Time field', 'time', table?.timeFields ?? [], String),
+      select('Split by', 'split', ['', ...splits], (name) => (name ? `by ${name}` : 'No split')),
+      select('Interval', 'every', intervals, (step) => (step ? perText(step) : auto)),
+      h('p.hint', { id: 'timeline-notes' }, notes.filter(Boolean).join(' ')),
+    ),
+    chart ? plot(page, field, chart) : h('p.absent', absence),
+    chart && chart.series.length > 0 && legend(page, chart),
+  );
+}
+
+/** @param {string} step such as 15m */
+function perText(step) {
+  const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(step) ?? [];
+  if (amount === undefined) return step;
+  return amount === '1' ? `per ${unitNames[unit]}` : `per ${amount} ${unitNames[unit]}s`;
+}
+
+/** Splits a bar's row count by color. @param {Chart} chart @param {Pick<Bar, 'rows' | 'parts'>} bar */
+function partsOf({ series }, { rows, parts }) {
+  const named = series.map(({ json, color }, at) => ({ json, color, rows: Number(parts[at]) }));
+  const other = Math.max(0, rows - named.reduce((sum, each) => sum + each.rows, 0));
+  return [...named, { json: undefined, color: series.length > 0 ? 'other' : 'all', rows: other }];
+}
+
+/** @param {Chart} chart @param {Bar[]} bars */
+function sumOf({ series }, bars) {
+  const sum = (/** @type {(bar: Bar) => number} */ of) => bars.reduce((total, bar) => total + of(bar), 0);
+  return { rows: sum(({ rows }) => rows), parts: series.map((_, at) => sum(({ parts }) => Number(parts[at]))) };
+}
+
+/** @param {Chart} chart @param {ReturnType<typeof partsOf>[number]} series */
+function entry({ series: all }, { json, color, rows }) {
+  const isMixed = all.some((each) => /^[-\dtf]/.test(each.json));
+  const label = json === undefined ? h('i', 'other') : valueLabel(json, isMixed);
+  return [
+    h('span.swatch', { style: `background:var(--${color})` }),
+    h('span.label', label),
+    ' ',
+    h('span.muted', count(rows)),
+  ];
+}
+
+/** @param {KeysPage} page @param {Chart} chart */
+function legend(page, chart) {
+  const field = keyText(page.place.split);
+  const items = partsOf(chart, sumOf(chart, chart.bars)).map((series) => {
+    const { json, rows } = series;
+    if (json === undefined) return rows > 0 && h('li', h('span', entry(chart, series)));
+    const onclick = (/** @type {{ currentTarget: HTMLElement }} */ { currentTarget }) =>
+      offerValue(page, { field, json, opener: currentTarget });
+    return h('li', h('button', { type: 'button', onclick, 'aria-haspopup': 'dialog' }, entry(chart, series)));
+  });
+  return h('ul.legend', { 'aria-label': `Legend of ${field}`, inert: isOutdated(page) }, items);
+}
+
+/** @param {KeysPage} page @param {string} field @param {Chart} chart */
+function plot(page, field, chart) {
+  const { timeline: own } = page;
+  const { bars, range, zone } = chart;
+  const span = spanOf(bars);
+  const share = (/** @type {number} */ ms) => (100 * (ms - span.from)) / (span.to - span.from);
+  const heights = bars.map((bar) => partsOf(chart, bar).reduce((sum, { rows }) => sum + rows, 0));
+  const most = Math.max(1, ...heights);
+  const power = 10 ** Math.floor(Math.log10(most));
+  const top = Number(
+    [1.2, 1.6, 2, 3, 4, 6, 8, 10].map((round) => round * power).find((round) => round >= most && round % 2 === 0),
+  );
+  const rects = bars.flatMap((bar) => {
+    const width = share(bar.to) - share(bar.from);
+    const gap = Math.min(0.15 * width, 0.3);
+    let y = 100;
+    return partsOf(chart, bar).flatMap(({ color, rows }) => {
+      if (rows === 0) return [];
+      // The minimum height keeps one error visible among thousands of other rows.
+      const height = Math.max(2, (100 * rows) / top);
+      y -= height;
+      return svg('rect', { fill: `var(--${color})`, x: share(bar.from) + gap / 2, width: width - gap, y, height });
+    });
+  });
+  const tickStep = stepFor(span, innerWidth > 900 && page.place.key === '' ? 12 : 6);
+  const ticks = edgesOf(span, tickStep, zone).filter((ms) => ms >= span.from && share(ms) < 97);
+
+  const chosen = () => {
+    const ends = [own.cursor, own.anchor ?? own.cursor].map(Number);
+    return bars.filter(({ from, to }) => to > Math.min(...ends) && from <= Math.max(...ends));
+  };
+  const countedSpan = (/** @type {Bar[]} */ all) => {
+    const { from, to } = spanOf(all);
+    return { from: Math.max(from, range.from), to: Math.min(to, range.to) };
+  };
+  const describe = () => {
+    const all = chosen();
+    const { rows } = sumOf(chart, all);
+    return all.length === 0 ? 'Choose a bar' : `${spanText(countedSpan(all), zone)}: ${rowCount(rows)}`;
+  };
+  const pointed = () => {
+    const all = chosen();
+    if (all.length === 0) return [];
+    const { from, to } = countedSpan(all);
+    const sum = sumOf(chart, all);
+    const side =
+      share(from) + share(to) < 100
+        ? `left:min(${share(to)}%,30vw + 10%)`
+        : `right:min(${100 - share(from)}%,30vw + 10%)`;
+    const parts = chart.series.length === 0 ? [] : partsOf(chart, sum).filter(({ rows }) => rows > 0);
+    return [
+      h('div.band', { style: `left:${share(from)}%;width:${share(to) - share(from)}%` }),
+      h(
+        'div.tip',
+        { style: side },
+        h('div.muted', spanText({ from, to }, zone).replace(' to ', ' to\n')),
+        h('strong', rowCount(sum.rows)),
+        parts.map((series) => h('div.entry', entry(chart, series))),
+      ),
+    ];
+  };
+  const indexOf = () => bars.findIndex(({ from }) => from === own.cursor);
+  /** Redraws only the selection, because redrawing the rows is too slow. @param {number | undefined} cursor @param {number} [anchor] */
+  const point = (cursor, anchor) => {
+    if (cursor === own.cursor && anchor === own.anchor) return;
+    [own.cursor, own.anchor] = [cursor, anchor];
+    // Draw later, because blur also fires while the page removes the plot.
+    queueMicrotask(() => {
+      if (part('plot') === null) return;
+      show(part('pointed'), pointed());
+      part('plot').ariaValueText = describe();
+      part('plot').ariaValueNow = String(indexOf() + 1);
+    });
+  };
+  const narrow = () => {
+    const all = chosen();
+    point(undefined);
+    if (all.length > 0 && !isOutdated(page)) showSpan(page, field, countedSpan(all));
+  };
+  const under = (/** @type {PointerEvent} */ { clientX }) => {
+    const { left, width } = part('plot').getBoundingClientRect();
+    return (bars.find(({ to }) => share(to) > (100 * (clientX - left)) / width) ?? bars.at(-1))?.from;
+  };
+  const onkeydown = (/** @type {KeyboardEvent} */ event) => {
+    const at = indexOf();
+    const next = { ArrowLeft: at < 0 ? Infinity : at - 1, ArrowRight: at + 1, Home: 0, End: Infinity }[event.key];
+    if (event.altKey || event.metaKey) return;
+    if (next !== undefined) {
+      const anchor = event.shiftKey ? (own.anchor ?? own.cursor) : undefined;
+      point(bars[Math.max(0, Math.min(bars.length - 1, next))]?.from, anchor);
+    } else if (event.key === 'Enter') narrow();
+    else if (event.key === 'Escape') point(undefined);
+    else return;
+    event.preventDefault();
+  };
+  return h(
+    'div',
+    {
+      ...{ id: 'plot', tabindex: 0, role: 'slider', 'aria-valuemin': 0, 'aria-valuemax': bars.length },
+      ...{ 'aria-valuenow': indexOf() + 1, 'aria-valuetext': describe() },
+      'aria-label': 'Histogram. Arrow keys choose a bar, Shift adds more, and Enter narrows the time to them.',
+      onkeydown,
+      onpointerdown: (event) => {
+        if (event.button !== 0) return;
+        part('plot').setPointerCapture(event.pointerId);
+        point(under(event), under(event));
+      },
+      onpointermove: (event) => point(under(event), event.buttons === 0 ? undefined : own.anchor),
+      onpointerup: () => own.anchor !== undefined && narrow(),
+      onpointercancel: () => point(undefined),
+      onpointerleave: () => point(undefined),
+      onblur: () => point(undefined),
+    },
+    svg(
+      'svg',
+      { viewBox: '0 0 100 100', preserveAspectRatio: 'none' },
+      svg('path', { d: `M0 0H100M0 50H100${ticks.map((ms) => `M${share(ms)} 0V104`).join('')}` }),
+      ...rects,
+    ),
+    h(
+      'div.scale',
+      [top, top / 2, 0].map((rows) => h('span', rows.toLocaleString('en', { notation: 'compact' }))),
+    ),
+    h(
+      'div.ticks',
+      ticks.map((ms) => h('span', { style: `left:${share(ms)}%` }, tickText(ms, tickStep, zone))),
+    ),
+    h('div', { id: 'pointed' }, pointed()),
+  );
+}
+
+/** @param {Bar[]} bars */
+function spanOf(bars) {
+  return { from: Number(bars[0]?.from), to: Number(bars.at(-1)?.to) };
+}
+
+/** @param {number} ms @param {import('./time-counts.ts').Step} step @param {import('../../base/time.ts').Zone} zone */
+export function tickText(ms, { unit, ms: stepMs }, zone) {
+  const [date = '', time = ''] = zone.parts(ms);
+  if (unit === 'y' || unit === 'mo') return date.slice(0, unit === 'y' ? 4 : 7);
+  if (stepMs >= dayMs || time === '00:00:00') return dayFormat.format(zone.wall(ms));
+  return unit === 's' ? time : time.slice(0, 5);
+}

@@ -1,0 +1,158 @@
+// The state of the histogram, which timeline-view.ts draws. It loads separately, so the rows never wait for it.
+import { ApiError, keyText } from '../../base/api.ts';
+import { readGroups, timeFieldOf } from '../query.ts';
+import { readValues } from '../cards/summary.ts';
+import { readBars, readExtent } from './time-counts.ts';
+
+/**
+ * @typedef {import('./time-counts.ts').Span} Span @typedef {import('./time-counts.ts').Extent} Extent
+ * @typedef {{ json: string, rows: number, color: string }} Series
+ * @typedef {Awaited<ReturnType<typeof readBars>> & { series: Series[], note: string | undefined, range: Span }} Chart The first and the last bar may reach beyond `range`, but count no rows there.
+ */
+
+const seriesMax = 6;
+const errorWords =
+  /^"?(err|fatal|crit|fail|severe|panic|emerg|alert|cancel|reject|timed?.?out|denied|declined|refused|abort|5\d\d"?$)/i;
+const warningWords = /^"(warn|delayed)/i;
+const errorColors = ['error0', 'error1', 'error2'];
+const warningColors = ['warning0', 'warning1'];
+const hues = ['hue0', 'hue1', 'hue2', 'hue3', 'hue4', 'hue5'];
+/** A span of a few seconds gets this margin on each side, so that one bar does not fill the chart. */
+const marginMs = 20_000;
+
+export class Timeline {
+  /** The URL parameters for which the chart was loaded, as JSON. */
+  question = '';
+  /** @type {Extent | undefined} */
+  extent;
+  /** @type {Chart | undefined} */
+  chart;
+  /** @type {Error | undefined} */
+  problem;
+  /** @type {NonNullable<import('../query.ts').Page['hints']>} */
+  hints = [];
+  /**
+   * Keeps each value's color while the bars are split by the same field.
+   * @type {{ split: string, owners: Map<string, string> }}
+   */
+  colors = { split: '', owners: new Map() };
+
+  isBusy = false;
+  isResting = false;
+  isStale = false;
+  loading = new AbortController();
+  /** The start of the bar that the user points at. @type {number | undefined} */
+  cursor;
+  /** The start of the bar at which a selection began. @type {number | undefined} */
+  anchor;
+}
+
+/** @param {import('../keys.ts').KeysPage} page */
+function questionOf({ place, host }) {
+  const { prefix, search, filter, from, to, split, every } = place;
+  return JSON.stringify([
+    timeFieldOf(place, host.table()),
+    prefix,
+    search,
+    filter,
+    from,
+    to,
+    split,
+    every,
+    host.zone.name,
+  ]);
+}
+
+/** Whether the chart has not yet loaded for the page's current query. @param {import('../keys.ts').KeysPage} page */
+export function isOutdated(page) {
+  return page.timeline.isBusy || page.timeline.question !== questionOf(page);
+}
+
+/** @param {import('../keys.ts').KeysPage} page */
+export async function loadTimeline(page) {
+  const { timeline: own, place, host } = page;
+  const field = timeFieldOf(place, host.table());
+  if (field === undefined || !page.showsRows) return;
+  const { from, to, split } = place;
+  const question = questionOf(page);
+  const isUpdate = question === own.question;
+  own.isStale = isUpdate && own.isResting;
+  // If the query timed out, do not retry it on each change.
+  if (own.isStale || (isUpdate && own.problem instanceof ApiError && own.problem.code === 'query_too_slow')) return;
+  own.loading.abort();
+  own.loading = new AbortController();
+  [own.question, own.isResting, own.isBusy] = [question, true, !isUpdate];
+  if (!isUpdate) own.hints = [];
+  if (split !== own.colors.split) own.colors = { split, owners: new Map() };
+  const options = host.options(own.loading.signal);
+  const { signal, zone } = options;
+  const startMs = performance.now();
+  try {
+    const known = isUpdate && from !== '' && to !== '' && own.extent;
+    const onHints = (hints = own.hints) => {
+      own.hints = hints;
+    };
+    const extent = known || (await readExtent({ ...place, from: '', to: '' }, field, { ...options, onHints }));
+    const nowMs = Date.now();
+    const end = (/** @type {'from' | 'to'} */ name) =>
+      place[name] === '' ? Number(extent.span?.[name]) : zone.moment(keyText(place[name]), nowMs);
+    const span = { from: end('from'), to: end('to') };
+    if (from + to === '' && span.to - span.from < marginMs)
+      [span.from, span.to] = [span.from - marginMs, span.to + marginMs];
+    const axis = { field, span, zone: extent.zone, owners: own.colors.owners };
+    const chart = span.from < span.to ? await readChart(place, axis, options) : undefined;
+    if (signal.aborted) return;
+    [own.extent, own.chart, own.problem] = [extent, chart, undefined];
+  } catch (error) {
+    if (signal.aborted) return;
+    [own.extent, own.chart, own.problem] = [undefined, undefined, /** @type {Error} */ (error)];
+  }
+  own.isBusy = false;
+  host.render();
+  const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
+  setTimeout(() => {
+    if (signal.aborted) return;
+    own.isResting = false;
+    if (own.isStale) void loadTimeline(page);
+  }, restMs);
+}
+
+/** @param {import('../../base/address.ts').Place} place @param {{ field: string, span: Span, zone: Extent['zone'], owners: Map<string, string> }} axis @param {import('../query.ts').Options} options @returns {Promise<Chart>} */
+async function readChart(place, { field, span, zone, owners }, options) {
+  const split = keyText(place.split);
+  const found =
+    split === '' || split === field
+      ? undefined
+      : await readValues((members) => readGroups(place, members, undefined, options), split, 5 * seriesMax);
+  const series = seriesOf(found?.top ?? [], owners);
+  const values = series.map(({ json }) => json);
+  const barsMax = innerWidth > 600 ? 100 : 50;
+  const note = found?.isTooMany ? `${split} has too many different values to split by.` : undefined;
+  const range = { from: place.from === '' ? -Infinity : span.from, to: place.to === '' ? Infinity : span.to };
+  return {
+    ...(await readBars(place, { field, span, zone, barsMax, chosen: place.every, split, values }, options)),
+    series,
+    note,
+    range,
+  };
+}
+
+/**
+ * Picks and colors the values that split the bars. Values such as "error" are picked even if rare, and drawn next to the axis.
+ * @param {{ json: string, rows: number }[]} top @param {Map<string, string>} owners the value that last had each color
+ */
+export function seriesOf(top, owners) {
+  const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, errorColors.length);
+  const shown = [...new Set([...errors, ...top])].slice(0, seriesMax);
+  const all = [...errorColors, ...warningColors, ...hues];
+  const free = (/** @type {string[]} */ colors) =>
+    colors.find((color) => !owners.has(color)) ??
+    colors.find((color) => !shown.some(({ json }) => json === owners.get(color)));
+  const series = shown.map(({ json, rows }) => {
+    const own = errorWords.test(json) ? errorColors : warningWords.test(json) ? warningColors : hues;
+    const color = String(all.find((each) => owners.get(each) === json) ?? free(own) ?? free(hues));
+    owners.set(color, json);
+    return { json, rows, color };
+  });
+  return series.sort((a, b) => all.indexOf(a.color) - all.indexOf(b.color));
+}

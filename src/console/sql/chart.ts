@@ -1,0 +1,148 @@
+// Draws a chart for each column of numbers in a result: lines over time, or bars for categories.
+import { roundUp } from '../overview/charts.ts';
+import { h, show, svg } from '../base/dom.ts';
+import { hasZone, isNumber, isTime } from './requests.ts';
+import { timeOf, utc } from '../base/time.ts';
+import { edgesOf, stepFor } from '../rows/timeline/time-counts.ts';
+import { tickText } from '../rows/timeline/timeline-view.ts';
+import { fieldView } from '../base/value.ts';
+
+/** @typedef {import('../base/time.ts').Zone} Zone @typedef {{ ms: number, label: string, json: string, value: number }} Point */
+
+const chartsMax = 4;
+const barsMax = 20;
+/** timeline.css has colors for this many lines. */
+const linesMax = 6;
+
+/** @param {import('./requests.ts').Result} result @param {Zone} pageZone */
+export function chartView({ columns, rows, isWhole }, pageZone) {
+  const all = columns.map((column, at) => ({ ...column, at }));
+  const others = all.filter((column) => !isNumber(column));
+  // If all columns are numbers, the first one, such as a year, labels the rows.
+  const axes = others.length > 0 ? others : all.slice(0, 1);
+  const measures = all.filter((column) => !axes.includes(column));
+  if (rows.length < 2) return undefined;
+  const isGrouped = new Set(rows.map((row) => axes.map(({ at }) => row[at]).join())).size === rows.length;
+  if (measures.length === 0 || axes.length > 2 || !isGrouped)
+    return h('p.hint', 'For a chart, group by a time, a category or both, and select numbers.');
+  const time = axes.find(isTime);
+  const zone = time && hasZone(time) ? pageZone : utc;
+  const names = axes.filter((column) => column !== time);
+  const figures = measures.slice(0, chartsMax).map(({ name, at }) => {
+    const points = rows.map((row) => {
+      const moment = time && timeOf(row[time.at] ?? '');
+      const label = names.map((column) => textOf(row[column.at])).join(' · ');
+      const json = row[at] ?? 'null';
+      // Null, NaN and the infinities have no place in a chart.
+      const value = /^-?\d/.test(json) ? Number(json) : Number.NaN;
+      return { ms: Number(moment?.ms) + 1000 * Number(moment?.fraction), label, json, value };
+    });
+    const title = `${name} by ${axes.map((column) => column.name).join(' and ')}`;
+    return h('figure.chart', h('figcaption', title), time ? linesView(title, points, zone) : barsView(points));
+  });
+  const notes = [
+    !isWhole && 'The charts have only the rows that are shown.',
+    measures.length > chartsMax && `Only the first ${chartsMax} columns of numbers have a chart.`,
+  ];
+  return h('div', { id: 'figures' }, h('div.charts', figures), h('p.hint', notes.filter(Boolean).join(' ')));
+}
+
+function textOf(json = 'null') {
+  return json.startsWith('"') ? String(JSON.parse(json)).slice(0, 200) : json;
+}
+
+/** Returns a range that includes zero and all values. @param {Point[]} points */
+function rangeOf(points) {
+  const values = points.map(({ value }) => value).filter(Number.isFinite);
+  return { low: Math.min(0, ...values), high: Math.max(0, ...values) };
+}
+
+/** @param {Point[]} points */
+function barsView(points) {
+  const shown = points.slice(0, barsMax);
+  const { low, high } = rangeOf(shown);
+  const share = (/** @type {number} */ value) => `${Number.isFinite(value) ? (100 * value) / (high - low || 1) : 0}%`;
+  const bars = shown.map(({ label, json, value }) => {
+    const bar = { x: share(Math.min(0, value) - low), width: share(Math.abs(value)), height: '100%', rx: 4 };
+    const shape = svg('svg', { 'aria-hidden': 'true' }, svg('rect', bar));
+    // Rounding is fine: the table below has the exact values.
+    const rounded = Math.abs(value) < 1 ? value.toPrecision(3) : value.toFixed(2);
+    const number = h('span', { title: json }, fieldView(/\.\d{5}/.test(json) ? rounded : json));
+    return h('li', shape, h('span.label', label), ' ', number);
+  });
+  return [h('ul.bars', bars), h('p.hint', points.length > barsMax && `The first ${barsMax} rows.`)];
+}
+
+/** @param {string} title @param {Point[]} all @param {Zone} zone */
+function linesView(title, all, zone) {
+  const known = all.filter(({ ms, value }) => Number.isFinite(ms + value)).sort((a, b) => a.ms - b.ms);
+  const peak = (/** @type {string} */ name) =>
+    Math.max(...known.map(({ label, value }) => (label === name ? Math.abs(value) : 0)));
+  const peaks = new Map([...new Set(known.map(({ label }) => label))].map((label) => [label, peak(label)]));
+  const labels = [...peaks.keys()].sort((a, b) => Number(peaks.get(b)) - Number(peaks.get(a))).slice(0, linesMax);
+  const points = known.filter(({ label }) => labels.includes(label));
+  if (points.length === 0) return [h('p.hint', 'No row has a time and a number.')];
+  const [first, last] = [Number(points[0]?.ms), Number(points.at(-1)?.ms)];
+  const span = first === last ? { from: first - 1000, to: last + 1000 } : { from: first, to: last };
+  const { low, high } = rangeOf(points);
+  const [bottom, top] = [low < 0 ? -roundUp(-low) : 0, high > 0 || low === 0 ? roundUp(high) : 0];
+  const x = (/** @type {number} */ ms) => (100 * (ms - span.from)) / (span.to - span.from);
+  const y = (/** @type {number} */ value) => (100 * (top - value)) / (top - bottom);
+  const step = stepFor(span, 5);
+  const ticks = edgesOf(span, step, zone).filter((ms) => ms >= span.from && x(ms) < 97);
+  const color = (/** @type {string} */ label) => `var(--${peaks.size > 1 ? `hue${labels.indexOf(label)}` : 'all'})`;
+  const paths = labels.flatMap((label) => {
+    const places = points.filter((point) => point.label === label).map(({ ms, value }) => `${x(ms)} ${y(value)}`);
+    const style = `stroke:${color(label)}`;
+    const dots = places.length <= 60 && svg('path', { class: 'dots', style, d: `M${places.join('h0M')}h0` });
+    return [svg('path', { style, d: `M${places.join('L')}` }), dots];
+  });
+  const entry = (/** @type {string} */ label, /** @type {string} */ value = '') => [
+    h('span.swatch', { style: `background:${color(label)}` }),
+    h('span.label', label),
+    h('strong', value),
+  ];
+  const onpointermove = (/** @type {PointerEvent & { currentTarget: Element }} */ { currentTarget, clientX }) => {
+    const { left, width } = currentTarget.getBoundingClientRect();
+    const distance = (/** @type {Point} */ { ms }) => Math.abs(x(ms) - (100 * (clientX - left)) / width);
+    const { ms } = points.reduce((best, point) => (distance(point) < distance(best) ? point : best));
+    const values = points
+      .filter((point) => point.ms === ms)
+      .map(({ label, json }) => h('div.entry', entry(label, json)));
+    const side = x(ms) < 50 ? `left:${x(ms)}%` : `right:${100 - x(ms)}%`;
+    show(
+      /** @type {Element} */ (currentTarget.lastElementChild),
+      h('div.band', { style: `left:${x(ms)}%;width:1px` }),
+      h('div.tip', { style: side }, h('div.muted', zone.text(ms)), values),
+    );
+  };
+  const grid = `M0 0H100M0 50H100M0 100H100${ticks.map((ms) => `M${x(ms)} 0V103`).join('')}`;
+  const picture = { viewBox: '0 0 100 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': title };
+  const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
+  const notes = [
+    peaks.size > linesMax && `The ${linesMax} highest of ${peaks.size} lines.`,
+    known.length < all.length && 'Rows without a time or a number are left out.',
+  ];
+  return [
+    h(
+      'div.plot',
+      { onpointermove, onpointerleave: ({ currentTarget }) => show(currentTarget.lastElementChild) },
+      svg('svg', picture, svg('path', { class: 'grid', d: grid }), ...paths),
+      h(
+        'div.scale',
+        [top, (top + bottom) / 2, bottom].map((value) => h('span', short.format(value))),
+      ),
+      h(
+        'div.ticks',
+        ticks.map((ms) => h('span', { style: `left:${x(ms)}%` }, tickText(ms, step, zone))),
+      ),
+      h('div'),
+    ),
+    labels.join() !== '' &&
+      h(
+        'ul.legend',
+        labels.map((label) => h('li', h('span', entry(label)))),
+      ),
+    h('p.hint', notes.filter(Boolean).join(' ')),
+  ];
+}

@@ -1,0 +1,370 @@
+// The SQL page. The console loads the files of this folder only when this page is opened.
+import { addressOf } from '../base/address.ts';
+import { ApiError, keyText } from '../base/api.ts';
+import { button, count, duration, h, part, rowCount, saveFile, verbatim } from '../base/dom.ts';
+import { cell, guarded, line } from '../rows/download.ts';
+import { hasZone, isNumber, readColumns, readResult, readTables, sqlName } from './requests.ts';
+import { chartView } from './chart.ts';
+import { translations } from './translate.ts';
+import { timeOf } from '../base/time.ts';
+import { fieldView } from '../base/value.ts';
+
+/** @typedef {import('./requests.ts').Column} Column @typedef {import('./requests.ts').Result} Result @typedef {import('../base/address.ts').Place} Place */
+
+const shownLimits = { rows: 1_000, cells: 20_000, characters: 5_000_000 };
+const fileLimits = { rows: 100_000, cells: Infinity, characters: 50_000_000 };
+const listedMax = 200;
+const progressEveryMs = 500;
+
+await new Promise((resolve) => {
+  document.head.append(h('link', { rel: 'stylesheet', href: 'console/sql.css', onload: resolve, onerror: resolve }));
+});
+
+/** The state of the page. The statement and its result stay until the login changes. */
+export class SqlPage {
+  // The SQL in the editor.
+  text = '';
+  sought = '';
+  /** The statements from "Open in SQL" that the user can choose. @type {import('./translate.ts').Translation[]} */
+  offers = [];
+
+  /** @type {string[] | Error | undefined} */
+  tables;
+  /** The columns of the tables that are unfolded. They are undefined while they load. @type {Map<string, Column[] | Error | undefined>} */
+  columns = new Map();
+  /** The last statement, and what became of it. @type {{ sql: string, zone: import('../base/time.ts').Zone, result?: Result, problem?: Error, tookMs?: number } | undefined} */
+  last;
+
+  /** The request that is under way. @type {{ stop: AbortController, startMs: number } | undefined} */
+  running;
+  note = '';
+
+  /** @param {import('../app.ts').Host} host */
+  constructor(host) {
+    this.host = host;
+  }
+
+  /**
+   * Puts the URL's SQL into the editor, but does not run it: any web page can link here, and a statement may be costly.
+   * @param {Place} place
+   */
+  visit(place) {
+    void orProblem(readTables()).then((tables) => {
+      this.tables = tables;
+      this.host.render();
+    });
+    if (place.sql === '') return void (place.table === '' ? this.remember() : this.translate(place));
+    if (keyText(place.sql) !== this.text) this.begin(keyText(place.sql));
+  }
+
+  /** @param {string} text */
+  begin(text) {
+    this.cancel();
+    this.setText(text);
+    [this.last, this.offers, this.note] = [undefined, [], ''];
+  }
+
+  /** Translates the Keys page's query to SQL, and puts it into the editor. @param {Place} place */
+  async translate(place) {
+    const { hash } = location;
+    const name = keyText(place.table);
+    this.begin('');
+    this.note = `Reading the columns of “${name}” …`;
+    const columns = await this.unfold(name);
+    this.note = '';
+    if (location.hash !== hash || this.text !== '') return this.host.render();
+    const { zone } = this.host;
+    const table = this.host.tables().find((each) => each.table === name);
+    try {
+      if (columns instanceof Error) throw columns;
+      this.offers = translations(place, columns, { table, zone });
+      this.choose(this.offers[0]?.sql ?? '');
+    } catch (error) {
+      this.last = { sql: '', zone, problem: /** @type {Error} */ (error) };
+      this.host.render();
+    }
+  }
+
+  /** @param {string} sql */
+  choose(sql) {
+    this.setText(sql);
+    this.remember();
+    this.host.render();
+    editor()?.focus();
+  }
+
+  /** @param {string} text */
+  setText(text) {
+    this.text = text;
+    const area = editor();
+    if (area && area.value !== text) area.value = text;
+  }
+
+  /** Puts the statement into the URL, where "Share" and a reload find it. */
+  remember() {
+    if (!location.hash.startsWith('#/sql')) return;
+    const [sql, zone] = [this.text.replace(/\p{Surrogate}/gu, '\ufffd'), this.host.zone.name].map(encodeURIComponent);
+    history.replaceState(null, '', addressOf('sql', { table: '', sql: sql ?? '', zone: zone ?? '' }));
+  }
+
+  /** @param {string} name */
+  async unfold(name) {
+    this.columns.set(name, undefined);
+    const columns = await orProblem(readColumns(name));
+    if (this.columns.has(name)) this.columns.set(name, columns);
+    this.host.render();
+    return columns;
+  }
+
+  /**
+   * Runs a statement. Resolves with its result or error, or with undefined if the user cancels.
+   * @param {NonNullable<SqlPage['last']>} statement @param {typeof shownLimits} limits
+   */
+  async ask({ sql, zone }, limits) {
+    this.cancel();
+    const own = { stop: new AbortController(), startMs: Date.now() };
+    [this.running, this.note] = [own, ''];
+    const timer = setInterval(this.host.render, progressEveryMs);
+    this.host.render();
+    const outcome = await orProblem(readResult({ sql, zone: zone.name }, limits, own.stop.signal));
+    clearInterval(timer);
+    if (own.stop.signal.aborted) return undefined;
+    this.running = undefined;
+    return outcome;
+  }
+
+  async run() {
+    if (this.text.trim() === '') return editor()?.focus();
+    this.remember();
+    const [last, startMs] = [{ sql: this.text, zone: this.host.zone }, Date.now()];
+    this.last = last;
+    const outcome = await this.ask(last, shownLimits);
+    if (outcome === undefined) return;
+    this.last = { ...last, tookMs: Date.now() - startMs, [outcome instanceof Error ? 'problem' : 'result']: outcome };
+    this.host.render();
+    const place = placeOf(this.last);
+    if (place === undefined || this.text !== last.sql) return;
+    editor()?.focus();
+    editor()?.setSelectionRange(place.start, place.end);
+  }
+
+  /** Saves the result as CSV. A truncated result is fetched again with higher limits. @param {NonNullable<SqlPage['last']>} last */
+  async download(last) {
+    const result = last.result?.isWhole ? last.result : await this.ask(last, fileLimits);
+    if (result === undefined) return;
+    if (result instanceof Error) this.note = `Nothing was downloaded. ${result.message}`;
+    else {
+      const { columns, rows, isWhole } = result;
+      const texts = [columns.map(({ name }) => guarded(name)), ...rows.map((row) => row.map(cell))];
+      // Write an empty line as "", or CSV readers would skip it. The BOM below makes Excel read UTF-8.
+      const text = texts.map((cells) => line(cells).replace(/^\n/, '""\n')).join('');
+      saveFile('result.csv', /[^\0-~]/.test(text) ? `\ufeff${text}` : text, 'text/csv');
+      this.note = isWhole
+        ? `Downloaded ${rowCount(rows.length)}.`
+        : `The file has only the first ${rowCount(rows.length)}: a download ends at 100,000 rows or 50 MB. “bitacora sql --csv” has no limit.`;
+    }
+    this.host.render();
+  }
+
+  cancel() {
+    if (this.running === undefined) return;
+    this.running.stop.abort();
+    [this.running, this.note] = [undefined, 'Cancelled.'];
+  }
+
+  view() {
+    const cancel = () => {
+      this.cancel();
+      this.host.render();
+      editor()?.focus();
+    };
+    const onkeydown = (/** @type {KeyboardEvent} */ event) => {
+      if (event.key === 'Escape' && this.running) cancel();
+      if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return;
+      event.preventDefault();
+      void this.run();
+    };
+    const oninput = (/** @type {{ target: HTMLTextAreaElement }} */ { target }) => {
+      this.text = target.value;
+    };
+    const props = { id: 'statement', 'aria-label': 'Statement', placeholder: 'select * from …', rows: 8, ...verbatim };
+    const offer = this.offers.find(({ sql }) => sql === this.text);
+    const offers = this.offers.map(({ title, sql }) =>
+      button(title, () => this.choose(sql), { 'aria-pressed': String(sql === this.text) }),
+    );
+    const work = h(
+      'section',
+      { id: 'work', 'aria-label': 'Statement and result' },
+      offers.length > 1 && h('div.forms', { role: 'group', 'aria-label': 'Statements for the view' }, offers),
+      h('textarea', { ...props, oninput, onchange: () => this.remember() }, this.text),
+      h(
+        'div.actions',
+        { id: 'controls' },
+        button('Run', () => this.run(), { id: 'run', class: 'primary', 'aria-keyshortcuts': 'Control+Enter' }),
+        this.running && button('Cancel', cancel, { id: 'cancel' }),
+        h('span.hint', this.running ? progressText(this, this.running.startMs) : 'Ctrl+Enter runs the statement.'),
+        h('span', { role: 'status' }, this.note),
+      ),
+      h(
+        'div',
+        { id: 'differences', role: 'status' },
+        offer?.notes.map((text) => h('p', { class: 'problem advice' }, text)),
+      ),
+      outcomeView(this),
+    );
+    return [h('h1.hidden', 'SQL'), h('div', { id: 'sql', onkeydown }, work, tablesView(this))];
+  }
+}
+
+function editor() {
+  return /** @type {HTMLTextAreaElement | null} */ (part('statement'));
+}
+
+/** @param {Column} column */
+function shortType({ type }) {
+  return type.replace(/ with(out)? time zone/, (_, without) => (without ? '' : 'tz'));
+}
+
+/** @template T @param {Promise<T>} promise @returns {Promise<T | Error>} */
+function orProblem(promise) {
+  const broken = new Error('The connection broke before the whole answer had arrived. Try again.');
+  return promise.catch((error) => (error instanceof ApiError ? error : broken));
+}
+
+/** @param {SqlPage} page @param {number} startMs */
+function progressText({ host }, startMs) {
+  const reading = host.tables().filter(({ ready, progress }) => !ready && progress);
+  const parts = reading.map(({ table, progress }) => ` Reading “${table}”: ${progress?.percent}%.`);
+  return `Running for ${Math.floor((Date.now() - startMs) / 1000)} s.${parts.join('')}`;
+}
+
+/** Returns the start and end of the word at which the statement failed. The node counts code points from 1. @param {NonNullable<SqlPage['last']>} last */
+function placeOf({ sql, problem }) {
+  const position = problem instanceof ApiError ? problem.problem.position : undefined;
+  if (position === undefined) return undefined;
+  const start = [...sql].slice(0, position - 1).join('').length;
+  const [word = ''] = /^(?:(?:"[^"\n]*"|'[^'\n]*'|[\p{L}\p{N}_$.])+|\S)/u.exec(sql.slice(start)) ?? [];
+  return { start, end: start + word.length };
+}
+
+/** @param {NonNullable<SqlPage['last']>} last @param {Error} problem */
+function problemView(last, problem) {
+  const { start, end } = placeOf(last) ?? {};
+  const before = last.sql.slice(0, start).split('\n');
+  const [after = ''] = last.sql.slice(end).split('\n');
+  const hint = problem instanceof ApiError && problem.problem.hint;
+  return h(
+    'div.problem',
+    { id: 'fault', role: 'alert' },
+    h('strong', problem instanceof ApiError ? problem.detail : problem.message),
+    start !== undefined &&
+      h(
+        'pre.value',
+        h('span.muted', `Line ${before.length}: `),
+        before.at(-1)?.slice(-80),
+        h('mark', last.sql.slice(start, end) || ' '),
+        after.slice(0, 80),
+      ),
+    hint && h('p', hint),
+  );
+}
+
+/** @param {SqlPage} page */
+function outcomeView(page) {
+  const { last } = page;
+  if (last?.problem) return problemView(last, last.problem);
+  if (last?.result === undefined) return undefined;
+  const { columns, rows, notices, isWhole } = last.result;
+  const { zone } = page.host;
+  const cellView = (/** @type {string} */ json, /** @type {number} */ at) => {
+    const column = /** @type {Column} */ (columns[at]);
+    const time = hasZone(column) && timeOf(json);
+    const title = json.length > 40 && (json.startsWith('"') ? JSON.parse(json) : json).slice(0, 2_000);
+    const shown = time ? h('time', zone.text(time.ms, time.fraction)) : fieldView(json);
+    return h('td', { class: isNumber(column) && 'number', title }, shown);
+  };
+  const titles = columns.map((column) =>
+    h('th', { scope: 'col', class: isNumber(column) && 'number', 'data-type': shortType(column) }, column.name),
+  );
+  const body = rows.map((row) => h('tr', row.map(cellView)));
+  const notes = [
+    `${duration(last.tookMs ?? 0)}.`,
+    !isWhole && 'The result has more rows. Download it, or narrow the statement.',
+    zone.name !== last.zone.name && `The statement ran in the zone ${last.zone.name}.`,
+  ];
+  return [
+    h(
+      'div.result',
+      { id: 'result' },
+      h(
+        'p',
+        { role: 'status' },
+        h('strong', `${isWhole ? '' : 'The first '}${rowCount(rows.length)}`),
+        h('span.muted', notes.filter(Boolean).join(' ')),
+      ),
+      h(
+        'div.tools',
+        button('Download CSV', () => page.download(last), { title: 'Up to 100,000 rows or 50 MB' }),
+      ),
+    ),
+    h(
+      'div',
+      { id: 'troubles' },
+      notices.map((text) => h('p', { class: 'problem advice' }, text)),
+    ),
+    chartView(last.result, zone),
+    h(
+      'div.scroll',
+      { id: 'rows', tabindex: 0, role: 'region', 'aria-label': 'Rows of the result' },
+      h('table.rows', h('thead', h('tr', titles)), h('tbody', body)),
+    ),
+  ];
+}
+
+/** @param {SqlPage} page */
+function tablesView(page) {
+  const { tables, columns, host } = page;
+  const nameButton = (/** @type {string} */ name) =>
+    button(name, () => insert(page, sqlName(name)), { class: 'name', title: `Insert ${sqlName(name)}` });
+  const all = Array.isArray(tables) ? tables : [];
+  const found = all.filter((name) => name.toLowerCase().includes(page.sought.trim().toLowerCase()));
+  const items = found.slice(0, listedMax).map((name) => {
+    const toggle = () => {
+      if (!columns.delete(name)) void page.unfold(name);
+      host.render();
+    };
+    const own = columns.get(name);
+    const inside = Array.isArray(own)
+      ? h(
+          'ul',
+          own.map((column) => h('li', nameButton(column.name), h('span.muted', shortType(column)))),
+        )
+      : h('p.hint', own?.message ?? 'Reading …');
+    const folder = { class: 'fold', 'aria-label': `Columns of ${name}`, 'aria-expanded': String(columns.has(name)) };
+    return h('li', { id: `table-${name}` }, button('', toggle, folder), nameButton(name), columns.has(name) && inside);
+  });
+  const oninput = (/** @type {{ target: HTMLInputElement }} */ { target }) => {
+    page.sought = target.value;
+    host.render();
+  };
+  const search = { type: 'search', placeholder: 'Find a table', 'aria-label': 'Find a table', value: page.sought };
+  const absence = tables instanceof Error ? tables.message : tables ? 'No table was found.' : 'Loading …';
+  return h(
+    'section',
+    { id: 'schema', 'aria-label': 'Tables' },
+    h('h2', 'Tables'),
+    all.length > 10 && h('input', { ...search, ...verbatim, oninput }),
+    items.length > 0 ? h('ul', items) : h('p.hint', absence),
+    found.length > listedMax && h('p.hint', `The first ${listedMax} of ${count(found.length)}.`),
+  );
+}
+
+/** Inserts a name at the cursor. @param {SqlPage} page @param {string} name */
+function insert(page, name) {
+  const area = /** @type {HTMLTextAreaElement} */ (editor());
+  const isApart = /(^|[\s.(])$/.test(area.value.slice(0, area.selectionStart).slice(-1));
+  area.focus();
+  // Unlike `setRangeText`, this command can be undone.
+  document.execCommand('insertText', false, isApart ? name : ` ${name}`);
+  page.remember();
+}

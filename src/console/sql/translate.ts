@@ -1,0 +1,372 @@
+// "Open in SQL": translates the Keys page's query to SQL. Notes report what differs or is left out.
+import { keyText } from '../base/api.ts';
+import { chosenFields } from '../rows/cards/cards.ts';
+import { itemsOf, membersOf } from '../base/fields.ts';
+import { filtersOf, isQuery, timeFieldOf } from '../rows/query.ts';
+import { hasZone, isNumber, isTime, sqlName, sqlText } from './requests.ts';
+import { isTimeField, timeOf, utc } from '../base/time.ts';
+import { numberPattern } from '../rows/column-types.ts';
+import { compact } from '../base/value.ts';
+import { splitFields } from '../rows/filter/where.ts';
+
+/**
+ * @typedef {{ title: string, sql: string, notes: string[] }} Translation
+ * @typedef {import('./requests.ts').Column & { field: string, sql: string, path: string[] }} Source
+ *   Where a field is in SQL: `sql` is its column, and `path` is its path within a JSON column.
+ */
+
+/** @type {Record<string, string>} */
+const signs = { $eq: '=', $gt: '>', $gte: '>=', $lt: '<', $lte: '<=' };
+/** @type {Record<string, string>} */
+const unitNames = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week', mo: 'month', y: 'year' };
+/** The SQL column for each member of `$record`. @type {Record<string, string>} */
+const recordColumns = {
+  ...{ time: '_timestamp', partition: '_partition', offset: '_offset', key: '_record_key', value: '_value' },
+  ...{ headers: '_headers', headerValues: '_header_values', type: '_type' },
+};
+const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
+
+/** SQL cannot express a part of the query. The message says why. */
+class NotInSql extends Error {}
+
+/**
+ * Returns one SQL statement for each part of the Keys page: its rows, value counts and histogram. The default comes first. Throws if the filter is invalid.
+ * @param {import('../base/address.ts').Place} place @param {import('./requests.ts').Column[]} columns @param {import('../base/time.ts').Context} context
+ */
+export function translations(place, columns, context) {
+  const translate = (/** @type {string} */ title, /** @type {(writer: Writer) => string[]} */ write) => {
+    const writer = new Writer(columns, context);
+    const where = writer.where(place);
+    const [list, ...rest] = write(writer);
+    const notes = [...writer.notes];
+    const comments = notes.map((note) => `-- ${note.replace(/\p{Cc}/gu, ' ')}`);
+    const lines = [...comments, `select ${list}`, `from ${sqlName(keyText(place.table))}`, where, ...rest];
+    return { title, sql: lines.filter(Boolean).join('\n'), notes };
+  };
+  const rows = translate('Rows', (writer) => [writer.fields(keyText(place.fields)), writer.order(keyText(place.sort))]);
+  const cards = chosenFields(place).map((field) =>
+    translate(`Values of ${field}`, (writer) => writer.groups([[field]], (count) => `order by ${count + 1} desc`)),
+  );
+  const time = timeFieldOf(place, context.table);
+  if (time === undefined || place.every === '') return [...cards, rows];
+  const split = keyText(place.split);
+  /** @type {[string, string?][]} */
+  const by = split === '' ? [[time, keyText(place.every)]] : [[time, keyText(place.every)], [split]];
+  const histogram = translate('Histogram', (writer) => writer.groups(by, (count) => `order by ${places(count)}`));
+  return split === '' ? [...cards, rows, histogram] : [histogram, ...cards, rows];
+}
+
+/** Writes the parts of one statement, and collects its notes. */
+class Writer {
+  /** @type {Set<string>} */
+  notes = new Set();
+
+  /** @param {import('./requests.ts').Column[]} columns @param {import('../base/time.ts').Context} context */
+  constructor(columns, context) {
+    this.columns = columns;
+    this.context = context;
+    this.isRecords = context.table?.rows === 'records';
+  }
+
+  /** Returns the part's SQL in an array. If SQL cannot express it, adds a note and returns []. @param {string} part @param {() => string} write */
+  attempt(part, write) {
+    try {
+      return [write()];
+    } catch (error) {
+      if (!(error instanceof NotInSql)) throw error;
+      this.notes.add(`The statement leaves out ${part}, because ${error.message}.`);
+      return [];
+    }
+  }
+
+  /** @param {string} field @returns {Source} */
+  source(field) {
+    const [first = '', ...rest] = field.split('.');
+    const isOfRecord = this.isRecords && first === '$record';
+    const [name, path] = isOfRecord ? [recordColumns[rest[0] ?? ''], rest.slice(1)] : [first, rest];
+    // A value's field named like a built-in SQL column, such as `_key`, must not resolve to that column. Only `$record` fields may.
+    const taken = isOfRecord ? [] : [...ownColumns, ...(this.isRecords ? Object.values(recordColumns) : [])];
+    const find = (/** @type {string | undefined} */ sought) =>
+      this.columns.find((column) => column.name === sought && !taken.includes(sought));
+    const [outer, dotted] = [find(name), path.length > 0 ? find(field) : undefined];
+    if (dotted && outer?.type !== 'json') return { ...dotted, field, sql: sqlName(field), path: [] };
+    if (dotted) throw new NotInSql(`“${field}” is both a column and a member of one`);
+    if (outer === undefined) throw new NotInSql(`the table has no column for “${field}”`);
+    if (path.length > 0 && outer.type !== 'json') throw new NotInSql(`the column ${outer.name} is not JSON`);
+    if (path.length > 1) this.notes.add(`SQL takes each dot in “${field}” as a step, and never as a part of a name.`);
+    return { ...outer, field, sql: sqlName(outer.name), path };
+  }
+
+  /** Whether filters compare the field as a time or a declared type, even if SQL has it as JSON or text. @param {Source} source */
+  isTyped({ field }) {
+    return isTimeField(this.context.table, field) || this.context.table?.types?.[field] !== undefined;
+  }
+
+  /** @param {import('../base/address.ts').Place} place */
+  where(place) {
+    const parts = filtersOf(place, this.context).flatMap((json) => partsOf(compact(json)));
+    const conditions = parts.flatMap((json) => this.attempt(`the condition ${json}`, () => this.filter(json)));
+    const prefix = keyText(place.prefix);
+    const keys = () => {
+      const isText = /^(auto|string|json)$/.test(this.context.table?.format.key ?? '');
+      if (!isText || encodeURIComponent(prefix) !== place.prefix) throw new NotInSql('it goes by bytes');
+      return `_key like ${pattern('', prefix)}`;
+    };
+    if (prefix !== '') conditions.unshift(...this.attempt(`the prefix “${prefix}”`, keys));
+    if (!this.isRecords && isQuery(place) && this.columns.some(({ name }) => name === '_value'))
+      this.notes.add('SQL also has the rows whose value is not JSON, which a filter or an order leaves out.');
+    return conditions.length === 0 ? '' : `where ${conditions.join('\n  and ')}`;
+  }
+
+  /** Translates a filter. The SQL may be null where the filter is false, so negate it with `is not true`. @param {string} json @returns {string} */
+  filter(json) {
+    const conditions = [...membersOf(json)].map(([name, value]) => {
+      if (name === '$search') return this.search(JSON.parse(value));
+      if (name !== '$and' && name !== '$or') return this.tests(this.source(name), value);
+      const filters = itemsOf(value).map((each) => this.filter(each));
+      return joined(filters, name.slice(1));
+    });
+    return joined(conditions, 'and');
+  }
+
+  /** @param {string} text */
+  search(text) {
+    this.notes.add(
+      'Unlike the search, ILIKE tells accents apart, reads the names in JSON, and reads times and numbers as SQL writes them.',
+    );
+    const unread = ['_version', '_timestamp', ...(this.isRecords ? ['_key', '_partition', '_offset', '_type'] : [])];
+    const names = this.columns.flatMap(({ name }) => (unread.includes(name) ? [] : sqlName(name)));
+    // `concat_ws` takes at most 100 arguments: a separator and 99 columns.
+    const lists = names.flatMap((_, at) => (at % 99 === 0 ? names.slice(at, at + 99).join(', ') : []));
+    const tests = lists.map((list) => `concat_ws(E'\\n', ${list}) ilike ${pattern('%', text)}`);
+    return joined(tests, 'or');
+  }
+
+  /** @param {Source} source @param {string} json the operators for a field, or its value @returns {string} */
+  tests(source, json) {
+    if (!json.startsWith('{"$')) return this.oneOf(source, [json]);
+    const tests = [...membersOf(json)].map(([name, value]) => {
+      if (name === '$not') return opposite(this.tests(source, value));
+      if (name === '$eq' || name === '$in') return this.oneOf(source, name === '$eq' ? [value] : itemsOf(value));
+      if (name === '$ne' || name === '$nin')
+        return opposite(this.oneOf(source, name === '$ne' ? [value] : itemsOf(value)));
+      if (name === '$exists') {
+        this.notes.add(`SQL does not tell a missing “${source.field}” from one that is null.`);
+        return `${this.value(source)} is ${value === 'true' ? 'not ' : ''}null`;
+      }
+      if (name === '$prefix' || name === '$contains') return this.like(source, name, JSON.parse(value));
+      const sign = signs[name];
+      if (sign === undefined) throw new NotInSql(`SQL has nothing like ${name}`);
+      if (source.type === 'json') return this.inJson(source, [value], sign);
+      const constant = this.constant(source, value);
+      return constant === undefined ? 'false' : `${source.sql} ${sign} ${constant}`;
+    });
+    return joined(tests, 'and');
+  }
+
+  /** @param {Source} source @param {string[]} all */
+  oneOf(source, all) {
+    if (source.type === 'json') return all.length === 0 ? 'false' : this.inJson(source, all, '==');
+    // The filter `a=5` matches both 5 and "5". Drop the "5" unless the column is text.
+    const isTwin = (/** @type {string} */ json) => json.startsWith('"') && all.includes(json.slice(1, -1));
+    const own = all.filter((json) => json !== 'null' && (source.type === 'text' || !isTwin(json)));
+    const constants = [...new Set(own.flatMap((json) => this.constant(source, json) ?? []))];
+    const list = constants.length === 1 ? `= ${constants[0]}` : `in (${constants.join(', ')})`;
+    const tests = [constants.length > 0 && list, all.includes('null') && 'is null'].filter(Boolean);
+    return joined(
+      tests.map((test) => `${source.sql} ${test}`),
+      'or',
+    );
+  }
+
+  /**
+   * Translates a constant to SQL. Returns undefined if its type differs from the column's, so that it matches nothing.
+   * @param {Source} source @param {string} json
+   */
+  constant(source, json) {
+    const { type, field } = source;
+    if (/^(null|\[|\{(?!"\$now"))/.test(json)) throw new NotInSql(`SQL cannot compare a column with ${json}`);
+    if (isTime(source)) return this.time(source, json);
+    const text = json.startsWith('"') ? String(JSON.parse(json)) : undefined;
+    if (json.startsWith('{')) throw new NotInSql(`“${field}” is no time in SQL`);
+    if (type === 'boolean') return /^[tf]/.test(json) ? json : undefined;
+    if (isNumber(source)) {
+      if (text === undefined || !numberPattern.test(text)) return numberPattern.test(json) ? json : undefined;
+      if (!this.isTyped(source))
+        this.notes.add(`SQL compares “${field}” with the number ${text}, and not with a text.`);
+      return text;
+    }
+    if (type === 'uuid' && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(text ?? '')) return `'${text}'`;
+    if (type !== 'text' || this.isTyped(source)) throw new NotInSql(`“${field}” has the type ${type} in SQL`);
+    return text === undefined ? undefined : literal(text);
+  }
+
+  /** Translates a time constant. A time without a zone counts as UTC. @param {Source} source @param {string} json */
+  time(source, json) {
+    const [, sign, amount, unit = ''] = /^\{"\$now":"([-+]?)(\d+)(\w+)"\}$/.exec(json) ?? [];
+    if (amount !== undefined) {
+      // Add days and longer units in UTC, as a filter does.
+      const isInUtc = !hasZone(source) || /^(d|w|mo|y)$/.test(unit);
+      const shift = Number(amount) === 0 ? '' : ` ${sign || '+'} interval '${amount} ${unitNames[unit]}'`;
+      const now = `now()${isInUtc ? " at time zone 'UTC'" : ''}${shift}`;
+      return isInUtc && hasZone(source) ? `(${now}) at time zone 'UTC'` : now;
+    }
+    const time = timeOf(json, this.context.table?.types?.[source.field]);
+    if (time === undefined || /^\.\d{6}0*[1-9]/.test(time.fraction))
+      throw new NotInSql(`SQL cannot read ${json} alike`);
+    if (hasZone(source)) return `'${this.context.zone.text(time.ms, time.fraction)}'`;
+    return `timestamp '${utc.text(time.ms, time.fraction).slice(0, -1)}'`;
+  }
+
+  /** @param {Source} source @param {string} operator @param {string} text */
+  like(source, operator, text) {
+    if (source.type === 'json' && operator === '$prefix')
+      return this.inJson(source, [JSON.stringify(text)], 'starts with');
+    if (!/^(text|json)$/.test(source.type) || this.isTyped(source))
+      throw new NotInSql(`SQL does not have the text of “${source.field}”`);
+    if (operator === '$prefix') return `${source.sql} like ${pattern('', text)}`;
+    this.notes.add('Unlike ~=, ILIKE tells accents apart.');
+    return `${this.value(source)} ilike ${pattern('%', text)}`;
+  }
+
+  /**
+   * Returns SQL that compares a field in a JSON column with `constants`. Like a filter, it tests each array item, and only values of the same type.
+   * @param {Source} source @param {string[]} constants @param {string} sign
+   */
+  inJson(source, constants, sign) {
+    const { field, path, sql } = source;
+    if (this.isTyped(source)) throw new NotInSql(`“${field}” has its type only in filters, and is JSON in SQL`);
+    if (constants.some((json) => /^[[{]/.test(json))) throw new NotInSql('a JSON path compares only single values');
+    if (path.some((part) => /^\d+$/.test(part))) throw new NotInSql(`a number in “${field}” has two meanings`);
+    const hasSchema = !/^(json|string)$/.test(this.context.table?.format.value ?? '');
+    const hasNumber = constants.some((json) => numberPattern.test(json));
+    const hasQuoted = constants.some((json) => /^"-?\d/.test(json) && !constants.includes(json.slice(1, -1)));
+    if ((hasSchema && hasNumber && sign !== '==') || (hasQuoted && (hasSchema || this.isRecords)))
+      this.notes.add(`SQL compares “${field}” as plain JSON, in which a schema's times and decimals may be texts.`);
+    if (constants.includes('null') && path.length > 0)
+      this.notes.add(`In SQL, “${field}” is null only if it has no value in any item of an array.`);
+    const steps = path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('');
+    // Use the jsonpath `$ == 1`. The form `$ ? (@ == 1)` would search nested arrays, which bitacora's filters do not.
+    const matches = (/** @type {string[]} */ tests) =>
+      `jsonb_path_match(${sql}::jsonb, ${literal(tests.map((test) => `$${steps} ${test}`).join(' || '))})`;
+    const found = matches(constants.map((json) => `${sign} ${json}`));
+    if (!constants.includes('null')) return found;
+    return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(matches(['!= null']))})`;
+  }
+
+  /** Returns the SQL for a field's value, as text if its column is JSON. @param {Source} source */
+  value(source) {
+    if (source.type !== 'json') return source.sql;
+    this.notes.add(`SQL takes “${source.field}” as one text, also if it is a number or an array.`);
+    return textIn(source);
+  }
+
+  /** @param {string} chosen the fields that the view shows */
+  fields(chosen) {
+    if (chosen === '') return '*';
+    const list = splitFields(chosen).flatMap((field) =>
+      field === ''
+        ? []
+        : this.attempt(`the column “${field}”`, () => {
+            const { sql, path } = this.source(field);
+            return path.length === 0 ? sql : `${member(sql, path, '->')} as ${sqlName(field)}`;
+          }),
+    );
+    return [...new Set(['_key', ...list])].join(', ');
+  }
+
+  /** Returns ORDER BY as in a query: missing fields sort lowest, and the key breaks ties. @param {string} sort */
+  order(sort) {
+    const list = (sort === '' ? [] : sort.split(',')).flatMap((item) =>
+      this.attempt(`the order by “${item}”`, () => {
+        const source = this.source(item.replace(/^-/, ''));
+        const { sql, type, path, field } = source;
+        if (type === 'json' || (/^(text|bytea)$/.test(type) && this.isTyped(source)))
+          this.notes.add(
+            `SQL sorts “${field}” only by its numbers and texts, so other values may come in another order.`,
+          );
+        const json = member(sql, path, '->');
+        const only = (/** @type {string} */ kind) =>
+          `case json_typeof(${json}) when '${kind}' then ${textIn(source)} end`;
+        const values = type === 'json' ? [only('string'), `${only('number')}::float8`] : [sql];
+        const nulls = /^_(offset|partition)$/.test(sql) ? '' : item.startsWith('-') ? ' nulls last' : ' nulls first';
+        return values.map((value) => `${value}${item.startsWith('-') ? ' desc' : ''}${nulls}`).join(',\n  ');
+      }),
+    );
+    const last = this.isRecords ? ['_partition', '_offset'] : ['_key'];
+    return `order by ${[...list, ...last.filter((name) => !list.some((item) => item.startsWith(name)))].join(', ')}`;
+  }
+
+  /** @param {[field: string, every?: string][]} by @param {(count: number) => string} order */
+  groups(by, order) {
+    const list = by.flatMap(([field, every]) =>
+      this.attempt(`the groups by “${field}”`, () => {
+        const source = this.source(field);
+        const value = every === undefined ? this.value(source) : this.ranges(source, every);
+        return value === source.sql ? value : `${value} as ${sqlName(field.replace('$record.time', 'time'))}`;
+      }),
+    );
+    if (list.length === 0) return ['count(*)'];
+    return [`${list.join(', ')}, count(*)`, `group by ${places(list.length)}`, order(list.length)];
+  }
+
+  /**
+   * Returns SQL that rounds a time down to a multiple of `every`, in the statement's zone. A date has no zone.
+   * @param {Source} source @param {string} every
+   */
+  ranges(source, every) {
+    const { sql, type, field } = source;
+    const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(every) ?? [];
+    if (!isTime(source)) throw new NotInSql(`“${field}” is no time in SQL`);
+    const time = hasZone(source) ? sql : type === 'date' ? `${sql}::timestamp` : `${sql} at time zone 'UTC'`;
+    if (amount === '1' || every === '3mo')
+      return `date_trunc('${amount === '1' ? unitNames[unit] : 'quarter'}', ${time})`;
+    const bin = (/** @type {string} */ of) => `date_bin('${amount} ${unitNames[unit]}s', ${of}, '2000-01-01')`;
+    if (unit === 's' || unit === 'm' || (unit === 'h' && type === 'date')) return bin(time);
+    if (unit === 'h') return `${bin(`${time === sql ? sql : `(${time})`}::timestamp`)}::timestamptz`;
+    throw new NotInSql(`SQL has no ranges of ${every}`);
+  }
+}
+
+/** Splits a filter into the parts that must all hold, so that SQL omits only those that it cannot express. @param {string} json @returns {string[]} */
+function partsOf(json) {
+  return [...membersOf(json)].flatMap(([name, value]) =>
+    name === '$and' ? itemsOf(value).flatMap(partsOf) : `{${JSON.stringify(name)}:${value}}`,
+  );
+}
+
+/** @param {string[]} conditions @param {string} word */
+function joined(conditions, word) {
+  return conditions.length > 1 ? `(${conditions.join(` ${word} `)})` : (conditions[0] ?? String(word === 'and'));
+}
+
+/** @param {string} condition */
+function opposite(condition) {
+  return `(${condition}) is not true`;
+}
+
+/** @param {string} text */
+function literal(text) {
+  if (/[\0\p{Surrogate}]/u.test(text)) throw new NotInSql('a text of SQL cannot have all of its characters');
+  return sqlText(text);
+}
+
+/** Returns a LIKE pattern: `start`, the escaped `text`, and %. @param {string} start @param {string} text */
+function pattern(start, text) {
+  return literal(`${start}${text.replace(/[\\%_]/g, '\\$&')}%`);
+}
+
+/** @param {string} column @param {string[]} path @param {string} last the operator of the last step */
+function member(column, path, last) {
+  return column + path.map((part, at) => ` ${at === path.length - 1 ? last : '->'} ${literal(part)}`).join('');
+}
+
+/** @param {Source} source */
+function textIn({ sql, path }) {
+  return path.length === 0 ? `${sql} #>> '{}'` : member(sql, path, '->>');
+}
+
+/** @param {number} count */
+function places(count) {
+  return Array.from({ length: count }, (_, at) => at + 1).join(', ');
+}
