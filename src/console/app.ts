@@ -1,17 +1,33 @@
 // Shows the page that the URL names, and polls the node's status.
+
 import { addressOf, changedAddress, readAddress } from './base/address.ts';
-import { ApiError, json, keyText, login, nodeUrl, request, setLogin } from './base/api.ts';
-import { ChangesPage, changesView } from './changes/changes.ts';
-import { addSample, Traffic } from './overview/charts.ts';
+import type { Login } from './base/api.ts';
+import {
+  ApiError,
+  json,
+  keyText,
+  login,
+  type Member,
+  nodeUrl,
+  request,
+  setLogin,
+  type Table,
+  type Trouble,
+} from './base/api.ts';
 import { button, h, part, show } from './base/dom.ts';
-import { KeysPage } from './rows/keys.ts';
-import { keysView } from './rows/keys-view.ts';
-import { lacksKafka, overview, stateOf } from './overview/overview.ts';
-import { newestFirst } from './rows/query.ts';
 import { may, maySql, readablePrefix, showsRecords } from './base/rights.ts';
 import { viewButtons, zoneStorageName } from './base/share.ts';
-import { Queries, refreshQueries } from './overview/slow-queries.ts';
 import { utc, Zone } from './base/time.ts';
+import { ChangesPage, changesView } from './changes/changes.ts';
+import type { Explore } from './explore/explore.ts';
+import type { LoginPage } from './login/login.ts';
+import { addSample, Traffic } from './overview/charts.ts';
+import { lacksKafka, overview, stateOf } from './overview/overview.ts';
+import { Queries, refreshQueries } from './overview/slow-queries.ts';
+import { KeysPage } from './rows/keys.ts';
+import { keysView } from './rows/keys-view.ts';
+import { newestFirst } from './rows/query.ts';
+import type { SqlPage } from './sql/sql.ts';
 
 const pollEveryMs = 2_000;
 const progressEveryMs = 250;
@@ -21,25 +37,32 @@ const withoutKafka =
   'Kafka does not respond to this node, so writes fail and reads may be out of date. Run "bitacora status" to find the cause.';
 const withoutRights = 'You are logged in, but have no right to any table. Ask whoever runs this node for one.';
 
+/** The response of `GET /tables`. `status` is false if the login lacks the right of that name. */
+interface TableList {
+  tables: Table[];
+  troubles?: Trouble[];
+  mode?: string;
+  status?: boolean;
+}
+
 /** The state of one login. */
 export class Session {
-  /** `members` is empty for a JWT without the right `status`. @type {{ tables: import('./base/api.ts').Table[], members: import('./base/api.ts').Member[], troubles: import('./base/api.ts').Trouble[] } | undefined} */
-  status;
+  /** `members` is empty for a JWT without the right `status`. */
+  status: { tables: Table[]; members: Member[]; troubles: Trouble[] } | undefined;
   /** The name of the page in the URL. */
   name = '';
   /** The table that the Keys or Changes page shows. */
   shown = '';
-  /** The state of the open Keys or Changes page. @type {KeysPage | ChangesPage | undefined} */
-  page;
+  /** The state of the open Keys or Changes page. */
+  page: KeysPage | ChangesPage | undefined;
   /** The table and prefix of the last Keys or Changes page, for the navigation links. */
   last = { table: '', prefix: '' };
   /** The last URL of the Keys page, to return to from other pages. */
   lastKeys = { table: '', prefix: '', hash: '' };
-  /** The tables seen so far. If one closes, the page must not switch to the default table, which may have the same keys. @type {Set<string>} */
-  seen = new Set();
+  /** The tables seen so far. If one closes, the page must not switch to the default table, which may have the same keys. */
+  seen: Set<string> = new Set();
   queries = new Queries();
-  /** @type {import('./sql/sql.ts').SqlPage | undefined} */
-  sql;
+  sql: SqlPage | undefined;
 }
 
 /** The app's interface for its pages. It keeps the user's choices until the login changes. */
@@ -48,34 +71,32 @@ export class Host {
   /** The time zone of the page. A link without a zone does not change it. */
   zone = Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc;
   soughtField = '';
-  /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. @type {string | undefined} */
-  revealed;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  prefixTimer;
+  /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. */
+  revealed: string | undefined;
+  prefixTimer: ReturnType<typeof setTimeout> | undefined;
   render = () => render();
   table = shownTable;
   /** Parses the URL as it is now. A page's own `place` is outdated until `hashchange` fires. */
   place = () => route().place;
   explore = () => app.explore;
-  /** @returns {import('./base/api.ts').Table[]} */
-  tables = () => app.session.status?.tables ?? [];
+  tables = (): Table[] => app.session.status?.tables ?? [];
   context = () => ({ table: this.table(), zone: this.zone });
-  /** @param {AbortSignal} signal */
-  options = (signal) => ({ ...this.context(), signal });
+  options = (signal: AbortSignal) => ({ ...this.context(), signal });
 }
 
-const app = {
-  session: new Session(),
-  host: new Host(),
-  traffic: new Traffic(),
-  /** Why there is no status. @type {Error | undefined} */
-  problem: undefined,
-  /** The pages of `bitacora explore`; a node has none. @type {import('./explore/explore.ts').Explore | undefined} */
-  explore: undefined,
-  /** @type {import('./login/login.ts').LoginPage | undefined} */
-  loginPage: undefined,
-  pollSoon: () => {},
-};
+interface App {
+  session: Session;
+  host: Host;
+  traffic: Traffic;
+  /** Why there is no status. */
+  problem?: Error | undefined;
+  /** The pages of `bitacora explore`; a node has none. */
+  explore?: Explore;
+  loginPage?: LoginPage;
+  pollSoon: () => void;
+}
+
+const app: App = { session: new Session(), host: new Host(), traffic: new Traffic(), pollSoon: () => {} };
 
 /** Returns the URL's page name and parameters, with defaults filled in. */
 function route() {
@@ -99,8 +120,8 @@ function hasOverview() {
   return app.session.status?.members.length !== 0;
 }
 
-/** A view has no Changes page, because it has no watches. @param {string} name */
-function hasChanges(name) {
+/** A view has no Changes page, because it has no watches. */
+function hasChanges(name: string) {
   return !app.host.tables().some(({ table, view }) => view && table === name);
 }
 
@@ -127,8 +148,7 @@ function zoneNotice() {
   return `The address names the time zone “${name}”, which does not exist. Times are in UTC.`;
 }
 
-/** @param {string} name */
-function linkOf(name) {
+function linkOf(name: string) {
   const { last, lastKeys, name: page } = app.session;
   const { table, prefix } = last;
   if ((name !== 'keys' && name !== 'changes') || table === '') return `#/${name}`;
@@ -145,8 +165,7 @@ function takeToken() {
   return { name: 'explore', token };
 }
 
-/** @param {string | undefined} mode */
-async function enterMode(mode) {
+async function enterMode(mode: string | undefined) {
   if (mode !== 'explore' || app.explore !== undefined) return;
   const { Explore } = await import('./explore/explore.ts');
   const pages = new Explore({
@@ -191,8 +210,7 @@ function open() {
   render();
 }
 
-/** @param {Session} session */
-async function openSql(session) {
+async function openSql(session: Session) {
   const { SqlPage } = await import('./sql/sql.ts');
   if (session !== app.session || session.name !== 'sql') return;
   session.sql ??= new SqlPage(app.host);
@@ -263,8 +281,7 @@ function tableNotice() {
   return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
 }
 
-/** @returns {import('./base/api.ts').Table | undefined} */
-function shownTable() {
+function shownTable(): Table | undefined {
   return app.host.tables().find((each) => each.table === app.session.shown);
 }
 
@@ -307,8 +324,8 @@ async function takeCode() {
   await (await loadLoginPage()).run(({ finishLogin }) => finishLogin(answer));
 }
 
-/** Starts a new session as another user. @param {Parameters<typeof setLogin>[0]} [user] */
-function begin(user) {
+/** Starts a new session as another user. */
+function begin(user?: Login) {
   setLogin(user);
   app.session.page?.close();
   app.session.sql?.cancel();
@@ -327,9 +344,9 @@ async function poll() {
   const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
   const askedAtMs = performance.now();
   try {
-    const { tables, troubles = [], mode, status: seesStatus = true } = await json('/tables', options);
+    const { tables, troubles = [], mode, status: seesStatus = true } = await json<TableList>('/tables', options);
     const [{ members }, metrics] = await Promise.all([
-      seesStatus ? json('/cluster', options) : { members: [] },
+      seesStatus ? json<{ members: Member[] }>('/cluster', options) : { members: [] },
       seesStatus && session.name === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
     ]);
     await enterMode(mode);

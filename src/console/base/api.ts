@@ -1,71 +1,173 @@
 // Calls the HTTP API and keeps the login. It does not use the client library in src/web: see ADR 42.
-import { pause } from './dom.ts';
 
-/**
- * @typedef {{ key: string, keyEncoding?: 'base64', value?: any, valueJson?: string, encoding?: 'base64', schema?: { id?: number, type: string },
- *   decodeError?: string, partition: number, offset: number, timestamp: number, topic?: string, expiresAt?: number,
- *   contentType?: string }} Entry
- * @typedef {{ table: string, state: string, ready: boolean, reason?: string, keys?: number, memoryBytes?: number,
- *   lagMs: number, logAnswers: boolean, format: { key: string, value: string }, startedFrom?: { place: string, keys?: number, because?: string },
- *   progress?: { offsetsDone: number, offsetsTotal: number, percent: number, offsetsPerSecond: number, remainingMs?: number },
- *   ownership?: { partitions?: number, oldRecords: number, whyOldRecords?: string },
- *   retention?: { ms?: number, bytes?: number, effect: string }, betterFormats?: string, readOnly?: boolean,
- *   rights?: { name: string } & Partial<Record<import('./rights.ts').Right, string[]>>, rows?: 'records', completeSince?: string, hiddenOffsets?: number,
- *   indexes?: { fields: string[], state: string, reason?: string, bytes?: number }[], columns?: { field: string, complete: boolean, bytes: number }[],
- *   types?: Record<string, string>, timeFields?: string[], dateFields?: string[], keep?: 'rows', keepFields?: string[], relations?: Record<string, import('../rows/key/related.ts').Relation>,
- *   view?: true, fields?: string[], hasClaims?: true, topic?: string, swap?: Swap, skipped?: { summary: string, advice: string }, troubles?: Trouble[] }} Table
- * @typedef {{ code: string, severity: string, table?: string, problem: string, advice: string }} Trouble
- * @typedef {{ topic: string, state: string, reason?: string, progress?: Table['progress'],
- *   nodes: { id: string, topic?: string, switched: boolean }[] }} Swap
- * @typedef {{ id: string, url: string, self: boolean, state: string, ready: boolean, lagMs?: number, lastSeen?: number, shard?: string,
- *   logAnswers?: boolean, partitions?: { table: string, topic?: string, partition: number, lag: number, position: number, end: number, blocked?: number }[] }} Member
- */
+import type { ErrorCode } from '../../web/error.ts';
+import type { Version } from '../../web/types.ts';
+import type { Grant } from '../login/provider.ts';
+import type { Relation } from '../rows/key/related.ts';
+import { pause } from './dom.ts';
+import type { Right } from './rights.ts';
+
+export interface Entry {
+  key: string;
+  keyEncoding?: 'base64';
+  /** The value if it is text. `parseEntries` puts any other value into `valueJson`. */
+  value?: string;
+  valueJson?: string;
+  encoding?: 'base64';
+  schema?: { id?: number; type: string };
+  decodeError?: string;
+  partition: number;
+  offset: number;
+  timestamp: number;
+  topic?: string;
+  expiresAt?: number;
+  contentType?: string;
+}
+
+export interface Table {
+  table: string;
+  state: string;
+  ready: boolean;
+  reason?: string;
+  keys?: number;
+  memoryBytes?: number;
+  lagMs: number;
+  logAnswers: boolean;
+  format: { key: string; value: string };
+  startedFrom?: { place: string; keys?: number; because?: string };
+  progress?: {
+    offsetsDone: number;
+    offsetsTotal: number;
+    percent: number;
+    offsetsPerSecond: number;
+    remainingMs?: number;
+  };
+  ownership?: { partitions?: number; oldRecords: number; whyOldRecords?: string };
+  retention?: { ms?: number; bytes?: number; effect: string };
+  betterFormats?: string;
+  readOnly?: boolean;
+  rights?: { name: string } & Partial<Record<Right, string[]>>;
+  rows?: 'records';
+  completeSince?: string;
+  hiddenOffsets?: number;
+  indexes?: { fields: string[]; state: string; reason?: string; bytes?: number }[];
+  columns?: { field: string; complete: boolean; bytes: number }[];
+  types?: Record<string, string>;
+  timeFields?: string[];
+  dateFields?: string[];
+  keep?: 'rows';
+  keepFields?: string[];
+  relations?: Record<string, Relation>;
+  view?: true;
+  fields?: string[];
+  hasClaims?: true;
+  topic?: string;
+  swap?: Swap;
+  skipped?: { summary: string; advice: string };
+  troubles?: Trouble[];
+}
+
+export interface Trouble {
+  code: string;
+  severity: string;
+  table?: string;
+  problem: string;
+  advice: string;
+}
+
+export interface Swap {
+  topic: string;
+  state: string;
+  reason?: string;
+  progress?: Table['progress'];
+  nodes: { id: string; topic?: string; switched: boolean }[];
+}
+
+export interface Member {
+  id: string;
+  url: string;
+  self: boolean;
+  state: string;
+  ready: boolean;
+  lagMs?: number;
+  lastSeen?: number;
+  shard?: string;
+  logAnswers?: boolean;
+  partitions?: {
+    table: string;
+    topic?: string;
+    partition: number;
+    lag: number;
+    position: number;
+    end: number;
+    blocked?: number;
+  }[];
+}
+
+/** The body of a response that reports an error. */
+export interface Problem {
+  title?: string;
+  detail?: string;
+  code?: ErrorCode;
+  position?: number;
+  hint?: string;
+}
 
 export class ApiError extends Error {
-  /** @param {number} status @param {{ title?: string, detail?: string, code?: string, position?: number, hint?: string }} problem */
-  constructor(status, problem) {
+  readonly problem: Problem;
+  readonly status: number;
+  readonly code: ErrorCode | '';
+  readonly detail: string;
+
+  constructor(status: number, problem: Problem) {
     const { title = `The node responded with status ${status}`, detail = '', code = '' } = problem;
     super(`${title}. ${detail}`.trim());
     this.problem = problem;
     this.status = status;
-    this.code = /** @type {import('../../web/error.ts').ErrorCode | ''} */ (code);
+    this.code = code;
     this.detail = detail || title;
   }
 }
 
 const storageName = 'bitacora-login';
 
-/** @typedef {{ name: string, token: string, grant?: import('../login/provider.ts').Grant, renewAtMs?: number | undefined }} Login Only a login at a provider has a `grant`. */
+/** Only a login at a provider has a `grant`. */
+export interface Login {
+  name: string;
+  token: string;
+  grant?: Grant;
+  renewAtMs?: number | undefined;
+}
 
-/** @returns {Login | undefined} */
-export function login() {
+export function login(): Login | undefined {
   const stored = sessionStorage.getItem(storageName);
   return stored === null ? undefined : JSON.parse(stored);
 }
 
-/** @param {Login} [next] */
-export function setLogin(next) {
+export function setLogin(next?: Login) {
   if (next === undefined) sessionStorage.removeItem(storageName);
   else sessionStorage.setItem(storageName, JSON.stringify(next));
 }
 
-/** Returns a URL of the node, which a proxy may serve under a path. @param {string} path */
-export function nodeUrl(path) {
+/** Returns a URL of the node, which a proxy may serve under a path. */
+export function nodeUrl(path: string) {
   return location.origin + location.pathname.replace(/\/[^/]*$/, '') + path;
 }
 
-/** @param {Login} user */
-async function renew(user) {
+async function renew(user: Login) {
   await (await import('../login/provider.ts')).renew(user);
 }
 
-/**
- * Throws an `ApiError`, or a `TypeError` when the node does not respond.
- * @param {string} path
- * @param {{ method?: string, headers?: Record<string, string>, body?: BodyInit, signal?: AbortSignal }} [options]
- */
-export async function request(path, { headers = {}, ...options } = {}) {
-  const send = (/** @type {Login | undefined} */ as) => {
+interface RequestOptions {
+  method?: string;
+  headers?: Record<string, string>;
+  body?: BodyInit;
+  signal?: AbortSignal;
+}
+
+/** Throws an `ApiError`, or a `TypeError` when the node does not respond. */
+export async function request(path: string, { headers = {}, ...options }: RequestOptions = {}) {
+  const send = (as: Login | undefined) => {
     const authorization = as && {
       Authorization: as.grant ? `Bearer ${as.token}` : `Basic ${base64(encode(`${as.name}:${as.token}`))}`,
     };
@@ -90,26 +192,21 @@ export async function request(path, { headers = {}, ...options } = {}) {
   throw new ApiError(response.status, problem);
 }
 
-/** @param {string} path @param {Parameters<typeof request>[1]} [options] */
-export async function json(path, options) {
+export async function json<Body>(path: string, options?: RequestOptions): Promise<Body> {
   return (await request(path, options)).json();
 }
 
-/** @param {string} path @param {Parameters<typeof request>[1]} [options] */
-export async function readEntries(path, options) {
+export async function readEntries<Body>(path: string, options?: RequestOptions): Promise<Body> {
   return parseEntries(await (await request(path, options)).text());
 }
 
-/** Formats a version as an ETag without quotes. @param {import('../../web/types.ts').Version} version */
-export function versionOf({ partition, offset, topic }) {
+/** Formats a version as an ETag without quotes. */
+export function versionOf({ partition, offset, topic }: Version) {
   return `${partition}-${offset}${topic === undefined ? '' : `@${topic}`}`;
 }
 
-/**
- * Parses a response with entries. A non-string `value` stays text in `valueJson`, because the browser would round its numbers.
- * @param {string} text
- */
-export function parseEntries(text) {
+/** Parses a response with entries. A non-string `value` stays text in `valueJson`, because the browser would round its numbers. */
+export function parseEntries<Body>(text: string): Body {
   // Finds each `"value":` that is not followed by a string. `.*?` skips strings, because a greedy pattern can overflow the stack.
   const opening = /"value":\s*(?=[^"\s])|".*?(?<!\\)(?:\\\\)*"/gs;
   const tokens = /".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs;
@@ -131,9 +228,9 @@ export function parseEntries(text) {
   return JSON.parse(changed + text.slice(copied));
 }
 
-/** Yields the lines of a streamed response in batches, as they arrive. @param {Response} response */
-export async function* lines({ body }) {
-  const reader = /** @type {ReadableStream<Uint8Array>} */ (body).getReader();
+/** Yields the lines of a streamed response in batches, as they arrive. */
+export async function* lines({ body }: Response) {
+  const reader = body!.getReader();
   const decoder = new TextDecoder();
   let rest = '';
   for (;;) {
@@ -145,28 +242,24 @@ export async function* lines({ body }) {
   }
 }
 
-/** @param {string} text */
-export function encode(text) {
+export function encode(text: string) {
   return new TextEncoder().encode(text);
 }
 
-/** @param {Uint8Array} bytes */
-export function base64(bytes) {
+export function base64(bytes: Uint8Array) {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
 }
 
-/** @param {string} text */
-export function fromBase64(text) {
+export function fromBase64(text: string) {
   return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 }
 
-/** @param {Uint8Array} bytes */
-export function hex(bytes) {
+export function hex(bytes: Uint8Array) {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0'));
 }
 
-/** Percent-encodes a key of any bytes for a URL. @param {string} key @param {string} [encoding] */
-export function keyParameter(key, encoding) {
+/** Percent-encodes a key of any bytes for a URL. */
+export function keyParameter(key: string, encoding?: string) {
   return encoding === 'base64'
     ? hex(fromBase64(key))
         .map((digits) => `%${digits}`)
@@ -174,8 +267,8 @@ export function keyParameter(key, encoding) {
     : encodeURIComponent(key);
 }
 
-/** Decodes a key for display. Bytes that are not text become \xFF. @param {string} parameter */
-export function keyText(parameter) {
+/** Decodes a key for display. Bytes that are not text become \xFF. */
+export function keyText(parameter: string) {
   try {
     return decodeURIComponent(parameter);
   } catch {
@@ -187,19 +280,32 @@ export function keyText(parameter) {
   }
 }
 
+/** An event of a watch. The members of an entry mean something only in a watch's `put` and `delete`. */
+export interface WatchEvent extends Entry {
+  event: string;
+  id?: string;
+  reason?: string;
+}
+
 export const eventsMax = 200;
 /** The event for missed changes. Its partition and offset match no entry. */
-const reset = { event: 'reset', partition: -1, offset: -1 };
+const reset: WatchEvent = { event: 'reset', key: '', timestamp: 0, partition: -1, offset: -1 };
+
+interface Watcher {
+  signal: AbortSignal;
+  onEvents: (events: WatchEvent[]) => unknown;
+  onProblem: (error?: Error) => void;
+  /** Runs after each connection, before its events. */
+  onOpen?: () => unknown;
+}
 
 /**
  * Calls and awaits `onEvents` with up to `eventsMax` changes at a time, until `signal` aborts. When the connection breaks or the page
  * was hidden, the watch continues after the last change. `onProblem` gets the reason while there is no connection, then undefined.
  * The event `reset` means that changes were missed, for example because the table has switched to another topic.
- * @param {string} query the parameters of a watch, or the body of a live query, each of whose results counts as a `put`
- * @param {{ signal: AbortSignal, onEvents: (events: any[]) => unknown, onProblem: (error?: Error) => void,
- *   onOpen?: () => unknown }} options `onOpen` runs after each connection, before its events
+ * @param query the parameters of a watch, or the body of a live query, each of whose results counts as a `put`
  */
-export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
+export async function watch(query: string, { signal, onEvents, onProblem, onOpen }: Watcher) {
   let id = '';
   let hasMissed = false;
   while (!signal.aborted) {
@@ -209,7 +315,7 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
     document.addEventListener('visibilitychange', hide);
     hide();
     try {
-      const headers = /** @type {Record<string, string>} */ (id === '' ? {} : { 'Last-Event-ID': id });
+      const headers = id === '' ? {} : { 'Last-Event-ID': id };
       const isLive = query.startsWith('{');
       const response = await request(isLive ? '/rpc/live' : `/rpc/watch?${query}`, {
         ...(isLive ? { method: 'POST', body: query } : { headers }),
@@ -221,8 +327,10 @@ export async function watch(query, { signal, onEvents, onProblem, onOpen }) {
       hasMissed = false;
       for await (const part of lines(response)) {
         // Keep only the newest events, because no page shows more.
-        const events = part.slice(-eventsMax).map(isLive ? (line) => ({ event: line && 'put' }) : parseEntries);
-        id = events.at(-1).id ?? '';
+        const events = part
+          .slice(-eventsMax)
+          .map((line) => (isLive ? { ...reset, event: line && 'put' } : parseEntries<WatchEvent>(line)));
+        id = events.at(-1)?.id ?? '';
         const last = events.findLastIndex(({ event }) => event === 'reset');
         if (last >= 0) await onEvents([reset]);
         await onEvents(events.slice(last + 1).filter(({ event }) => event === 'put' || event === 'delete'));

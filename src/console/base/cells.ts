@@ -1,11 +1,13 @@
 // Splits a row into cells: its fields and nested fields, named as in a filter.
-import { changedNames, itemsOf, membersOf } from './fields.ts';
 
-/** @typedef {import('./fields.ts').Row} Row @typedef {import('./fields.ts').Fields} Fields */
+import { changedNames, type Fields, itemsOf, membersOf, type Row } from './fields.ts';
 
-/**
- * @typedef {{ json: string, path: string[], isParent: boolean }} Cell `isParent` marks an object whose members have their own cells.
- */
+/** `isParent` marks an object whose members have their own cells. */
+export interface Cell {
+  json: string;
+  path: string[];
+  isParent: boolean;
+}
 
 const depthMax = 4;
 /** An object with more members stays one cell, because it would push the other columns out. */
@@ -13,19 +15,17 @@ const membersMax = 24;
 export const recordTime = '$record.time';
 export const recordKey = '$record.key';
 
-/** @param {Row} row */
-export function cellsOf(row) {
+export function cellsOf(row: Row) {
   row.cells ??= addCells(new Map(), row.fields ?? new Map(), []);
   return row.cells;
 }
 
-/** Whether a record is a tombstone or has the value `null`. A row does not show which. @param {Row} row */
-export function hasNullValue(row) {
+/** Whether a record is a tombstone or has the value `null`. A row does not show which. */
+export function hasNullValue(row: Row) {
   return cellsOf(row).get('$record.value')?.json === 'null';
 }
 
-/** @param {Map<string, Cell>} cells @param {Fields} fields @param {string[]} above */
-function addCells(cells, fields, above) {
+function addCells(cells: Map<string, Cell>, fields: Fields, above: string[]) {
   for (const [member, json] of fields) {
     const path = [...above, member];
     const name = path.join('.');
@@ -45,11 +45,9 @@ function addCells(cells, fields, above) {
 
 /**
  * Returns the path of each column of these rows. Columns keep the order of `before`, and siblings stay together.
- * @param {Row[]} rows
- * @param {Map<string, string[]>} before
- * @param {string | undefined} needed a column to have even if no row has the field
+ * @param needed a column to have even if no row has the field
  */
-export function columnsOf(rows, before, needed) {
+export function columnsOf(rows: Row[], before: Map<string, string[]>, needed: string | undefined) {
   const cells = rows.flatMap((row) => [...cellsOf(row)]);
   const parents = new Set(cells.filter(([, { isParent }]) => isParent).map(([name]) => name));
   const leaves = cells.filter(
@@ -58,8 +56,7 @@ export function columnsOf(rows, before, needed) {
   const paths = new Map(leaves.map(([name, { path }]) => [name, path]));
   if (needed !== undefined && !paths.has(needed)) paths.set(needed, before.get(needed) ?? needed.split('.'));
   const names = new Set([...before.keys(), ...paths.keys()].filter((name) => paths.has(name)));
-  /** @type {Map<string | undefined, [string, string[]][]>} */
-  const families = new Map();
+  const families: Map<string | undefined, [string, string[]][]> = new Map();
   for (const name of names) {
     const path = paths.get(name) ?? [];
     if (!families.has(path[0])) families.set(path[0], []);
@@ -68,15 +65,15 @@ export function columnsOf(rows, before, needed) {
   return new Map([...families.values()].flat());
 }
 
-/** Returns the field names of objects in arrays, such as `lines.price`. Filters can use them, but they have no column. @param {Row} row */
-export function namesInLists(row) {
+/** Returns the field names of objects in arrays, such as `lines.price`. Filters can use them, but they have no column. */
+export function namesInLists(row: Row) {
   return [...cellsOf(row)].flatMap(([name, { json }]) =>
     json.startsWith('[{"') ? [...membersOf(itemsOf(json)[0] ?? '{}').keys()].map((member) => `${name}.${member}`) : [],
   );
 }
 
-/** The names of the cells that differ between two versions of a row. @param {Row | undefined} before @param {Row} after */
-export function changedCells(before, after) {
-  const texts = (/** @type {Row} */ row) => new Map([...cellsOf(row)].map(([name, { json }]) => [name, json]));
+/** The names of the cells that differ between two versions of a row. */
+export function changedCells(before: Row | undefined, after: Row) {
+  const texts = (row: Row) => new Map([...cellsOf(row)].map(([name, { json }]) => [name, json]));
   return before === undefined ? [] : changedNames(texts(before), texts(after));
 }

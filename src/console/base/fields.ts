@@ -1,19 +1,27 @@
 // The fields of values that are JSON objects. They stay JSON text, because the browser would round their numbers.
 
-/**
- * @typedef {Map<string, string>} Fields the compact JSON of each field, by its name
- * @typedef {import('./api.ts').Entry & { fields?: Fields | undefined, cells?: Map<string, import('./cells.ts').Cell> }} Row `cellsOf` fills in `cells`
- */
-
-import { compact } from './value.ts';
 import { parses } from '../rows/filter/where.ts';
+import type { Entry } from './api.ts';
+import type { Cell } from './cells.ts';
+import { compact } from './value.ts';
+
+/** the compact JSON of each field, by its name */
+export type Fields = Map<string, string>;
+
+/** `cellsOf` fills in `cells` */
+export interface Row extends Entry {
+  fields?: Fields | undefined;
+  cells?: Map<string, Cell>;
+}
 
 /**
  * Splits an entry's value into fields. Returns undefined unless it is an object with at least one field.
- * @param {import('./api.ts').Entry} entry
- * @param {string | undefined} format of the table's values
+ * @param format of the table's values
  */
-export function fieldsOf({ value, valueJson, schema, encoding }, format) {
+export function fieldsOf(
+  { value = '', valueJson, schema, encoding }: Pick<Entry, 'value' | 'valueJson' | 'schema' | 'encoding'>,
+  format: string | undefined,
+) {
   // The formats `auto` and `string` return stored JSON as a string.
   const isJsonText =
     (format === 'auto' || format === 'string') && !schema && !encoding && /^\s*\{/.test(value) && parses(value);
@@ -21,8 +29,8 @@ export function fieldsOf({ value, valueJson, schema, encoding }, format) {
   return json.startsWith('{"') ? membersOf(json) : undefined;
 }
 
-/** @param {string} json a compact object @returns {Fields} */
-export function membersOf(json) {
+/** @param json a compact object */
+export function membersOf(json: string): Fields {
   return new Map(
     itemsOf(json).map((member) => {
       const [name = ''] = /^".*?(?<!\\)(?:\\\\)*"/s.exec(member) ?? [];
@@ -31,8 +39,8 @@ export function membersOf(json) {
   );
 }
 
-/** Splits a compact array or object into its items. @param {string} json */
-export function itemsOf(json) {
+/** Splits a compact array or object into its items. */
+export function itemsOf(json: string) {
   const items = [];
   let [depth, start] = [0, 1];
   for (const { 0: token, index } of json.matchAll(/".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs)) {
@@ -46,13 +54,11 @@ export function itemsOf(json) {
   return items;
 }
 
-/** @param {Row[]} rows */
-export function namesOf(rows) {
+export function namesOf(rows: Row[]) {
   return [...new Set(rows.flatMap(({ fields }) => [...(fields?.keys() ?? [])]))];
 }
 
-/** @param {Fields | undefined} before @param {Fields | undefined} after */
-export function changedNames(before, after) {
+export function changedNames(before: Fields | undefined, after: Fields | undefined) {
   if (before === undefined || after === undefined) return [];
   return [...new Set([...after.keys(), ...before.keys()])].filter((name) => before.get(name) !== after.get(name));
 }

@@ -1,9 +1,11 @@
 // Checks the token's rights, so that the page offers nothing that the node would refuse. The node enforces them.
 
-/** @typedef {'read' | 'write' | 'history' | 'sql' | 'admin'} Right */
+import type { Table } from './api.ts';
 
-/** The prefixes to which the token has the right, percent-encoded. @param {import('./api.ts').Table | undefined} table @param {Right} right */
-export function prefixesOf(table, right) {
+export type Right = 'read' | 'write' | 'history' | 'sql' | 'admin';
+
+/** The prefixes to which the token has the right, percent-encoded. */
+export function prefixesOf(table: Table | undefined, right: Right) {
   if (table === undefined || (right === 'write' && table.readOnly) || (right === 'history' && table.view)) return [];
   return table.rights === undefined
     ? ['']
@@ -12,11 +14,9 @@ export function prefixesOf(table, right) {
 
 /**
  * Whether the token has the right to this key or, without one, to some key.
- * @param {import('./api.ts').Table | undefined} table
- * @param {Right} right
- * @param {string} [key] percent-encoded
+ * @param key percent-encoded
  */
-export function may(table, right, key) {
+export function may(table: Table | undefined, right: Right, key?: string) {
   // Prefixes apply to a key's stored bytes. Those are unknown for a number or a key with a schema, so skip the check then.
   const isText = /^(auto|string|json|bytes)$/.test(table?.format.key ?? '') && table?.rows !== 'records';
   return prefixesOf(table, right).some(
@@ -24,30 +24,23 @@ export function may(table, right, key) {
   );
 }
 
-/** Whether the token may query the table in SQL. `admin` with a prefix is not enough. @param {import('./api.ts').Table} table */
-export function maySql(table) {
+/** Whether the token may query the table in SQL. `admin` with a prefix is not enough. */
+export function maySql(table: Table) {
   return prefixesOf(table, 'sql').includes('') && may(table, 'read') && !table.hasClaims;
 }
 
-/**
- * Whether a query may name the field. A view allows only its fields and their members.
- * @param {import('./api.ts').Table | undefined} table @param {string} name
- */
-export function mayName(table, name) {
+/** Whether a query may name the field. A view allows only its fields and their members. */
+export function mayName(table: Table | undefined, name: string) {
   return table?.fields?.some((field) => `${name}.`.startsWith(`${field}.`)) ?? true;
 }
 
-/** Whether the rows are records with a time and an offset. A view may omit those. @param {import('./api.ts').Table | undefined} table */
-export function showsRecords(table) {
+/** Whether the rows are records with a time and an offset. A view may omit those. */
+export function showsRecords(table: Table | undefined) {
   return table?.rows === 'records' && mayName(table, '$record.time') && mayName(table, '$record.offset');
 }
 
-/**
- * Returns the URL's key prefix, narrowed to what the token may read.
- * @param {import('./api.ts').Table | undefined} table
- * @param {{ prefix: string, key: string }} place
- */
-export function readablePrefix(table, { prefix, key }) {
+/** Returns the URL's key prefix, narrowed to what the token may read. */
+export function readablePrefix(table: Table | undefined, { prefix, key }: { prefix: string; key: string }) {
   // Records need no prefix: the node filters them by the token's rights.
   if (table?.rows === 'records') return '';
   const own = prefixesOf(table, 'read');
@@ -56,15 +49,15 @@ export function readablePrefix(table, { prefix, key }) {
   return within.find((each) => beginsWith(key, each)) ?? within[0] ?? prefix;
 }
 
-/** Whether `text` begins with `prefix`, after percent-decoding. @param {string} text @param {string} prefix */
-export function beginsWith(text, prefix) {
-  const bytesOf = (/** @type {string} */ each) =>
+/** Whether `text` begins with `prefix`, after percent-decoding. */
+export function beginsWith(text: string, prefix: string) {
+  const bytesOf = (each: string) =>
     each.replace(/%([0-9a-f]{2})/gi, (_, digits) => String.fromCharCode(Number.parseInt(digits, 16)));
   return bytesOf(text).startsWith(bytesOf(prefix));
 }
 
-/** Returns a notice if the token may read nothing in the table. @param {import('./api.ts').Table | undefined} table */
-export function noRightNote(table) {
+/** Returns a notice if the token may read nothing in the table. */
+export function noRightNote(table: Table | undefined) {
   if (table === undefined || may(table, 'read')) return undefined;
   return `In table "${table.table}", "${table.rights?.name}" may read nothing. Choose another table, or log in with another token.`;
 }

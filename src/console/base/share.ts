@@ -1,15 +1,17 @@
 // The buttons that choose the time zone and share a link to the page.
+
+import type { Host } from '../app.ts';
+import type { Explore } from '../explore/explore.ts';
+import { withFixedTimes } from '../rows/filter/where.ts';
 import { addressOf, changedAddress, readAddress } from './address.ts';
 import { keyText, nodeUrl } from './api.ts';
 import { button, copyButton, h, openDialog, show, verbatim } from './dom.ts';
 import { isoText, Zone } from './time.ts';
-import { withFixedTimes } from '../rows/filter/where.ts';
 
 /** The storage key of the last chosen time zone, for URLs that name none. */
 export const zoneStorageName = 'bitacora-zone';
 
-/** @param {import('../app.ts').Host} host @param {import('../explore/explore.ts').Explore | undefined} explore */
-export function viewButtons({ zone }, explore) {
+export function viewButtons({ zone }: Host, explore: Explore | undefined) {
   const label = `Time zone: ${zone.name}`;
   return [
     button(zone.name, () => chooseZone(zone), { id: 'zone', title: label, 'aria-label': label }),
@@ -17,17 +19,16 @@ export function viewButtons({ zone }, explore) {
   ];
 }
 
-/** @param {Zone} zone */
-function chooseZone(zone) {
+function chooseZone(zone: Zone) {
   const own = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const all = Intl.supportedValuesOf('timeZone');
-  const input = /** @type {HTMLInputElement} */ (h('input', { ...verbatim, list: 'zones', placeholder: 'Asia/Tokyo' }));
-  const choose = (/** @type {string} */ name) => {
+  const input = h('input', { ...verbatim, list: 'zones', placeholder: 'Asia/Tokyo' });
+  const choose = (name: string) => {
     localStorage.setItem(zoneStorageName, name);
     dialog.close();
     location.assign(changedAddress({ zone: encodeURIComponent(name) }));
   };
-  const onsubmit = (/** @type {SubmitEvent} */ event) => {
+  const onsubmit = (event: SubmitEvent) => {
     event.preventDefault();
     const typed = input.value.trim().replaceAll(' ', '_');
     const name = all.find((each) => `/${each}`.toLowerCase().endsWith(`/${typed.toLowerCase()}`)) ?? typed;
@@ -36,7 +37,7 @@ function chooseZone(zone) {
     input.reportValidity();
   };
   input.oninput = () => input.setCustomValidity('');
-  const choice = (/** @type {string} */ text, /** @type {string} */ name) =>
+  const choice = (text: string, name: string) =>
     button(text, () => choose(name), { 'aria-pressed': String(name === zone.name) });
   const options = all.map((value) => h('option', { value }));
   const dialog = openDialog(
@@ -58,12 +59,11 @@ function chooseZone(zone) {
   input.focus();
 }
 
-/** @param {Zone} zone @param {import('../explore/explore.ts').Explore | undefined} explore */
-async function share(zone, explore) {
+async function share(zone: Zone, explore: Explore | undefined) {
   const { page, place } = readAddress(location.hash);
   place.zone = encodeURIComponent(zone.name);
   const nowMs = Date.now();
-  const fix = (/** @type {string} */ text) => {
+  const fix = (text: string) => {
     const ms = zone.moment(text, nowMs);
     return text.startsWith('now') && !Number.isNaN(ms) ? isoText(ms) : text;
   };
@@ -75,7 +75,7 @@ async function share(zone, explore) {
   );
   const commandView = await explore?.commandView();
   const body = h('div');
-  const draw = (/** @type {string} */ address) =>
+  const draw = (address: string) =>
     show(
       body,
       commandView?.(address),
@@ -84,7 +84,7 @@ async function share(zone, explore) {
       h('div.actions', copyButton('Copy the link'), h('span.hint', 'It has no token.')),
     );
   draw(fixed);
-  const onchange = (/** @type {{ target: HTMLInputElement }} */ { target }) => draw(target.checked ? fixed : relative);
+  const onchange = ({ target }: { target: HTMLInputElement }) => draw(target.checked ? fixed : relative);
   const dialog = openDialog(
     'Share this view',
     fixed !== relative &&

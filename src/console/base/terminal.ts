@@ -1,17 +1,22 @@
 // Requests as curl commands, with the user's login.
+
+import type { Host } from '../app.ts';
 import { login, nodeUrl } from './api.ts';
 import { button, h } from './dom.ts';
 
-/** @param {string} text */
-export function quoted(text) {
+export function quoted(text: string) {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
-/**
- * @param {import('../app.ts').Host} host
- * @param {{ path: string, method?: string, body?: string | undefined, headers?: Record<string, string> }} sent
- */
-export function curlView(host, { path, method, body, headers = {} }) {
+export function curlView(
+  host: Host,
+  {
+    path,
+    method,
+    body,
+    headers = {},
+  }: { path: string; method?: string; body?: string | undefined; headers?: Record<string, string> },
+) {
   const { token, grant } = login() ?? {};
   const name = host.table()?.rights?.name ?? login()?.name;
   const isShown = token !== undefined && host.revealed === token;

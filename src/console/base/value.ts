@@ -1,26 +1,30 @@
 // Shows a value as JSON, text or bytes.
-import { fromBase64, hex } from './api.ts';
-import { count, h } from './dom.ts';
-import { parses } from '../rows/filter/where.ts';
 
-/** @typedef {'JSON' | 'Text' | 'Hex'} Form */
+import { parses } from '../rows/filter/where.ts';
+import { type Entry, fromBase64, hex } from './api.ts';
+import { type Child, count, h } from './dom.ts';
+
+type Form = 'JSON' | 'Text' | 'Hex';
 
 /** Longer values are cut, to keep the browser fast. */
 const charactersMax = 100_000;
 const hexBytesMax = 8_192;
 
-/** The stored value in each form that it has. @typedef {{ bytes: Uint8Array, text: string | undefined, json: string | undefined }} Forms */
+/** The stored value in each form that it has. */
+export interface Forms {
+  bytes: Uint8Array;
+  text: string | undefined;
+  json: string | undefined;
+}
 
-/** @param {import('./api.ts').Entry} entry @param {Uint8Array} bytes @returns {Forms} */
-export function formsOf({ value, valueJson, schema }, bytes) {
+export function formsOf({ value, valueJson, schema }: Entry, bytes: Uint8Array): Forms {
   const text = textOf(bytes);
   // The stored text counts as the value's JSON unless the node decoded it to something else, as for a change event.
   const isJson = text !== undefined && parses(text) && (valueJson ?? text).trim() === text.trim();
   return { bytes, text, json: isJson ? text : (valueJson ?? (schema ? JSON.stringify(value) : undefined)) };
 }
 
-/** @param {Uint8Array} bytes */
-function textOf(bytes) {
+function textOf(bytes: Uint8Array) {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
     // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what tells bytes from text.
@@ -30,21 +34,21 @@ function textOf(bytes) {
   }
 }
 
-/** @param {Forms} forms @returns {Form[]} */
-export function formNames({ json, text }) {
-  return /** @type {Form[]} */ (['JSON', 'Text', 'Hex']).filter((_, i) => [json, text, ''][i] !== undefined);
+export function formNames({ json, text }: Forms): Form[] {
+  const names: Form[] = [];
+  if (json !== undefined) names.push('JSON');
+  if (text !== undefined) names.push('Text');
+  return [...names, 'Hex'];
 }
 
-/** @param {Forms} forms @param {Form} name */
-export function valueView({ bytes, text = '', json = '' }, name) {
+export function valueView({ bytes, text = '', json = '' }: Forms, name: Form) {
   if (name === 'Hex') return cut(hexLines(bytes.subarray(0, hexBytesMax)), bytes.length, hexBytesMax, 'bytes');
   const all = name === 'Text' ? text : json;
   const start = all.slice(0, charactersMax);
   return cut(name === 'JSON' && start === all ? coloredJson(json) : start, all.length, charactersMax, 'characters');
 }
 
-/** @param {import('./dom.ts').Child | import('./dom.ts').Child[]} shown @param {number} length @param {number} maximum @param {string} unit */
-function cut(shown, length, maximum, unit) {
+function cut(shown: Child | Child[], length: number, maximum: number, unit: string) {
   return [
     h(
       'pre.value',
@@ -55,12 +59,11 @@ function cut(shown, length, maximum, unit) {
   ];
 }
 
-/** Splits JSON into indented tokens. `JSON.parse` would round long numbers. @param {string} json */
-function tokensOf(json) {
+/** Splits JSON into indented tokens. `JSON.parse` would round long numbers. */
+function tokensOf(json: string) {
   let depth = 0;
   let last = '';
-  /** @type {{ text: string, kind: string }[]} */
-  const tokens = [];
+  const tokens: { text: string; kind: string }[] = [];
   const newLine = () => `\n${'  '.repeat(depth)}`;
   for (const [token, string, colon] of json.matchAll(/(".*?(?<!\\)(?:\\\\)*")(\s*:)?|[{}[\],]|[^\s{}[\],:"]+/gs)) {
     const isEnd = token === '}' || token === ']';
@@ -77,25 +80,21 @@ function tokensOf(json) {
   return tokens;
 }
 
-/** @param {string} json */
-function coloredJson(json) {
+function coloredJson(json: string) {
   return tokensOf(json).map(({ text, kind }) => (kind === '' ? text : h(`span.json-${kind}`, text)));
 }
 
-/** @param {string} json */
-export function indent(json) {
+export function indent(json: string) {
   return tokensOf(json)
     .map(({ text }) => text)
     .join('');
 }
 
-/** @param {string} json */
-export function compact(json) {
+export function compact(json: string) {
   return json.replace(/(".*?(?<!\\)(?:\\\\)*")|\s+/gs, '$1');
 }
 
-/** @param {Uint8Array} bytes */
-function hexLines(bytes) {
+function hexLines(bytes: Uint8Array) {
   const lines = [];
   for (let at = 0; at < bytes.length; at += 8) {
     const row = bytes.subarray(at, at + 8);
@@ -105,28 +104,26 @@ function hexLines(bytes) {
   return h('span.hex', lines.join(''));
 }
 
-/** @param {import('./api.ts').Entry} entry */
-export function preview({ value, valueJson, encoding, decodeError }, lengthMax = 200) {
+export function preview({ value = '', valueJson, encoding, decodeError }: Entry, lengthMax = 200) {
   if (encoding === 'base64') return h('span.muted', hex(fromBase64(value.slice(0, 64))).join(' '));
   const text = valueJson === undefined ? value : compact(valueJson);
   return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, lengthMax).replace(/\s+/g, ' ')];
 }
 
-/** Shows a field briefly: text without quotes, anything else as JSON. @param {string | undefined} json */
-export function fieldView(json) {
+/** Shows a field briefly: text without quotes, anything else as JSON. */
+export function fieldView(json: string | undefined) {
   if (json === undefined) return undefined;
   if (json === 'null' || json === '""') return h('i.muted', json);
-  if (json.startsWith('"')) return /** @type {string} */ (JSON.parse(json)).slice(0, 200);
+  if (json.startsWith('"')) return (JSON.parse(json) as string).slice(0, 200);
   return /^[[{]/.test(json) ? h('code', json.slice(0, 200)) : json;
 }
 
-/** @param {Forms} forms */
-export function editable({ json, text }) {
+export function editable({ json, text }: Forms) {
   return json === undefined ? text : indent(json);
 }
 
-/** Marks the lines that `other` lacks. @param {string} title @param {string} text @param {string} other */
-export function comparison(title, text, other) {
+/** Marks the lines that `other` lacks. */
+export function comparison(title: string, text: string, other: string) {
   const known = new Set(other.split('\n'));
   const lines = text.split('\n').map((line) => (known.has(line) ? `${line}\n` : h('mark', `${line}\n`)));
   return [h('h3', title), h('pre.value', { tabindex: 0, role: 'region', 'aria-label': title }, lines)];

@@ -1,36 +1,44 @@
-import { unfiltered } from '../base/address.ts';
+import type { Host } from '../app.ts';
+import { type Place, unfiltered } from '../base/address.ts';
+import type { WatchEvent } from '../base/api.ts';
 import { eventsMax, watch } from '../base/api.ts';
 import { cellsOf, recordKey, recordTime } from '../base/cells.ts';
+import type { Child } from '../base/dom.ts';
 import { button, h } from '../base/dom.ts';
-import { changedNames, fieldsOf } from '../base/fields.ts';
+import { changedNames, fieldsOf, type Row } from '../base/fields.ts';
+import { may, noRightNote } from '../base/rights.ts';
+import type { Context } from '../base/time.ts';
+import { fieldView } from '../base/value.ts';
 import { entryTable, moveFocus, toolbar } from '../rows/list.ts';
 import { readAll, readPage } from '../rows/query.ts';
-import { may, noRightNote } from '../base/rights.ts';
 import { recordKeyView, timeLabel } from '../rows/rows.ts';
-import { fieldView } from '../base/value.ts';
+
+/** An event in the list. `difference` draws the fields that it has changed. */
+interface Change extends WatchEvent, Row {
+  difference?: () => Child[];
+}
 
 /** Limits the earlier values that the page keeps to compare events with. */
 const knownMax = { rows: 10_000, characters: 4_000_000 };
 const fieldsMax = 20;
 
 export class ChangesPage {
+  readonly host: Host;
+  readonly place: Place;
   isPaused = false;
 
-  /** The changes, newest first. @type {(import('../base/api.ts').Entry & { event: string, reason?: string })[]} */
-  changes = [];
-  /** The latest version of each key that the page has seen. @type {Map<string, import('../base/fields.ts').Row>} */
-  known = new Map();
+  /** The changes, newest first. */
+  changes: Change[] = [];
+  /** The latest version of each key that the page has seen. */
+  known: Map<string, Row> = new Map();
   knownCharacters = 0;
   wasReset = false;
-  /** @type {Error | undefined} */
-  problem;
+  problem: Error | undefined;
 
   leave = new AbortController();
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  drawing;
+  drawing: ReturnType<typeof setTimeout> | undefined;
 
-  /** @param {import('../app.ts').Host} host @param {import('../rows/keys.ts').Place} place */
-  constructor(host, place) {
+  constructor(host: Host, place: Place) {
     this.host = host;
     this.place = place;
     if (host.table() === undefined || may(host.table(), 'read')) follow(this);
@@ -42,8 +50,7 @@ export class ChangesPage {
   }
 }
 
-/** @param {ChangesPage} page */
-function follow(page) {
+function follow(page: ChangesPage) {
   const { host, place } = page;
   const { signal } = page.leave;
   // A table of records has no earlier versions to compare with.
@@ -60,14 +67,14 @@ function follow(page) {
       if (!hasRead && !isRecords()) await readKnown(page).catch(() => {});
       hasRead = true;
     },
-    onEvents: (events) => {
+    onEvents: (events: Change[]) => {
       if (signal.aborted) return;
       for (const event of events) {
         if (isRecords()) event.fields = fieldsOf(event, 'json');
         else compare(page, event);
       }
-      if (events.length === 0 || (page.isPaused && events[0].event !== 'reset')) return;
-      if (events[0].event === 'reset') {
+      if (events.length === 0 || (page.isPaused && events[0]?.event !== 'reset')) return;
+      if (events[0]?.event === 'reset') {
         [page.changes, page.wasReset, page.knownCharacters] = [[], true, 0];
         page.known.clear();
       } else page.changes = [...events.reverse(), ...page.changes].slice(0, eventsMax);
@@ -80,18 +87,17 @@ function follow(page) {
   });
 }
 
-/** @param {ChangesPage} page */
-async function readKnown(page) {
+async function readKnown(page: ChangesPage) {
   const search = { ...page.place, ...unfiltered };
   const options = page.host.options(page.leave.signal);
   if (!(await readPage(search, 100, options)).rows.some(({ fields }) => fields)) return;
   for (const row of (await readAll(search, knownMax, options)).rows) remember(page, row);
 }
 
-/** Remembers a row, and evicts the least recently changed keys. @param {ChangesPage} page @param {import('../base/fields.ts').Row} row */
-function remember(page, row) {
-  const length = (/** @type {typeof row | undefined} */ each) => (each?.valueJson ?? each?.value ?? '').length;
-  const forget = (/** @type {string} */ key) => {
+/** Remembers a row, and evicts the least recently changed keys. */
+function remember(page: ChangesPage, row: Row) {
+  const length = (each: Row | undefined) => (each?.valueJson ?? each?.value ?? '').length;
+  const forget = (key: string) => {
     page.knownCharacters -= length(page.known.get(key));
     page.known.delete(key);
   };
@@ -105,8 +111,8 @@ function remember(page, row) {
   }
 }
 
-/** Compares the event with the key's last value. Sets `event.difference` to a function that draws the changes. @param {ChangesPage} page @param {any} event */
-function compare(page, event) {
+/** Compares the event with the key's last value. Sets `event.difference` to a function that draws the changes. */
+function compare(page: ChangesPage, event: Change) {
   const { fields: before, partition, offset = 0 } = page.known.get(event.key) ?? {};
   // Skip the event if the page already has this version or a later one.
   if (partition === event.partition && offset >= event.offset) return;
@@ -114,7 +120,7 @@ function compare(page, event) {
   remember(page, { ...event, fields: after });
   const names = changedNames(before, after);
   if (names.length === 0) return;
-  const side = (/** @type {string} */ tag, /** @type {string | undefined} */ json) =>
+  const side = (tag: string, json: string | undefined) =>
     json === undefined ? h('i.muted', 'none') : h(tag, json.length > 200 ? `${json.slice(0, 200)}…` : json);
   event.difference = () => [
     ...names
@@ -124,8 +130,7 @@ function compare(page, event) {
   ];
 }
 
-/** @param {ChangesPage} page */
-export function changesView(page) {
+export function changesView(page: ChangesPage) {
   const { host, place, changes, problem, isPaused, wasReset } = page;
   const toggle = () => {
     page.isPaused = !page.isPaused;
@@ -136,7 +141,7 @@ export function changesView(page) {
   const waiting = isRecords
     ? 'Waiting for records. They appear here as soon as somebody produces one.'
     : 'Waiting for changes. They appear here as soon as somebody writes or deletes a key.';
-  const address = (/** @type {string} */ key) => `#/keys/${place.table}?key=${key}`;
+  const address = (key: string) => `#/keys/${place.table}?key=${key}`;
   return [
     h('h1.hidden', 'Changes'),
     ...toolbar('changes', host, place, button('Pause', toggle, { 'aria-pressed': String(isPaused) })),
@@ -150,8 +155,7 @@ export function changesView(page) {
   ];
 }
 
-/** @param {import('../base/fields.ts').Row[]} records @param {(key: string) => string} address @param {import('../base/time.ts').Context} context */
-function recordTable(records, address, context) {
+function recordTable(records: Row[], address: (key: string) => string, context: Context) {
   const titles = [recordTime, recordKey, 'Value', 'Record'].map((title) => h('th', { scope: 'col' }, title));
   const rows = records.map((record) => {
     const cells = cellsOf(record);

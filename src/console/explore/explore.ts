@@ -1,21 +1,25 @@
 // The console under `bitacora explore`. Only that mode loads this file and those that it imports.
-import { json, login } from '../base/api.ts';
-import { button, copyButton, h, part, show } from '../base/dom.ts';
+
+import type { Session } from '../app.ts';
+import { json, login, type Table } from '../base/api.ts';
+import { button, type Child, copyButton, h, part, show } from '../base/dom.ts';
+import { quoted } from '../base/terminal.ts';
+import type { Context, Zone } from '../base/time.ts';
+import { lacksKafka } from '../overview/overview.ts';
 import { previewTable } from './preview.ts';
-import { followAddress, observeTopic, openTopic, topicPage } from './topic.ts';
+import { followAddress, observeTopic, openTopic, topicPage, type Visit } from './topic.ts';
 import { loadTopics, TopicList, topicsPage } from './topic-list.ts';
 import { showYaml } from './yaml-dialog.ts';
-import { lacksKafka } from '../overview/overview.ts';
-import { quoted } from '../base/terminal.ts';
 
-/**
- * @typedef {object} Host the functions that app.ts provides to these pages
- * @property {() => void} render
- * @property {() => void} open shows what the address names
- * @property {() => import('../base/time.ts').Zone} zone
- * @property {() => void} pollSoon
- * @property {(user: { name: string, token: string }) => void} begin
- */
+/** the functions that app.ts provides to these pages */
+export interface Host {
+  render: () => void;
+  /** shows what the address names */
+  open: () => void;
+  zone: () => Zone;
+  pollSoon: () => void;
+  begin: (user: { name: string; token: string }) => void;
+}
 
 /** The `localStorage` key that shares the token with new tabs, since a login is per tab. The token is valid until `bitacora explore` exits. */
 const tokenName = 'bitacora-explore-token';
@@ -23,20 +27,19 @@ const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 
 /** The state that the pages of `bitacora explore` share. */
 export class Explore {
+  readonly host: Host;
   silence = '“bitacora explore” does not respond. If you have stopped it, start it again and open its new link.';
   page = '';
   /** The topic that was shown last. */
   topic = '';
-  /** The state of the page of a topic, while that is shown. @type {import('./topic.ts').Visit | undefined} */
-  opened;
+  /** The state of the page of a topic, while that is shown. */
+  opened: Visit | undefined;
   list = new TopicList();
-  /** @type {import('../base/api.ts').Table[]} */
-  tables = [];
-  /** The token with which the pages were loaded. @type {string | undefined} */
-  token;
+  tables: Table[] = [];
+  /** The token with which the pages were loaded. */
+  token: string | undefined;
 
-  /** @param {Host} host */
-  constructor(host) {
+  constructor(host: Host) {
     this.host = host;
   }
 
@@ -58,8 +61,8 @@ export class Explore {
     return true;
   }
 
-  /** Opens the console page `name` for the topic `table`. Returns whether the table is ready to be shown. @param {string} name @param {string} table */
-  visit(name, table) {
+  /** Opens the console page `name` for the topic `table`. Returns whether the table is ready to be shown. */
+  visit(name: string, table: string) {
     const isNewLogin = this.token !== login()?.token;
     if (isNewLogin) {
       this.token = login()?.token;
@@ -81,17 +84,16 @@ export class Explore {
     return this.opened.phase === 'ready';
   }
 
-  /** @param {import('../base/api.ts').Table[]} all @param {number} askedAtMs by `performance.now()` */
-  observe(all, askedAtMs) {
+  /** @param askedAtMs by `performance.now()` */
+  observe(all: Table[], askedAtMs: number) {
     this.tables = all;
     observeTopic(this.opened, all, askedAtMs);
   }
 
   /** Returns a function that takes a console URL and draws the `bitacora explore` command that opens that page elsewhere. */
   async commandView() {
-    /** @type {{ words: string[], needsLogin: boolean } | undefined} */
-    const command = await json('/explore/command').catch(() => undefined);
-    return (/** @type {string} */ address) => {
+    const command = await json<{ words: string[]; needsLogin: boolean }>('/explore/command').catch(() => undefined);
+    return (address: string) => {
       if (command === undefined)
         return [h('p.problem', '“bitacora explore” does not respond, so its command is missing.')];
       const words = [...command.words, '--open', address].map((word) =>
@@ -112,8 +114,8 @@ export class Explore {
     };
   }
 
-  /** Returns the preview of the newest rows, which is shown until the first result arrives. @param {import('../base/time.ts').Context} context */
-  preview(context) {
+  /** Returns the preview of the newest rows, which is shown until the first result arrives. */
+  preview(context: Context) {
     const { preview = [], settings } = this.opened?.opening ?? {};
     return preview.length > 0 && previewTable(preview, settings?.valueFormat, context);
   }
@@ -127,11 +129,15 @@ export class Explore {
     return this.opened?.phase === 'reading';
   }
 
-  /**
-   * @param {import('../app.ts').Session} session
-   * @param {{ message: string | undefined, needsLogin: boolean, withMain: boolean, pageView: () => import('../base/dom.ts').Child[] | undefined }} app
-   */
-  render({ status, lastKeys }, { message, needsLogin, withMain, pageView }) {
+  render(
+    { status, lastKeys }: Session,
+    {
+      message,
+      needsLogin,
+      withMain,
+      pageView,
+    }: { message: string | undefined; needsLogin: boolean; withMain: boolean; pageView: () => Child[] | undefined },
+  ) {
     const isList = this.page === 'topics';
     const isSql = this.page === 'sql';
     document.title = status ? `${isList ? 'Topics' : isSql ? 'SQL' : this.topic} · bitacora` : 'bitacora';
@@ -145,10 +151,10 @@ export class Explore {
     else show(part('main'), isSql ? pageView() : topicPage(this.opened, pageView()));
   }
 
-  /** @param {{ table: string, hash: string }} lastKeys the last address of the page with keys */
-  navigation(lastKeys) {
+  /** @param lastKeys the last address of the page with keys */
+  navigation(lastKeys: { table: string; hash: string }) {
     const { page, topic, tables } = this;
-    const link = (/** @type {string} */ name, /** @type {string} */ text, /** @type {string} */ href) =>
+    const link = (name: string, text: string, href: string) =>
       h('a', { href, 'aria-current': name === page ? 'page' : undefined }, text);
     const hasTopic = this.opened !== undefined || tables.some(({ table }) => table === topic);
     return [
@@ -160,8 +166,8 @@ export class Explore {
   }
 }
 
-/** The right side of the header. @param {string | undefined} kafka */
-function corner(kafka) {
+/** The right side of the header. */
+function corner(kafka: string | undefined) {
   return [
     h('span.id', { title: kafka }, kafka),
     h('span.badge', { title: 'Nothing is written to Kafka' }, 'Read-only'),

@@ -1,15 +1,16 @@
 // The newest rows of a topic, which the page shows while the table is read.
-import { keyParameter, keyText } from '../base/api.ts';
+
+import { type Entry, keyParameter, keyText } from '../base/api.ts';
 import { hasNullValue } from '../base/cells.ts';
 import { h } from '../base/dom.ts';
-import { fieldsOf, membersOf, namesOf } from '../base/fields.ts';
-import { cellView } from '../base/time.ts';
+import { type Fields, fieldsOf, membersOf, namesOf } from '../base/fields.ts';
+import { type Context, cellView } from '../base/time.ts';
 import { preview } from '../base/value.ts';
 
 const columnsMax = 40;
 
-/** @param {import('../base/api.ts').Entry[]} entries @param {string | undefined} format of the values @param {import('../base/time.ts').Context} context */
-export function previewTable(entries, format, context) {
+/** @param format of the values */
+export function previewTable(entries: Entry[], format: string | undefined, context: Context) {
   const rows = entries.map((entry) => {
     const fields = fieldsOf(entry, format);
     return { ...entry, isNull: hasNullValue({ ...entry, fields }), fields: withRecord(fields) };
@@ -39,11 +40,11 @@ export function previewTable(entries, format, context) {
   );
 }
 
-/** Gives the time, key and value of a record their own columns. @param {import('../base/fields.ts').Fields | undefined} fields */
-function withRecord(fields) {
+/** Gives the time, key and value of a record their own columns. */
+function withRecord(fields: Fields | undefined) {
   const record = fields?.get('$record');
   if (fields === undefined || !record?.startsWith('{"')) return fields;
   const own = [...membersOf(record)].filter(([name, json]) => /^(time|key|value)$/.test(name) && json !== 'null');
   fields.delete('$record');
-  return new Map([...own.map(([name, json]) => /** @type {const} */ ([`$record.${name}`, json])), ...fields]);
+  return new Map([...own.map(([name, json]) => [`$record.${name}`, json] as const), ...fields]);
 }

@@ -1,13 +1,20 @@
 // The list of all topics under `bitacora explore`.
-import { json, request } from '../base/api.ts';
+
+import { json, request, type Table } from '../base/api.ts';
 import { button, bytes, count, focus, h, opening, verbatim } from '../base/dom.ts';
 import { moveFocus } from '../rows/list.ts';
+import type { Host } from './explore.ts';
 
-/**
- * @typedef {{ name: string, partitions: number, records?: number, bytes?: number, kind: keyof typeof kinds, problem?: string }} Topic
- * @typedef {'name' | 'kind' | 'partitions' | 'records' | 'bytes'} Column
- * @typedef {import('../base/api.ts').Table} Table
- */
+interface Topic {
+  name: string;
+  partitions: number;
+  records?: number;
+  bytes?: number;
+  kind: keyof typeof kinds;
+  problem?: string;
+}
+
+type Column = 'name' | 'kind' | 'partitions' | 'records' | 'bytes';
 
 /** The page draws this many topics at first. Searching and sorting cover all topics. */
 const pageTopics = 100;
@@ -17,34 +24,30 @@ const kinds = {
   internal: ['Internal', 'Kafka or a tool keeps this topic for itself'],
   unknown: ['Unknown', 'This login may not read the settings of the topic (DescribeConfigs)'],
 };
-/** @type {[Column, string][]} */
-const columns = [
+const columns: [Column, string][] = [
   ['name', 'Topic'],
   ['kind', 'Kind'],
   ['partitions', 'Partitions'],
   ['records', 'Records'],
   ['bytes', 'Size'],
 ];
-const isNumber = (/** @type {Column} */ column) => column !== 'name' && column !== 'kind';
+const isNumber = (column: Column) => column !== 'name' && column !== 'kind';
 const byName = new Intl.Collator('en', { numeric: true });
 
 /** The state of the list. It outlives its page, so that the user returns from a topic to the same search. */
 export class TopicList {
   search = '';
-  /** @type {{ column: Column, sign: number }} */
-  order = { column: 'name', sign: 1 };
+  order: { column: Column; sign: number } = { column: 'name', sign: 1 };
   showsInternal = false;
   shownMax = pageTopics;
 
-  /** @type {{ kafka: string, topics: Topic[] } | undefined} */
-  listed;
-  /** @type {Error | undefined} */
-  problem;
+  listed: { kafka: string; topics: Topic[] } | undefined;
+  problem: Error | undefined;
   isBusy = false;
 }
 
-/** Loads the topics. The old list stays visible until the new one arrives. @param {TopicList} list @param {() => void} render */
-export async function loadTopics(list, render) {
+/** Loads the topics. The old list stays visible until the new one arrives. */
+export async function loadTopics(list: TopicList, render: () => void) {
   if (list.isBusy) return;
   list.isBusy = true;
   try {
@@ -52,14 +55,13 @@ export async function loadTopics(list, render) {
     list.problem = undefined;
     sortTopics(list);
   } catch (error) {
-    list.problem = /** @type {Error} */ (error);
+    list.problem = error as Error;
   }
   list.isBusy = false;
   render();
 }
 
-/** @param {TopicList} list */
-function sortTopics({ order, listed }) {
+function sortTopics({ order, listed }: TopicList) {
   const { column, sign } = order;
   listed?.topics.sort((a, b) => {
     const [first = -1, second = -1] = [a[column], b[column]];
@@ -68,27 +70,26 @@ function sortTopics({ order, listed }) {
   });
 }
 
-/** Returns the topics whose names contain all words of the search. An exact match comes first. @param {Topic[]} topics @param {string} search */
-function matching(topics, search) {
+/** Returns the topics whose names contain all words of the search. An exact match comes first. */
+function matching(topics: Topic[], search: string) {
   const text = search.trim().toLowerCase();
   const words = text.split(/\s+/);
   const found = topics.filter(({ name }) => words.every((word) => name.toLowerCase().includes(word)));
-  const isExact = (/** @type {Topic} */ { name }) => name.toLowerCase() === text;
+  const isExact = ({ name }: Topic) => name.toLowerCase() === text;
   return [...found.filter(isExact), ...found.filter((topic) => !isExact(topic))];
 }
 
-/** @param {number} topics @param {string} [kind] */
-function topicCount(topics, kind = '') {
+function topicCount(topics: number, kind = '') {
   return `${count(topics)} ${kind}${topics === 1 ? 'topic' : 'topics'}`;
 }
 
-/** @param {TopicList} list @param {Table[]} tables the open tables @param {import('./explore.ts').Host} host */
-export function topicsPage(list, tables, host) {
+/** @param tables the open tables */
+export function topicsPage(list: TopicList, tables: Table[], host: Host) {
   const { listed, problem, isBusy, showsInternal, shownMax } = list;
   const { render } = host;
   const all = listed?.topics ?? [];
   const open = new Map(tables.map((table) => [table.table, table]));
-  const isVisible = (/** @type {Topic} */ { kind, name }) => showsInternal || kind !== 'internal' || open.has(name);
+  const isVisible = ({ kind, name }: Topic) => showsInternal || kind !== 'internal' || open.has(name);
   const found = matching(all, list.search);
   const visible = found.filter(isVisible);
   const total = all.filter(isVisible).length;
@@ -140,8 +141,8 @@ export function topicsPage(list, tables, host) {
   ];
 }
 
-/** @param {TopicList} list @param {Topic | undefined} first the topic that Enter opens @param {() => void} render */
-function searchField(list, first, render) {
+/** @param first the topic that Enter opens */
+function searchField(list: TopicList, first: Topic | undefined, render: () => void) {
   return h('input', {
     ...{ type: 'search', value: list.search, placeholder: 'Search topics', 'aria-label': 'Search topics' },
     ...verbatim,
@@ -161,18 +162,16 @@ function searchField(list, first, render) {
   });
 }
 
-/** @param {Topic} topic */
-function addressOf({ name }) {
+function addressOf({ name }: Topic) {
   return `#/keys/${encodeURIComponent(name)}`;
 }
 
-/** @param {TopicList} list @param {Topic[]} topics @param {Map<string, Table>} open @param {import('./explore.ts').Host} host */
-function topicTable(list, topics, open, host) {
+function topicTable(list: TopicList, topics: Topic[], open: Map<string, Table>, host: Host) {
   const { listed, order } = list;
   // Kafka tells sizes only to a login that may describe the cluster.
   const hasSizes = listed?.topics.some((topic) => topic.bytes !== undefined);
   const shown = columns.filter(([column]) => column !== 'bytes' || hasSizes);
-  const classOf = (/** @type {Column} */ column) => `of-${column}${isNumber(column) ? ' number' : ''}`;
+  const classOf = (column: Column) => `of-${column}${isNumber(column) ? ' number' : ''}`;
   const titles = shown.map(([column, title]) => {
     const isCurrent = order.column === column;
     const choose = () => {
@@ -205,8 +204,7 @@ function topicTable(list, topics, open, host) {
   return h('div.scroll', { id: 'topic-list' }, table);
 }
 
-/** @param {Table} table @param {import('./explore.ts').Host} host */
-function openMark({ table, state }, host) {
+function openMark({ table, state }: Table, host: Host) {
   const [text, color] =
     state === 'refused' ? ['Cannot be shown', 'bad'] : state.endsWith('-up') ? ['Reading', 'warn'] : ['Open', 'good'];
   const close = async () => {

@@ -1,30 +1,50 @@
 // One topic under `bitacora explore`: opens it as a table, and shows its settings and the progress of loading.
+
 import { changedAddress, readAddress, settingNames } from '../base/address.ts';
-import { ApiError, keyText, readEntries } from '../base/api.ts';
-import { button, count, duration, h } from '../base/dom.ts';
-import { previewTable } from './preview.ts';
-import { typesButton } from './types-dialog.ts';
+import { ApiError, type Entry, keyText, readEntries, type Table } from '../base/api.ts';
+import { button, type Child, count, duration, h } from '../base/dom.ts';
 import { fieldsOf, membersOf } from '../base/fields.ts';
 import { parses } from '../rows/filter/where.ts';
+import type { Host } from './explore.ts';
+import { previewTable } from './preview.ts';
+import { typesButton } from './types-dialog.ts';
 
-/**
- * @typedef {{ keyFormat?: string, valueFormat?: string, rows?: string, since?: string, types?: Record<string, string> }} Settings
- * @typedef {{ settings: Settings, guess: { keyKind: string, valueKind: string, sampled: number, notes: string[] },
- *   formats: { keys: string[], values: string[] }, preview: import('../base/api.ts').Entry[], closed: string[] }} Opening
- * @typedef {object} Visit
- * @property {string} topic as the address has it
- * @property {import('./explore.ts').Host} host
- * @property {'asking' | 'reading' | 'ready' | 'refused' | 'closed'} phase
- * @property {number} sinceMs a status requested before this time may describe the previous table
- * @property {AbortController} leave
- * @property {string} addressed the settings that the address had last, as JSON
- * @property {boolean} [showsSettings] whether the settings are unfolded on a narrow screen
- * @property {Opening} [opening]
- * @property {boolean} [hasGuessedAgain]
- * @property {Settings | undefined} [pending] the user's choices that the node has not confirmed
- * @property {import('../base/api.ts').Table | undefined} [table]
- * @property {Error | undefined} [problem] why the last request was refused
- */
+interface Settings {
+  keyFormat?: string;
+  valueFormat?: string;
+  rows?: string;
+  since?: string;
+  types?: Record<string, string>;
+}
+
+export interface Opening {
+  settings: Settings;
+  guess: { keyKind: string; valueKind: string; sampled: number; notes: string[] };
+  formats: { keys: string[]; values: string[] };
+  preview: Entry[];
+  closed: string[];
+}
+
+export interface Visit {
+  /** as the address has it */
+  topic: string;
+  host: Host;
+  phase: 'asking' | 'reading' | 'ready' | 'refused' | 'closed';
+  /** a status requested before this time may describe the previous table */
+  sinceMs: number;
+  leave: AbortController;
+  /** the settings that the address had last, as JSON */
+  addressed: string;
+  /** whether the settings are unfolded on a narrow screen */
+  showsSettings?: boolean;
+  opening?: Opening;
+  hasGuessedAgain?: boolean;
+  /** the user's choices that the node has not confirmed */
+  pending?: Settings | undefined;
+  table?: Table | undefined;
+  /** why the last request was refused */
+  problem?: Error | undefined;
+}
 
 const rowKinds = { keys: 'Last of each key', records: 'Every record' };
 const spans = {
@@ -37,16 +57,13 @@ const spans = {
   '30d': '30 days ago',
 };
 
-/**
- * Returns the settings that the user has chosen for a topic. They survive a reload of the page, and the closing of the table.
- * @param {string} topic @returns {Settings}
- */
-function choicesOf(topic) {
+/** Returns the settings that the user has chosen for a topic. They survive a reload of the page, and the closing of the table. */
+function choicesOf(topic: string): Settings {
   return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
 }
 
-/** Returns the settings in the URL. The node checks them. @returns {Settings} */
-function addressedSettings() {
+/** Returns the settings in the URL. The node checks them. */
+function addressedSettings(): Settings {
   const { place } = readAddress(location.hash);
   const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
   return Object.fromEntries(
@@ -54,19 +71,16 @@ function addressedSettings() {
   );
 }
 
-/**
- * Whether the open table has the `wanted` settings. `{}` matches any table. Otherwise `since` must match even if `wanted` omits it.
- * @param {Settings} wanted @param {Opening} opening
- */
-function fits(wanted, { settings }) {
+/** Whether the open table has the `wanted` settings. `{}` matches any table. Otherwise `since` must match even if `wanted` omits it. */
+function fits(wanted: Settings, { settings }: Opening) {
   const own = { types: {}, ...settings };
-  const isSame = (/** @type {keyof Settings} */ name) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
+  const isSame = (name: keyof Settings) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
   const names = settingNames.filter((name) => name in wanted);
   return names.length === 0 || (names.every(isSame) && isSame('since'));
 }
 
-/** Writes the topic's settings into the URL, even guessed ones, so that a link shows the same rows later. @param {Visit} at */
-function writeAddress(at) {
+/** Writes the topic's settings into the URL, even guessed ones, so that a link shows the same rows later. */
+function writeAddress(at: Visit) {
   if (at.opening === undefined) return;
   const settings = at.opening.guess.sampled === 0 ? choicesOf(at.topic) : { types: {}, ...at.opening.settings };
   const texts = settingNames.map((name) => {
@@ -77,8 +91,8 @@ function writeAddress(at) {
   at.addressed = JSON.stringify(addressedSettings());
 }
 
-/** Reopens the table if the settings in the URL have changed, as after Back. @param {Visit} at */
-export function followAddress(at) {
+/** Reopens the table if the settings in the URL have changed, as after Back. */
+export function followAddress(at: Visit) {
   const wanted = addressedSettings();
   const isNew = at.addressed !== JSON.stringify(wanted) && Object.keys(wanted).length > 0;
   at.addressed = JSON.stringify(wanted);
@@ -86,21 +100,16 @@ export function followAddress(at) {
   else if (at.phase !== 'asking') writeAddress(at);
 }
 
-/** @param {string} topic @param {boolean} isOpen @param {import('./explore.ts').Host} host */
-export function openTopic(topic, isOpen, host) {
+export function openTopic(topic: string, isOpen: boolean, host: Host) {
   const wanted = addressedSettings();
   const addressed = JSON.stringify(wanted);
-  /** @type {Visit} */
-  const visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController(), addressed };
+  const visit: Visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController(), addressed };
   void ask(visit, isOpen ? undefined : addressed === '{}' ? choicesOf(topic) : wanted);
   return visit;
 }
 
-/**
- * Opens the topic with the settings that the user chose. Without `choices`, only fetches its current settings. @param {Visit} at @param {Settings} [choices]
- * @returns {Promise<void>}
- */
-async function ask(at, choices) {
+/** Opens the topic with the settings that the user chose. Without `choices`, only fetches its current settings. */
+async function ask(at: Visit, choices?: Settings): Promise<void> {
   at.leave.abort();
   at.leave = new AbortController();
   const { signal } = at.leave;
@@ -112,8 +121,10 @@ async function ask(at, choices) {
   };
   try {
     const isFirst = at.opening === undefined;
-    /** @type {Opening} */
-    const opening = await readEntries(`/explore/table?topic=${encodeURIComponent(at.topic)}`, { ...put, signal });
+    const opening = await readEntries<Opening>(`/explore/table?topic=${encodeURIComponent(at.topic)}`, {
+      ...put,
+      signal,
+    });
     at.opening = opening;
     if (isFirst && !choices && !fits(addressedSettings(), opening)) return ask(at, addressedSettings());
     if (choices) sessionStorage.setItem(`bitacora-choices:${at.topic}`, JSON.stringify(choices));
@@ -122,7 +133,7 @@ async function ask(at, choices) {
     const isUnknown = error instanceof ApiError && error.code === 'table_unknown';
     // The table was closed a moment ago, so open it again.
     if (isUnknown && choices === undefined) return ask(at, { ...choicesOf(at.topic), ...addressedSettings() });
-    at.problem = /** @type {Error} */ (error);
+    at.problem = error as Error;
   }
   // If the node refused new settings, `at.opening` still describes the open table, so keep showing it.
   [at.phase, at.sinceMs, at.pending] = [at.opening ? 'reading' : 'refused', performance.now(), undefined];
@@ -131,14 +142,13 @@ async function ask(at, choices) {
   at.host.render();
 }
 
-/** @param {Visit} at @param {Settings} [choices] */
-function reopen(at, choices) {
+function reopen(at: Visit, choices?: Settings) {
   void ask(at, choices);
   at.host.open();
 }
 
-/** @param {Visit} at @param {Settings} change a setting that is undefined is guessed again */
-function choose(at, change) {
+/** @param change a setting that is undefined is guessed again */
+function choose(at: Visit, change: Settings) {
   const choices = { ...(at.pending ?? choicesOf(at.topic)), ...change };
   if (choices.rows === 'keys' || !choices.since) delete choices.since;
   // Any new setting but `since` or `types` changes what keys and fields mean, so clear the URL's parameters.
@@ -150,13 +160,11 @@ function choose(at, change) {
   reopen(at, choices);
 }
 
-/** @param {Visit | undefined} at @param {import('../base/api.ts').Table[]} tables @param {number} askedAtMs */
-export function observeTopic(at, tables, askedAtMs) {
+export function observeTopic(at: Visit | undefined, tables: Table[], askedAtMs: number) {
   if (at?.opening === undefined || at.phase === 'asking' || askedAtMs < at.sinceMs) return;
   const before = at.phase;
   const table = tables.find((each) => each.table === at.topic);
-  const sourceOf = (/** @type {import('../base/api.ts').Table} */ { rows, format, types }) =>
-    JSON.stringify([rows, format, types]);
+  const sourceOf = ({ rows, format, types }: Table) => JSON.stringify([rows, format, types]);
   // Another tab has opened the table anew, so the settings and the rows on this page are outdated.
   if (table && (before === 'closed' || sourceOf(table) !== sourceOf(at.table ?? table))) return reopen(at);
   // Guess the formats again, because the first guess found no readable records.
@@ -174,8 +182,8 @@ export function observeTopic(at, tables, askedAtMs) {
   if (at.phase !== before) at.host.open();
 }
 
-/** @param {Visit | undefined} visit @param {import('../base/dom.ts').Child[]} [ordinary] the page with keys or changes */
-export function topicPage(visit, ordinary = []) {
+/** @param ordinary the page with keys or changes */
+export function topicPage(visit: Visit | undefined, ordinary: Child[] = []) {
   if (visit === undefined) return [];
   const { phase, opening, problem } = visit;
   const notes = opening?.guess.notes ?? [];
@@ -200,8 +208,8 @@ export function topicPage(visit, ordinary = []) {
   return [head, phase === 'asking' || phase === 'reading' ? loadingView(visit) : obstacleView(visit)];
 }
 
-/** Returns a note if the format that the user has chosen cannot decode some of the newest values. @param {Opening} opening @param {Settings} choices */
-function misfitNote({ preview, settings }, { valueFormat }) {
+/** Returns a note if the format that the user has chosen cannot decode some of the newest values. */
+function misfitNote({ preview, settings }: Opening, { valueFormat }: Settings) {
   if (valueFormat === undefined) return undefined;
   const reasons = preview.flatMap((entry) => {
     if (settings.rows !== 'records') return entry.decodeError ?? [];
@@ -213,9 +221,8 @@ function misfitNote({ preview, settings }, { valueFormat }) {
   return h('p.note', `${valueFormat} cannot decode ${share}. Choose another format, or guess again. ${reasons[0]}`);
 }
 
-/** @param {Opening} opening */
-function guessLine({ guess: { keyKind, valueKind, sampled } }) {
-  const part = (/** @type {string} */ name, /** @type {string} */ kind) =>
+function guessLine({ guess: { keyKind, valueKind, sampled } }: Opening) {
+  const part = (name: string, kind: string) =>
     kind === 'none' ? [`No ${name.toLowerCase()}`] : [`${name}: `, h('strong', kind)];
   const sample = sampled === 1 ? '1 record' : `${count(sampled)} records`;
   return h(
@@ -224,23 +231,17 @@ function guessLine({ guess: { keyKind, valueKind, sampled } }) {
   );
 }
 
-/** @param {Visit} at @param {Opening} opening */
-function settingsForm(at, opening) {
+function settingsForm(at: Visit, opening: Opening) {
   const settings = { ...opening.settings, ...at.pending };
-  const select = (
-    /** @type {string} */ title,
-    /** @type {Exclude<keyof Settings, 'types'>} */ name,
-    /** @type {Record<string, string>} */ known,
-  ) => {
+  const select = (title: string, name: Exclude<keyof Settings, 'types'>, known: Record<string, string>) => {
     const current = settings[name] ?? '';
     const options = Object.entries({ ...known, [current]: known[current] ?? current }).map(([value, text]) =>
       h('option', { value, selected: value === current }, text),
     );
-    const onchange = (/** @type {Event & { target: HTMLSelectElement }} */ { target }) =>
-      choose(at, { [name]: target.value });
+    const onchange = ({ target }: Event & { target: HTMLSelectElement }) => choose(at, { [name]: target.value });
     return h('label', { id: `choice-${name}` }, title, h('select', { 'aria-label': title, onchange }, options));
   };
-  const named = (/** @type {string[]} */ names) => Object.fromEntries(names.map((name) => [name, name]));
+  const named = (names: string[]) => Object.fromEntries(names.map((name) => [name, name]));
   const reset = () =>
     choose(at, Object.fromEntries(['keyFormat', 'valueFormat', 'rows', 'types'].map((name) => [name])));
   const isChosen = Object.keys(choicesOf(at.topic)).some((name) => name !== 'since');
@@ -255,8 +256,7 @@ function settingsForm(at, opening) {
   );
 }
 
-/** @param {Visit} at */
-function loadingView({ phase, opening, table, host }) {
+function loadingView({ phase, opening, table, host }: Visit) {
   const progress = table?.progress;
   const left = progress?.remainingMs === undefined ? '' : `, ${duration(progress.remainingMs)} left`;
   const detail = progress
@@ -280,17 +280,13 @@ function loadingView({ phase, opening, table, host }) {
   );
 }
 
-/** Says why there are no rows, and what the user can do. @param {Visit} at */
-function obstacleView(at) {
+/** Says why there are no rows, and what the user can do. */
+function obstacleView(at: Visit) {
   const { phase, table, problem, opening } = at;
   const reason = table?.reason ?? '';
-  const again = (/** @type {string} */ text, isPrimary = false) =>
+  const again = (text: string, isPrimary = false) =>
     button(text, () => reopen(at, choicesOf(at.topic)), { class: isPrimary && 'primary' });
-  const view = (
-    /** @type {string} */ title,
-    /** @type {string} */ why,
-    /** @type {import('../base/dom.ts').Child} */ action,
-  ) =>
+  const view = (title: string, why: string, action: Child) =>
     h(
       'section',
       { id: 'obstacle', role: 'alert' },
@@ -311,7 +307,7 @@ function obstacleView(at) {
       button('Try again', () => reopen(at, {})),
     );
   }
-  const has = (/** @type {string} */ wanted) => table?.troubles?.some(({ code }) => code === wanted);
+  const has = (wanted: string) => table?.troubles?.some(({ code }) => code === wanted);
   if (has('topic_missing'))
     return view('This topic was deleted', 'Kafka no longer has a topic of this name.', again('Try again'));
   const sentence = `${reason.charAt(0).toUpperCase()}${reason.slice(1)}.`;

@@ -3,6 +3,7 @@
 import { columnsOf } from '../base/cells.ts';
 import { button, h, openDialog } from '../base/dom.ts';
 import { fieldsOf } from '../base/fields.ts';
+import type { Opening } from './topic.ts';
 
 const typeNames = {
   '': 'As stored',
@@ -15,8 +16,7 @@ const typeNames = {
 };
 const fieldsMax = 300;
 
-/** @param {import('./topic.ts').Opening} opening @param {(types: Record<string, string>) => void} choose */
-export function typesButton({ settings, preview }, choose) {
+export function typesButton({ settings, preview }: Opening, choose: (types: Record<string, string>) => void) {
   const types = new Map(Object.entries(settings.types ?? {}));
   const summary = [...types].map((pair) => pair.join(': ')).join(', ') || 'None';
   const open = () => {
@@ -27,7 +27,7 @@ export function typesButton({ settings, preview }, choose) {
       const options = Object.entries(typeNames).map(([value, text]) =>
         h('option', { value, selected: value === (types.get(name) ?? '') }, text),
       );
-      return /** @type {HTMLSelectElement} */ (h('select', { 'aria-label': `Type of ${name}` }, options));
+      return h('select', { 'aria-label': `Type of ${name}` }, options);
     });
     const apply = () => {
       dialog.close();

@@ -1,4 +1,5 @@
 // A dialog with the YAML by which a node would serve the tables opened in `bitacora explore`.
+
 import { ApiError, request } from '../base/api.ts';
 import { button, copyButton, h, openDialog, saveFile } from '../base/dom.ts';
 
@@ -13,8 +14,7 @@ export async function showYaml() {
   const dialog = openDialog('Serve the open tables', content);
 }
 
-/** @param {string} yaml @param {HTMLElement} close */
-function yamlView(yaml, close) {
+function yamlView(yaml: string, close: HTMLElement) {
   const lines = yaml.split(/(?<=\n)/).map((line) => (/^\s*#/.test(line) ? h('span.muted', line) : line));
   const text = h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'YAML' }, lines);
   return [

@@ -1,19 +1,27 @@
 // The login page. The console loads it only when somebody has to log in or out.
-import { login, nodeUrl } from '../base/api.ts';
-import { button, h } from '../base/dom.ts';
 
-/** @typedef {typeof import('./provider.ts')} Provider */
+import { type Login, login, nodeUrl } from '../base/api.ts';
+import type { EventAt } from '../base/dom.ts';
+import { button, h } from '../base/dom.ts';
+import type { Client, Grant } from './provider.ts';
+
+type Provider = typeof import('./provider.ts');
+
+interface LoginHost {
+  render: () => void;
+  begin: (user?: Login) => void;
+}
 
 export class LoginPage {
-  /** The issuers at which the console can log in. @type {import('./provider.ts').Client[]} */
-  clients = [];
-  /** Why logging in or out at an issuer failed. @type {string | undefined} */
-  problem;
+  readonly host: LoginHost;
+  /** The issuers at which the console can log in. */
+  clients: Client[] = [];
+  /** Why logging in or out at an issuer failed. */
+  problem: string | undefined;
   /** Hides the login buttons while a logout may redirect to the provider, as a click would be lost. */
   isLoggingOut = false;
 
-  /** @param {{ render: () => void, begin: (user?: import('../base/api.ts').Login) => void }} host */
-  constructor(host) {
+  constructor(host: LoginHost) {
     this.host = host;
   }
 
@@ -22,22 +30,18 @@ export class LoginPage {
     this.clients = (response.ok && (await response.json()).bitacora_console_clients) || [];
   }
 
-  /**
-   * Loads provider.ts, and runs a step of a login or logout with it. Shows the error if the step fails.
-   * @param {(provider: Provider) => Promise<void>} step
-   */
-  async run(step) {
+  /** Loads provider.ts, and runs a step of a login or logout with it. Shows the error if the step fails. */
+  async run(step: (provider: Provider) => Promise<void>) {
     this.problem = undefined;
     try {
       await step(await import('./provider.ts'));
     } catch (error) {
-      this.problem = /** @type {Error} */ (error).message;
+      this.problem = (error as Error).message;
       this.host.render();
     }
   }
 
-  /** @param {import('./provider.ts').Grant} grant */
-  async logOut(grant) {
+  async logOut(grant: Grant) {
     this.isLoggingOut = true;
     this.host.render();
     await this.run(({ endLogin }) => endLogin(grant));
@@ -45,16 +49,15 @@ export class LoginPage {
     this.host.render();
   }
 
-  /** @param {Error | undefined} refusal the node's response to the present login */
-  view(refusal) {
+  /** @param refusal the node's response to the present login */
+  view(refusal: Error | undefined) {
     if (this.isLoggingOut) return h('p.hint', { role: 'status' }, 'Logging out …');
     const { clients } = this;
     const user = login();
     const problem = this.problem ?? (user && refusalText(user, refusal));
-    /** @param {SubmitEvent} event */
-    const onsubmit = (event) => {
+    const onsubmit = (event: EventAt<HTMLFormElement>) => {
       event.preventDefault();
-      const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
+      const data = new FormData(event.currentTarget);
       this.problem = undefined;
       this.host.begin({ name: String(data.get('name')), token: String(data.get('token')) });
     };
@@ -91,8 +94,7 @@ export class LoginPage {
   }
 }
 
-/** @param {import('../base/api.ts').Login} user @param {Error | undefined} refusal */
-function refusalText({ grant }, refusal) {
+function refusalText({ grant }: Login, refusal: Error | undefined) {
   if (grant === undefined) return 'The name or the token is wrong.';
   // Tokens count whole seconds, so one may expire a little sooner than its provider has said.
   if (Date.now() + 2_000 >= (grant.expiresAtMs ?? Number.POSITIVE_INFINITY))

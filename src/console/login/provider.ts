@@ -1,11 +1,22 @@
 // Logs in at an identity provider by authorization code with PKCE. The tokens stay in this tab, and the node keeps no session.
-import { login, nodeUrl, setLogin } from '../base/api.ts';
-import * as oauth from './oauth4webapi.js';
 
-/**
- * @typedef {{ name: string, issuer: string, client_id: string, parameters?: Record<string, string> }} Client The node lists one for each issuer.
- * @typedef {{ client: Client, idToken?: string | undefined, refreshToken?: string | undefined, expiresAtMs?: number | undefined }} Grant
- */
+import * as oauth from 'oauth4webapi';
+import { type Login, login, nodeUrl, setLogin } from '../base/api.ts';
+
+/** The node lists one for each issuer. */
+export interface Client extends oauth.Client {
+  name: string;
+  issuer: string;
+  client_id: string;
+  parameters?: Record<string, string>;
+}
+
+export interface Grant {
+  client: Client;
+  idToken?: string | undefined;
+  refreshToken?: string | undefined;
+  expiresAtMs?: number | undefined;
+}
 
 /** The storage key for the OAuth state, the PKCE verifier and the page to return to, while the user is at the provider. */
 const attemptName = 'bitacora-login-attempt';
@@ -16,8 +27,8 @@ const retryAfterMs = 5_000;
 /** A token is renewed after this fraction of its lifetime. */
 const renewalShare = 0.75;
 
-/** Redirects the browser to the provider's login page. @param {Client} client */
-export async function beginLogin(client) {
+/** Redirects the browser to the provider's login page. */
+export async function beginLogin(client: Client) {
   const { server } = await discover(client);
   const [state, verifier] = [oauth.generateRandomState(), oauth.generateRandomCodeVerifier()];
   const address = withParameters(server.authorization_endpoint, {
@@ -36,8 +47,8 @@ export async function beginLogin(client) {
   location.assign(address);
 }
 
-/** Exchanges the code for tokens, and returns to the page that the user asked for. @param {URLSearchParams} answer */
-export async function finishLogin(answer) {
+/** Exchanges the code for tokens, and returns to the page that the user asked for. */
+export async function finishLogin(answer: URLSearchParams) {
   const { client, state, verifier, hash } = JSON.parse(sessionStorage.getItem(attemptName) ?? '{}');
   if (state !== answer.get('state')) throw new Error('This login was not begun in this tab, or is over. Log in again.');
   sessionStorage.removeItem(attemptName);
@@ -64,15 +75,15 @@ export async function finishLogin(answer) {
   }
 }
 
-/** Replaces the login's token with a new one, unless another request has already tried to. @param {import('../base/api.ts').Login} old */
-export function renew(old) {
+/** Replaces the login's token with a new one, unless another request has already tried to. */
+export function renew(old: Login) {
   const { name, grant } = old;
   const isCurrent = () => JSON.stringify(login()) === JSON.stringify(old);
   // The lock is needed because a provider may accept a refresh token only once.
   return navigator.locks.request('bitacora-renewal', async () => {
     if (grant?.refreshToken === undefined || !isCurrent()) return;
     const { client, refreshToken } = grant;
-    let next;
+    let next: Login;
     try {
       const { server, options } = await discover(client);
       const response = await oauth.refreshTokenGrantRequest(server, client, oauth.None(), refreshToken, options);
@@ -91,9 +102,8 @@ export function renew(old) {
 /**
  * Revokes the refresh token and ends the session at the provider, as far as the provider offers that.
  * If the browser leaves for the provider, this resolves only when the back button shows the page again.
- * @param {Grant} grant
  */
-export async function endLogin({ client, idToken, refreshToken }) {
+export async function endLogin({ client, idToken, refreshToken }: Grant) {
   localStorage.setItem(loggedOutName, '');
   const { server, options } = await discover(client);
   // Revoke the refresh token. Ignore a failure: some providers forbid this, and the tab has deleted the token anyway.
@@ -107,8 +117,8 @@ export async function endLogin({ client, idToken, refreshToken }) {
   await new Promise((resolve) => addEventListener('pageshow', resolve, { once: true }));
 }
 
-/** Returns the provider's metadata, and the options for requests to it. @param {Client} client */
-async function discover(client) {
+/** Returns the provider's metadata, and the options for requests to it. */
+async function discover(client: Client) {
   const issuer = new URL(client.issuer);
   const resource = client.parameters?.resource;
   const options = {
@@ -125,25 +135,23 @@ async function discover(client) {
   }
 }
 
-/** @param {string} name @param {Grant} before @param {oauth.TokenEndpointResponse} tokens @returns {import('../base/api.ts').Login} */
-function loginOf(name, before, tokens) {
+function loginOf(name: string, before: Grant, tokens: oauth.TokenEndpointResponse): Login {
   const { id_token: idToken = before.idToken, refresh_token: refreshToken = before.refreshToken } = tokens;
   // Use `expires_in` and not the token's own expiry time, because the browser's clock may be wrong.
-  const after = (/** @type {number} */ share) => tokens.expires_in && Date.now() + share * 1000 * tokens.expires_in;
+  const after = (share: number) => tokens.expires_in && Date.now() + share * 1000 * tokens.expires_in;
   const grant = { client: before.client, idToken, refreshToken, expiresAtMs: after(1) };
   return { name, token: tokens.access_token, grant, renewAtMs: refreshToken ? after(renewalShare) : undefined };
 }
 
-/** @param {string | undefined} endpoint @param {Record<string, string>} parameters */
-function withParameters(endpoint = '', parameters) {
+function withParameters(endpoint: string | undefined = '', parameters: Record<string, string>) {
   if (!/^https?:\/\//.test(endpoint)) throw new Error('The provider names no address to which browsers can go.');
   const url = new URL(endpoint);
   for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
   return url;
 }
 
-/** Returns an error that says what to do. @param {Client} client @param {unknown} error */
-function explained({ name, issuer }, error) {
+/** Returns an error that says what to do. */
+function explained({ name, issuer }: Client, error: unknown) {
   if (error instanceof oauth.AuthorizationResponseError || error instanceof oauth.ResponseBodyError)
     return new Error(
       `${name} has refused the login: ${error.error_description ?? 'no reason given'} (${error.error}).`,
@@ -152,5 +160,5 @@ function explained({ name, issuer }, error) {
     return new Error(
       `The browser cannot reach ${name} at ${issuer}. If it is running, let it allow requests from ${location.origin} (CORS).`,
     );
-  return new Error(`The response of ${name} is not valid: ${/** @type {Error} */ (error).message}.`);
+  return new Error(`The response of ${name} is not valid: ${(error as Error).message}.`);
 }

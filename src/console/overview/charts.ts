@@ -1,10 +1,20 @@
 // Reads, writes and their duration over the last minutes, from /metrics.
+
 import { digits, duration, h, show, svg } from '../base/dom.ts';
 
-/**
- * @typedef {{ atMs: number, reads: number, writes: number, queries: number, memoryBytes: number, slow: Record<'reads' | 'writes', Map<number, number>> }} Sample
- * @typedef {{ atMs: number, value: number | undefined }} Point
- */
+interface Sample {
+  atMs: number;
+  reads: number;
+  writes: number;
+  queries: number;
+  memoryBytes: number;
+  slow: Record<'reads' | 'writes', Map<number, number>>;
+}
+
+interface Point {
+  atMs: number;
+  value: number | undefined;
+}
 
 const windowMs = 5 * 60_000;
 /** Matches the metric labels of reads over HTTP, Avro and Redis. */
@@ -13,22 +23,20 @@ export const readNames =
 
 /** The charts' data. It is kept while the user visits other pages. */
 export class Traffic {
-  /** @type {Sample[]} */
-  samples = [];
-  /** Each table's last write and query counters, by Prometheus label text. @type {Record<'writes' | 'queries', Map<string, number>>} */
-  ofTables = { writes: new Map(), queries: new Map() };
-  /** Where the pointer is on a chart, from 0 to 1. @type {{ title: string, at: number } | undefined} */
-  pointer;
+  samples: Sample[] = [];
+  /** Each table's last write and query counters, by Prometheus label text. */
+  ofTables: Record<'writes' | 'queries', Map<string, number>> = { writes: new Map(), queries: new Map() };
+  /** Where the pointer is on a chart, from 0 to 1. */
+  pointer: { title: string; at: number } | undefined;
 }
 
-/** @param {Traffic} traffic @param {string} text in Prometheus' format */
-export function addSample(traffic, text) {
+/** @param text in Prometheus' format */
+export function addSample(traffic: Traffic, text: string) {
   const last = traffic.samples.at(-1);
   const before = traffic.ofTables;
-  const ofTables = { writes: new Map(), queries: new Map() };
+  const ofTables: Traffic['ofTables'] = { writes: new Map(), queries: new Map() };
   traffic.ofTables = ofTables;
-  /** @type {Sample} */
-  const sample = {
+  const sample: Sample = {
     atMs: Date.now(),
     reads: 0,
     writes: last?.writes ?? 0,
@@ -50,28 +58,26 @@ export function addSample(traffic, text) {
     }
   }
   // Add only increases, because closing or swapping a table resets its counter.
-  for (const kind of /** @type {const} */ (['writes', 'queries'])) {
+  for (const kind of ['writes', 'queries'] as const) {
     for (const [labels, value] of ofTables[kind]) sample[kind] += Math.max(0, value - (before[kind].get(labels) ?? 0));
   }
-  const requests = (/** @type {Sample} */ { slow }) => slow.writes.get(Infinity) ?? 0;
+  const requests = ({ slow }: Sample) => slow.writes.get(Infinity) ?? 0;
   // A counter that falls means that the node has restarted.
   if (last !== undefined && (sample.reads < last.reads || requests(sample) < requests(last))) traffic.samples = [];
   traffic.samples = [...traffic.samples.filter(({ atMs }) => atMs > sample.atMs - windowMs - 5_000), sample];
 }
 
-/** @param {Traffic} traffic @param {(before: Sample, after: Sample) => number | undefined} measure @returns {Point[]} */
-function points({ samples }, measure) {
+function points({ samples }: Traffic, measure: (before: Sample, after: Sample) => number | undefined): Point[] {
   return samples.slice(1).map((after, i) => {
-    return { atMs: after.atMs, value: measure(/** @type {Sample} */ (samples[i]), after) };
+    return { atMs: after.atMs, value: measure(samples[i]!, after) };
   });
 }
 
-/** @param {Traffic} traffic @param {'reads' | 'writes' | 'queries'} kind */
-const rate = (traffic, kind) =>
+const rate = (traffic: Traffic, kind: 'reads' | 'writes' | 'queries') =>
   points(traffic, (before, after) => ((after[kind] - before[kind]) * 1000) / Math.max(1, after.atMs - before.atMs));
 
-/** Returns the p99 latency in ms. @param {Traffic} traffic @param {'reads' | 'writes'} kind */
-const percentile99 = (traffic, kind) =>
+/** Returns the p99 latency in ms. */
+const percentile99 = (traffic: Traffic, kind: 'reads' | 'writes') =>
   points(traffic, ({ slow: { [kind]: before } }, { slow: { [kind]: after } }) => {
     const rows = [...after].map(([bound, value]) => ({ bound, below: value - (before.get(bound) ?? 0) }));
     rows.sort((a, b) => a.bound - b.bound);
@@ -79,15 +85,14 @@ const percentile99 = (traffic, kind) =>
     if (wanted === 0) return undefined;
     const at = rows.findIndex(({ below }) => below >= wanted);
     const { bound: low, below: belowLow } = rows[at - 1] ?? { bound: 0, below: 0 };
-    const { bound: high, below: belowHigh } = /** @type {{ bound: number, below: number }} */ (rows[at]);
+    const { bound: high, below: belowHigh } = rows[at]!;
     if (high === Infinity) return low * 1000;
     return (low + ((high - low) * (wanted - belowLow)) / (belowHigh - belowLow)) * 1000;
   });
 
-/** @param {Traffic} traffic */
-export function charts(traffic) {
-  const perSecond = (/** @type {number} */ value) => `${digits(value)}/s`;
-  const time = (/** @type {number} */ ms) => (ms < 1000 ? `${digits(ms)} ms` : duration(ms));
+export function charts(traffic: Traffic) {
+  const perSecond = (value: number) => `${digits(value)}/s`;
+  const time = (ms: number) => (ms < 1000 ? `${digits(ms)} ms` : duration(ms));
   return h(
     'div.charts',
     chart(traffic, 'Reads', rate(traffic, 'reads'), perSecond),
@@ -98,16 +103,15 @@ export function charts(traffic) {
   );
 }
 
-/** @param {Traffic} traffic @param {string} title @param {Point[]} line @param {(value: number) => string} format */
-function chart(traffic, title, line, format) {
+function chart(traffic: Traffic, title: string, line: Point[], format: (value: number) => string) {
   const { pointer } = traffic;
   const known = line.flatMap(({ value }) => (value === undefined ? [] : [value]));
   const top = roundUp(Math.max(...known, 0));
   const firstMs = line[0]?.atMs ?? 0;
   const lastMs = line.at(-1)?.atMs ?? 0;
   const spanMs = Math.min(windowMs, Math.max(60_000, lastMs - firstMs));
-  const x = (/** @type {number} */ atMs) => (300 * (1 - (lastMs - atMs) / spanMs)).toFixed(1);
-  const y = (/** @type {number} */ value) => (60 - (56 * value) / top).toFixed(1);
+  const x = (atMs: number) => (300 * (1 - (lastMs - atMs) / spanMs)).toFixed(1);
+  const y = (value: number) => (60 - (56 * value) / top).toFixed(1);
   const pointedMs = pointer?.title === title ? lastMs - spanMs * (1 - pointer.at) : lastMs;
   const chosen = line.reduce(
     (best, point) => (distance(point, pointedMs) < distance(best, pointedMs) ? point : best),
@@ -116,8 +120,7 @@ function chart(traffic, title, line, format) {
   const shown = chosen?.value === undefined ? '–' : format(chosen.value);
   const when = chosen === undefined || chosen.atMs === lastMs ? 'now' : `${duration(lastMs - chosen.atMs)} ago`;
   // Split the line at points without a value, to draw gaps there.
-  /** @type {string[][]} */
-  const parts = [[]];
+  const parts: string[][] = [[]];
   for (const { atMs, value } of line) {
     if (value === undefined) parts.push([]);
     else parts.at(-1)?.push(`${x(atMs)} ${y(value)}`);
@@ -157,21 +160,19 @@ function chart(traffic, title, line, format) {
   );
 }
 
-/** @param {Point | undefined} point @param {number} atMs */
-function distance(point, atMs) {
+function distance(point: Point | undefined, atMs: number) {
   return Math.abs((point?.atMs ?? 0) - atMs);
 }
 
-/** @param {Traffic} traffic @param {Traffic['pointer']} next */
-function point(traffic, next) {
+function point(traffic: Traffic, next: Traffic['pointer']) {
   traffic.pointer = next;
   const section = document.getElementById('traffic');
   if (section !== null) show(section, charts(traffic));
 }
 
-/** Rounds up to 1, 2 or 5 times a power of ten, so that the scale seldom changes. @param {number} value */
-export function roundUp(value) {
+/** Rounds up to 1, 2 or 5 times a power of ten, so that the scale seldom changes. */
+export function roundUp(value: number) {
   if (value === 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
-  return power * /** @type {number} */ ([1, 2, 5, 10].find((step) => step * power >= value * 0.999));
+  return power * [1, 2, 5, 10].find((step) => step * power >= value * 0.999)!;
 }

@@ -1,12 +1,11 @@
 // The overview of the node, its tables and its peers.
-import { charts } from './charts.ts';
-import { bytes, count, duration, h } from '../base/dom.ts';
-import { failureNotice, queryState, recentOf, slowSection } from './slow-queries.ts';
 
-/** @typedef {import('../base/api.ts').Table} Table @typedef {import('../base/api.ts').Member} Member */
+import type { Member, Swap, Table, Trouble } from '../base/api.ts';
+import { bytes, type Child, count, duration, h } from '../base/dom.ts';
+import { charts, type Traffic } from './charts.ts';
+import { failureNotice, type Queries, queryState, recentOf, slowSection } from './slow-queries.ts';
 
-/** @type {Record<string, [string, string]>} */
-const states = {
+const states: Record<string, [string, string]> = {
   serving: ['Ready', 'good'],
   connecting: ['Connecting to Kafka', 'warn'],
   degraded: ['Serving a snapshot without Kafka', 'warn'],
@@ -19,33 +18,35 @@ const states = {
   outdated: ['Unknown', 'warn'],
 };
 
-/** @typedef {{ state: string, ready: boolean, logAnswers?: boolean }} Condition */
+interface Condition {
+  state: string;
+  ready: boolean;
+  logAnswers?: boolean;
+}
 
-/** Whether a running node cannot reach Kafka. It stays ready, because it still serves reads. @param {Condition} of */
-export function lacksKafka({ state, logAnswers }) {
+/** Whether a running node cannot reach Kafka. It stays ready, because it still serves reads. */
+export function lacksKafka({ state, logAnswers }: Condition) {
   return logAnswers === false && (state === 'serving' || state === 'catching-up');
 }
 
-/** @param {Condition} of */
-export function stateOf(of) {
+export function stateOf(of: Condition) {
   if (lacksKafka(of)) return h('span', { class: 'state bad' }, 'Kafka not reachable');
   const { state, ready } = of;
   const [text, color] = state === 'serving' && !ready ? ['Behind Kafka', 'warn'] : (states[state] ?? [state, 'warn']);
   return h('span', { class: `state ${color}` }, text);
 }
 
-/**
- * @param {{ tables: Table[], members: Member[], troubles: import('../base/api.ts').Trouble[] }} status
- * @param {{ traffic: import('./charts.ts').Traffic, queries: import('./slow-queries.ts').Queries, render: () => void }} page
- */
-export function overview({ tables: all, members, troubles }, { traffic, queries, render }) {
+export function overview(
+  { tables: all, members, troubles }: { tables: Table[]; members: Member[]; troubles: Trouble[] },
+  { traffic, queries, render }: { traffic: Traffic; queries: Queries; render: () => void },
+) {
   const tables = all.filter(({ view }) => !view);
   const views = all.flatMap(({ table, fields }) =>
     fields ? [[h('a', { href: `#/keys/${table}` }, table), fields.join(', ')]] : [],
   );
   const nodeBytes = traffic.samples.at(-1)?.memoryBytes ?? 0;
   const self = members.find((member) => member.self);
-  const partitionsOf = (/** @type {string} */ name, served = name) =>
+  const partitionsOf = (name: string, served = name) =>
     self?.partitions?.filter(({ table, topic = table }) => table === name && topic === served) ?? [];
   const command = h('code', 'API_PORT=8083 npm start');
   return [
@@ -124,8 +125,7 @@ export function overview({ tables: all, members, troubles }, { traffic, queries,
   ];
 }
 
-/** @param {import('../base/api.ts').Trouble} trouble */
-function troubleNotice({ code, severity, table, problem, advice }) {
+function troubleNotice({ code, severity, table, problem, advice }: Trouble) {
   return h(
     'div',
     { class: `problem ${severity}` },
@@ -134,15 +134,13 @@ function troubleNotice({ code, severity, table, problem, advice }) {
   );
 }
 
-/** @type {Record<string, [string, string]>} */
-const swapStates = {
+const swapStates: Record<string, [string, string]> = {
   waiting: ['Waiting', 'warn'],
   reading: ['Reading the new topic', 'warn'],
   failed: ['Failed', 'bad'],
 };
 
-/** @param {string} table @param {import('../base/api.ts').Swap} swap @param {string | undefined} selfId */
-function swapSection(table, { topic, state, reason, progress, nodes }, selfId) {
+function swapSection(table: string, { topic, state, reason, progress, nodes }: Swap, selfId: string | undefined) {
   const rows = nodes.map(({ id, topic: served, switched }) => {
     const isSelf = id === selfId;
     const [text, color] = switched
@@ -163,35 +161,34 @@ function swapSection(table, { topic, state, reason, progress, nodes }, selfId) {
   return section(`Swap of ${table}`, ['Node', 'State', 'Serves topic'], rows, summary);
 }
 
-/** Links only to HTTP addresses, because the URL comes from another node. @param {string} id @param {string} url */
-function nodeLink(id, url) {
+/** Links only to HTTP addresses, because the URL comes from another node. */
+function nodeLink(id: string, url: string) {
   return /^https?:/.test(url) ? h('a', { href: url }, id) : id;
 }
 
-/** @param {Condition} of */
-function isLagKnown({ state, logAnswers }) {
+function isLagKnown({ state, logAnswers }: Condition) {
   return logAnswers !== false && state !== 'outdated';
 }
 
-/** @param {{ lag: number }[]} partitions @param {number} ms */
-function lag(partitions, ms) {
+function lag(partitions: { lag: number }[], ms: number) {
   const offsets = partitions.reduce((sum, { lag }) => sum + lag, 0);
   return offsets === 0 ? '0' : `${count(offsets)} (${duration(ms)})`;
 }
 
-/** @param {NonNullable<Table['progress']>} progress */
-function progressOf({ percent, offsetsDone, offsetsTotal, offsetsPerSecond, remainingMs }) {
+function progressOf({
+  percent,
+  offsetsDone,
+  offsetsTotal,
+  offsetsPerSecond,
+  remainingMs,
+}: NonNullable<Table['progress']>) {
   const left = remainingMs === undefined ? '' : `, ${duration(remainingMs)} left`;
   const text = `${count(offsetsDone)} of ${count(offsetsTotal)} records, ${count(Math.round(offsetsPerSecond))}/s${left}`;
   return h('div.progress', h('progress', { max: 100, value: percent, 'aria-label': 'Catching up' }), text);
 }
 
-/**
- * Draws a table under the heading `name`. A column title that begins with # marks a numeric column.
- * @param {string} name @param {string[]} titles
- * @param {(import('../base/dom.ts').Child | import('../base/dom.ts').Child[])[][]} rows @param {string} [summary]
- */
-function section(name, titles, rows, summary) {
+/** Draws a table under the heading `name`. A column title that begins with # marks a numeric column. */
+function section(name: string, titles: string[], rows: (Child | Child[])[][], summary?: string) {
   const kinds = titles.map((title) => (title.startsWith('#') ? 'number' : undefined));
   const head = titles.map((title, i) => h('th', { scope: 'col', class: kinds[i] }, title.replace('#', '')));
   const body = rows.map((cells) =>

@@ -1,28 +1,43 @@
 // The queries of this node on the overview: how many have failed lately, and for admins the slowest ones.
+
 import { ApiError, json } from '../base/api.ts';
 import { button, count, digits, duration, h } from '../base/dom.ts';
 
-/**
- * @typedef {{ table: string, query: string, live: boolean, runs: number, failures: number, lastTime: string, durationMs: number,
- *   error?: string, index?: string | null, examined?: number, addIndexes: string[][], advice: string }} SlowQuery
- * @typedef {{ all: number, slow: number, failed: number }} Recent
- */
+interface SlowQuery {
+  table: string;
+  query: string;
+  live: boolean;
+  runs: number;
+  failures: number;
+  lastTime: string;
+  durationMs: number;
+  error?: string;
+  index?: string | null;
+  examined?: number;
+  addIndexes: string[][];
+  advice: string;
+}
+
+interface Recent {
+  all: number;
+  slow: number;
+  failed: number;
+}
 
 const shownMax = 10;
 
 /** The node's recent query counts and slowest queries. */
 export class Queries {
   showsAll = false;
-  /** The queries of the last five minutes, by table. @type {Map<string, Recent>} */
-  recent = new Map();
-  /** @type {SlowQuery[]} */
-  slowest = [];
+  /** The queries of the last five minutes, by table. */
+  recent: Map<string, Recent> = new Map();
+  slowest: SlowQuery[] = [];
   /** After one 403 the page stops asking, because the node logs each refusal. */
   isRefused = false;
 }
 
-/** @param {Queries} queries @param {string} metrics in Prometheus' format @param {{ signal: AbortSignal }} options */
-export async function refreshQueries(queries, metrics, options) {
+/** @param metrics in Prometheus' format */
+export async function refreshQueries(queries: Queries, metrics: string, options: { signal: AbortSignal }) {
   queries.recent = new Map();
   for (const [, labels = '', number] of metrics.matchAll(/^bitacora_recent_queries\{(.*)\} (\S+)$/gm)) {
     const table = /table="(.*?)"/.exec(labels)?.[1] ?? '';
@@ -37,16 +52,15 @@ export async function refreshQueries(queries, metrics, options) {
     return;
   }
   try {
-    queries.slowest = (await json('/queries/slow', options)).queries;
+    queries.slowest = (await json<{ queries: SlowQuery[] }>('/queries/slow', options)).queries;
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 403) throw error;
     [queries.slowest, queries.isRefused] = [[], true];
   }
 }
 
-/** @param {Queries} queries */
-export function failureNotice({ recent, slowest, isRefused }) {
-  const sum = (/** @type {keyof Recent} */ name) => [...recent.values()].reduce((all, each) => all + each[name], 0);
+export function failureNotice({ recent, slowest, isRefused }: Queries) {
+  const sum = (name: keyof Recent) => [...recent.values()].reduce((all, each) => all + each[name], 0);
   if (sum('failed') === 0) return undefined;
   const what = `${count(sum('failed'))} of ${count(sum('all'))} queries failed in the last 5 minutes.`;
   const where = slowest.some(({ failures }) => failures > 0)
@@ -57,20 +71,18 @@ export function failureNotice({ recent, slowest, isRefused }) {
   return h('p.problem', { id: 'query-failures' }, h('strong.bad', what), ` ${where}`);
 }
 
-/** @param {Recent} recent */
-export function queryState({ all, slow, failed }) {
+export function queryState({ all, slow, failed }: Recent) {
   if (failed > 0)
     return h('div', h('span', { class: 'state bad' }, `${count(failed)} of ${count(all)} queries failed`));
   return slow > 0 && h('div', h('span', { class: 'state warn' }, `${count(slow)} of ${count(all)} queries were slow`));
 }
 
-/** @param {Queries} queries @param {string} table @returns {Recent} */
-export function recentOf({ recent }, table) {
+export function recentOf({ recent }: Queries, table: string): Recent {
   return recent.get(table) ?? recent.get('') ?? { all: 0, slow: 0, failed: 0 };
 }
 
-/** @param {Queries} queries @param {number} nowMs by the node's clock @param {() => void} render */
-export function slowSection(queries, nowMs, render) {
+/** @param nowMs by the node's clock */
+export function slowSection(queries: Queries, nowMs: number, render: () => void) {
   const { slowest, showsAll } = queries;
   if (slowest.length === 0) return undefined;
   const rest = slowest.length - shownMax;
@@ -91,8 +103,7 @@ export function slowSection(queries, nowMs, render) {
   );
 }
 
-/** @param {SlowQuery} slow @param {number} nowMs */
-function item(slow, nowMs) {
+function item(slow: SlowQuery, nowMs: number) {
   const { table, query, live, runs, failures, lastTime, durationMs, index, examined, addIndexes, advice } = slow;
   const agoMs = nowMs - Date.parse(lastTime);
   const times = runs === 1 ? 'once' : `${count(runs)} times`;

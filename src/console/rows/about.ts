@@ -1,22 +1,26 @@
 // Notes about a table: its indexes and columns, what the last query cost, and what a write does to its topic.
+
+import type { Host } from '../app.ts';
+import type { Table } from '../base/api.ts';
 import { bytes, count, factList, h, rowCount } from '../base/dom.ts';
 import { curlView } from '../base/terminal.ts';
+import type { Zone } from '../base/time.ts';
+import type { Page } from './query.ts';
 
-/** @param {import('./query.ts').Page} page */
-export function costNote({ index, examined }) {
+export function costNote({ index, examined }: Page) {
   if (examined === undefined) return undefined;
   return `Examined ${rowCount(examined)} for this page, ${index ? `with the index on ${index}` : 'without an index'}.`;
 }
 
-/** Returns a note if an open transaction hides records. @param {import('../base/api.ts').Table} table */
-export function hiddenNote({ hiddenOffsets }) {
+/** Returns a note if an open transaction hides records. */
+export function hiddenNote({ hiddenOffsets }: Table) {
   if (hiddenOffsets === undefined) return undefined;
   const records = hiddenOffsets === 1 ? '1 record' : `up to ${count(hiddenOffsets)} records`;
   return `An open transaction hides ${records} until it ends. If it stays open, find it with “bitacora transactions list”.`;
 }
 
-/** @param {string | undefined} since as a table of records reports it @param {import('../base/time.ts').Zone} zone */
-export function completeNote(since, zone) {
+/** @param since as a table of records reports it */
+export function completeNote(since: string | undefined, zone: Zone) {
   if (since === undefined) return undefined;
   const time = zone.read(since);
   return since === 'beginning'
@@ -24,25 +28,21 @@ export function completeNote(since, zone) {
     : `Complete since ${time ? zone.text(time.ms, time.fraction) : since}. Older records are left out.`;
 }
 
-/**
- * Returns a note on which records are not shown.
- * @param {import('../base/api.ts').Table} table @param {string | undefined} since @param {import('../base/time.ts').Zone} zone
- */
-export function coverageNote(table, since, zone) {
+/** Returns a note on which records are not shown. */
+export function coverageNote(table: Table, since: string | undefined, zone: Zone) {
   const hidden = hiddenNote(table);
   if (hidden === undefined) return completeNote(since, zone);
   return since === undefined || since === 'beginning' ? hidden : `${hidden} The oldest records are left out too.`;
 }
 
-/** @param {import('../base/api.ts').Table | undefined} table */
-export function keepNote(table) {
+export function keepNote(table: Table | undefined) {
   if (table?.view) return `“${table.table}” is a read-only view.`;
   if (!table?.keep) return undefined;
   return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}.`;
 }
 
-/** Warns that an edit, which is a conditional write, may add old records to the topic. @param {import('../base/api.ts').Table | undefined} table */
-export function oldRecordsWarning(table) {
+/** Warns that an edit, which is a conditional write, may add old records to the topic. */
+export function oldRecordsWarning(table: Table | undefined) {
   const why = table?.ownership?.whyOldRecords;
   return (
     why !== undefined &&
@@ -55,13 +55,8 @@ export function oldRecordsWarning(table) {
   );
 }
 
-/**
- * Returns a button and its panel with facts about the table.
- * @param {import('../base/api.ts').Table} table
- * @param {import('./query.ts').Page} page
- * @param {import('../app.ts').Host} host
- */
-export function aboutTable(table, { sent }, host) {
+/** Returns a button and its panel with facts about the table. */
+export function aboutTable(table: Table, { sent }: Page, host: Host) {
   const { format, keys, memoryBytes, topic, indexes = [], columns = [], rights } = table;
   const facts = Object.entries({
     Topic: topic ?? table.table,
@@ -112,8 +107,10 @@ export function aboutTable(table, { sent }, host) {
   ];
 }
 
-/** @param {{ name: string, state: string, reason?: string | undefined, size: number | undefined }[]} parts @param {string} none */
-function partList(parts, none) {
+function partList(
+  parts: { name: string; state: string; reason?: string | undefined; size: number | undefined }[],
+  none: string,
+) {
   if (parts.length === 0) return h('p.hint', none);
   const items = parts.map(({ name, state, reason, size }) =>
     h(

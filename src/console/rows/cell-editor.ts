@@ -1,19 +1,20 @@
 // The dialog that edits one cell. It is not a child of the row, because the rows may move meanwhile.
-import { oldRecordsWarning } from './about.ts';
-import { ApiError, keyParameter, keyText, readEntries, request, versionOf } from '../base/api.ts';
-import { button, h, show } from '../base/dom.ts';
-import { fieldsOf, membersOf } from '../base/fields.ts';
-import { numberPattern } from './column-types.ts';
-import { compact } from '../base/value.ts';
-import { parses } from './filter/where.ts';
 
-/** @typedef {import('../base/fields.ts').Row} Row */
+import type { Entry } from '../base/api.ts';
+import { ApiError, keyParameter, keyText, readEntries, request, type Table, versionOf } from '../base/api.ts';
+import type { EventAt } from '../base/dom.ts';
+import { button, h, show } from '../base/dom.ts';
+import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
+import { compact } from '../base/value.ts';
+import { oldRecordsWarning } from './about.ts';
+import { numberPattern } from './column-types.ts';
+import { parses } from './filter/where.ts';
 
 const attemptsMax = 5;
 const kinds = { text: 'Text', number: 'Number', json: 'JSON' };
 
-/** Converts the user's input to JSON. Throws if it is not of the chosen kind. @param {string} text @param {string} kind */
-function jsonOf(text, kind) {
+/** Converts the user's input to JSON. Throws if it is not of the chosen kind. */
+function jsonOf(text: string, kind: string) {
   if (kind === 'text') return JSON.stringify(text);
   const typed = text.trim();
   if (kind === 'number' && !numberPattern.test(typed)) throw new Error('Write a number such as 12.50, or choose Text.');
@@ -22,8 +23,7 @@ function jsonOf(text, kind) {
   return compact(typed);
 }
 
-/** @param {Error} error */
-function explanation(error) {
+function explanation(error: Error) {
   if (error instanceof ApiError && error.code === 'key_not_found')
     return 'Somebody has deleted this row, or it has expired. Nothing was written.';
   const isUnknown = !(error instanceof ApiError) || [500, 502, 504].includes(error.status);
@@ -33,16 +33,16 @@ function explanation(error) {
 }
 
 export function closeCellEditor() {
-  /** @type {HTMLDialogElement | null} */ (document.querySelector('#cell'))?.close();
+  document.querySelector<HTMLDialogElement>('#cell')?.close();
 }
 
-/**
- * @param {import('../base/api.ts').Table} table
- * @param {{ row: Row, path: string[], type: string, opener: Element }} cell `type` is the column's type
- * @param {() => void} onSaved
- */
-export function editCell(table, { row, path, type, opener }, onSaved) {
-  const dialog = /** @type {HTMLDialogElement} */ (h('dialog.panel', { id: 'cell', 'aria-labelledby': 'cell-title' }));
+/** @param cell `type` is the column's type */
+export function editCell(
+  table: Table,
+  { row, path, type, opener }: { row: Row; path: string[]; type: string; opener: Element },
+  onSaved: () => void,
+) {
+  const dialog = h('dialog.panel', { id: 'cell', 'aria-labelledby': 'cell-title' });
   const seen = cellAt(row, path).json;
   const isEmpty = seen === undefined || seen === 'null';
   const isQuoted = !isEmpty && seen.startsWith('"');
@@ -55,7 +55,7 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
   /** Whether a save was attempted. The cell may then have changed, even without a response. */
   let hasTried = false;
 
-  const save = async (/** @type {string} */ json) => {
+  const save = async (json: string) => {
     if (isSaving) return;
     [isSaving, hasTried, problem] = [true, true, ''];
     draw();
@@ -70,16 +70,16 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
       const stored = cellAt(theirs, path).json?.slice(0, 300);
       problem = `Somebody has ${stored === undefined ? 'removed this field' : `changed this field to ${stored}`}. Nothing was written.`;
     } catch (error) {
-      problem = explanation(/** @type {Error} */ (error));
+      problem = explanation(error as Error);
     }
     isSaving = false;
     if (!dialog.open) open();
     draw();
   };
-  const submit = (/** @type {SubmitEvent & { target: HTMLFormElement }} */ event) => {
+  const submit = (event: EventAt<HTMLFormElement>) => {
     event.preventDefault();
     if (!isPatchable(based, path)) return;
-    const data = new FormData(event.target);
+    const data = new FormData(event.currentTarget);
     const [typed, chosen] = [String(data.get('value')).replaceAll('\r\n', '\n'), String(data.get('kind'))];
     // Close without saving if the user has not edited the text. A text area turns CRLF into LF, so a save could alter the value.
     if (!hasTried && !isEmpty && chosen === kind && typed === before.replace(/\r\n?/g, '\n')) return dialog.close();
@@ -88,11 +88,11 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
       // If the API returned the number as a JSON string, as for a decimal, save it as a string too.
       void save(isQuoted && isNumber && chosen === 'number' ? `"${json}"` : json);
     } catch (error) {
-      problem = /** @type {Error} */ (error).message;
+      problem = (error as Error).message;
       draw();
     }
   };
-  const onkeydown = (/** @type {KeyboardEvent & { target: HTMLTextAreaElement }} */ event) => {
+  const onkeydown = (event: KeyboardEvent & { target: HTMLTextAreaElement }) => {
     if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return;
     event.preventDefault();
     event.target.form?.requestSubmit();
@@ -102,16 +102,14 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
     h('option', { value, selected: value === kind }, title),
   );
   const [notes, actions] = [h('div'), h('div.actions')];
-  const input = /** @type {HTMLTextAreaElement} */ (
-    h('textarea', {
-      name: 'value',
-      rows,
-      'aria-label': 'New value',
-      spellcheck: 'false',
-      autocapitalize: 'none',
-      onkeydown,
-    })
-  );
+  const input = h('textarea', {
+    name: 'value',
+    rows,
+    'aria-label': 'New value',
+    spellcheck: 'false',
+    autocapitalize: 'none',
+    onkeydown,
+  });
   input.value = before;
   dialog.append(
     h(
@@ -158,12 +156,8 @@ export function editCell(table, { row, path, type, opener }, onSaved) {
   input.select();
 }
 
-/**
- * Returns the row's JSON at a path. `isBlocked` means that a parent is not an object, so a merge patch of the cell would overwrite that parent.
- * @param {Row} row @param {string[]} path
- * @returns {{ json: string | undefined, isBlocked: boolean }}
- */
-function cellAt({ fields }, [first = '', ...rest]) {
+/** Returns the row's JSON at a path. `isBlocked` means that a parent is not an object, so a merge patch of the cell would overwrite that parent. */
+function cellAt({ fields }: Row, [first = '', ...rest]: string[]): { json: string | undefined; isBlocked: boolean } {
   if (fields === undefined) return { json: undefined, isBlocked: true };
   let json = fields.get(first);
   for (const member of rest) {
@@ -174,8 +168,8 @@ function cellAt({ fields }, [first = '', ...rest]) {
   return { json, isBlocked: false };
 }
 
-/** Whether a patch can set the cell. A patch merges objects, so it cannot replace one. @param {Row} row @param {string[]} path */
-export function isPatchable(row, path) {
+/** Whether a patch can set the cell. A patch merges objects, so it cannot replace one. */
+export function isPatchable(row: Row, path: string[]) {
   const { json, isBlocked } = cellAt(row, path);
   return !isBlocked && !json?.startsWith('{');
 }
@@ -184,11 +178,11 @@ export function isPatchable(row, path) {
  * Sets the cell to `json` with a conditional merge patch; `null` removes the field. Values stay JSON text, so no number is rounded.
  * If others have changed only other fields, it retries on their version.
  * Returns undefined if the cell has the value now, and otherwise the conflicting row. Throws what `request` throws.
- * @param {import('../base/api.ts').Table} table
- * @param {{ row: Row, path: string[], json: string }} edit
- * @returns {Promise<Row | undefined>}
  */
-async function patchCell({ table, format }, { row, path, json }) {
+async function patchCell(
+  { table, format }: Table,
+  { row, path, json }: { row: Row; path: string[]; json: string },
+): Promise<Row | undefined> {
   const url = `/rpc?table=${table}&key=${keyParameter(row.key, row.keyEncoding)}`;
   const body = path.reduceRight((inner, member) => `{${JSON.stringify(member)}:${inner}}`, json);
   const seen = cellAt(row, path).json;
@@ -202,7 +196,7 @@ async function patchCell({ table, format }, { row, path, json }) {
     } catch (error) {
       if (!(error instanceof ApiError && error.status === 412) || attempt === attemptsMax) throw error;
     }
-    const entry = await readEntries(`${url}&consistency=linearizable`);
+    const entry = await readEntries<Entry>(`${url}&consistency=linearizable`);
     based = { ...entry, fields: fieldsOf(entry, format.value) };
     if (!isPatchable(based, path)) return based;
     const stored = cellAt(based, path).json;

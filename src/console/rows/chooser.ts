@@ -1,11 +1,14 @@
 // Decides which columns are shown, and draws the panel that chooses them.
+
+import type { Host } from '../app.ts';
 import { keyText } from '../base/api.ts';
 import { recordKey } from '../base/cells.ts';
-import { quotedName } from './filter/conditions.ts';
 import { button, count, h } from '../base/dom.ts';
+import { quotedName } from './filter/conditions.ts';
 import { splitFields } from './filter/where.ts';
 
-/** @typedef {{ time: string, split: string } | undefined} Lead The first two columns of a table of records: the histogram's time field and its split field. */
+/** The first two columns of a table of records: the histogram's time field and its split field. */
+export type Lead = { time: string; split: string } | undefined;
 
 const columnsMax = 40;
 const listedMax = 300;
@@ -14,22 +17,20 @@ const none = '%2C';
 
 /**
  * Returns the columns to show, except a record's time, which is the row's header cell.
- * @param {string[]} all the rows' columns @param {string} fields the user's choice, from the URL @param {Lead} lead
+ * @param all the rows' columns
+ * @param fields the user's choice, from the URL
  */
-export function shownColumns(all, fields, lead) {
+export function shownColumns(all: string[], fields: string, lead: Lead) {
   if (fields === none) return [];
-  const isHidden = (/** @type {string} */ name) => lead && name !== lead.split && name.startsWith('$record.headers');
+  const isHidden = (name: string) => lead && name !== lead.split && name.startsWith('$record.headers');
   const names = fields === '' ? choices(all, lead).filter((name) => !isHidden(name)) : splitFields(keyText(fields));
   return [...new Set(names)].filter((name) => name !== lead?.time).slice(0, columnsMax);
 }
 
-/**
- * Orders columns: first the field that colors the histogram and the record's key, last its partition, offset and headers.
- * @param {string[]} all @param {Lead} lead
- */
-function choices(all, lead) {
+/** Orders columns: first the field that colors the histogram and the record's key, last its partition, offset and headers. */
+function choices(all: string[], lead: Lead) {
   if (lead === undefined) return all;
-  const rank = (/** @type {string} */ name) => {
+  const rank = (name: string) => {
     if (name !== '' && name === lead.split) return 0;
     if (name === recordKey) return 1;
     return /^\$record\.(partition|offset|header)/.test(name) ? 4 : name.startsWith('$record.') ? 3 : 2;
@@ -37,14 +38,13 @@ function choices(all, lead) {
   return all.filter((name) => name !== lead.time).sort((a, b) => rank(a) - rank(b));
 }
 
-/**
- * @param {{ all: string[], shown: string[], lead: Lead, typeOf: (name: string) => string }} columns
- * @param {(fields: string) => void} choose
- * @param {import('../app.ts').Host} host
- */
-export function columnChooser({ all, shown, lead, typeOf }, choose, host) {
+export function columnChooser(
+  { all, shown, lead, typeOf }: { all: string[]; shown: string[]; lead: Lead; typeOf: (name: string) => string },
+  choose: (fields: string) => void,
+  host: Host,
+) {
   const names = [...new Set([...choices(all, lead), ...shown])];
-  const set = (/** @type {string[]} */ next) => choose(encodeURIComponent(next.map(quotedName).join()) || none);
+  const set = (next: string[]) => choose(encodeURIComponent(next.map(quotedName).join()) || none);
   const matching = names.filter((name) => name.toLowerCase().includes(host.soughtField.toLowerCase()));
   const isFull = shown.length === columnsMax;
   const boxes = matching.slice(0, listedMax).map((name) => {
@@ -58,7 +58,7 @@ export function columnChooser({ all, shown, lead, typeOf }, choose, host) {
       h('span.muted', checked && typeOf(name)),
     );
   });
-  const seek = (/** @type {{ target: HTMLInputElement }} */ { target }) => {
+  const seek = ({ target }: { target: HTMLInputElement }) => {
     host.soughtField = target.value;
     host.render();
   };

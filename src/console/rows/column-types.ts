@@ -1,17 +1,18 @@
 // Infers a column's type from the shown rows.
-import { keyParameter, lines, request } from '../base/api.ts';
+
+import { keyParameter, lines, request, type Table } from '../base/api.ts';
 import { cellsOf } from '../base/cells.ts';
+import type { Row } from '../base/fields.ts';
 import { isMisfit } from './key/misfit-key.ts';
 
-/** @typedef {import('../base/fields.ts').Row} Row */
-/** @typedef {Map<string, boolean>} QuotedNumbers whether a field's texts are numbers by their schema, as decimals and longs are */
+/** whether a field's texts are numbers by their schema, as decimals and longs are */
+export type QuotedNumbers = Map<string, boolean>;
 
 export const numberPattern = /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
-/** @type {Record<string, string>} */
-const typesByStart = { '"': 'text', '[': 'list', '{': 'object', t: 'boolean', f: 'boolean' };
+const typesByStart: Record<string, string> = { '"': 'text', '[': 'list', '{': 'object', t: 'boolean', f: 'boolean' };
 
-/** Returns a column's type, or '' if no row has a value in it. @param {Row[]} rows @param {string} name @param {QuotedNumbers} quotedNumbers */
-export function typeOf(rows, name, quotedNumbers) {
+/** Returns a column's type, or '' if no row has a value in it. */
+export function typeOf(rows: Row[], name: string, quotedNumbers: QuotedNumbers) {
   const types = new Set(
     valuesOf(rows, name).map((json) => {
       if (quotedNumbers.get(name) && isQuotedNumber(json)) return 'number';
@@ -21,12 +22,10 @@ export function typeOf(rows, name, quotedNumbers) {
   return types.size > 1 ? 'mixed' : ([...types][0] ?? '');
 }
 
-/** @param {Row[]} rows @param {string} name */
-function valuesOf(rows, name) {
+function valuesOf(rows: Row[], name: string) {
   return rows.map((row) => cellsOf(row).get(name)?.json ?? 'null').filter((json) => json !== 'null');
 }
 
-/** @param {string} [json] */
 function isQuotedNumber(json = '') {
   return json.startsWith('"') && numberPattern.test(json.slice(1, -1));
 }
@@ -34,10 +33,16 @@ function isQuotedNumber(json = '') {
 /**
  * Learns which columns of quoted digits are numbers by their schema, such as decimals. Returns whether it found one. It watches one row's key with a numeric
  * filter, because a query could scan the whole table.
- * @param {import('../base/api.ts').Table} about
- * @param {{ rows: Row[], names: string[], quotedNumbers: QuotedNumbers, signal: AbortSignal }} shown
  */
-export async function learnTypes(about, { rows, names, quotedNumbers, signal }) {
+export async function learnTypes(
+  about: Table,
+  {
+    rows,
+    names,
+    quotedNumbers,
+    signal,
+  }: { rows: Row[]; names: string[]; quotedNumbers: QuotedNumbers; signal: AbortSignal },
+) {
   const { table, format, rows: kind, keep } = about;
   const mayHaveSchema = format.value === 'auto' && (kind === 'records' || keep || rows.some(({ schema }) => schema));
   for (const [name, type] of Object.entries(about.types ?? {})) if (type === 'number') quotedNumbers.set(name, true);

@@ -1,18 +1,24 @@
 // Saves all pages of a result as a file for spreadsheets.
-import { keyParameter, keyText } from '../base/api.ts';
+
+import { keyParameter, keyText, type Table } from '../base/api.ts';
 import { cellsOf, columnsOf, recordKey, recordTime } from '../base/cells.ts';
 import { count, rowCount, saveFile } from '../base/dom.ts';
-import { namesOf } from '../base/fields.ts';
+import { namesOf, type Row } from '../base/fields.ts';
+import type { KeysPage } from './keys.ts';
 import { readAll } from './query.ts';
 
 const limits = { rows: 100_000, characters: 50_000_000 };
 /** With more fields than this, the field names are probably data, so the CSV has whole values in one column, `_value`. */
 const columnsMax = 200;
 
-/** @typedef {{ stop?: AbortController, text?: string, problem?: string }} Download `stop` is set while the download runs. */
+/** `stop` is set while the download runs. */
+export interface Download {
+  stop?: AbortController;
+  text?: string;
+  problem?: string;
+}
 
-/** @param {import('./keys.ts').KeysPage} page @param {import('../base/api.ts').Table} table */
-export async function download(page, table) {
+export async function download(page: KeysPage, table: Table) {
   if (page.download.stop) return;
   const { place, host } = page;
   const chosen = place.fields === '' ? undefined : [...(page.lead ? [page.lead.time] : []), ...page.shownNames];
@@ -29,21 +35,23 @@ export async function download(page, table) {
     page.download = isWhole ? { text: `Downloaded ${rowCount(rows.length)}.` } : { problem: cut };
   } catch (error) {
     if (signal.aborted) return;
-    page.download = { problem: `Nothing was downloaded. ${/** @type {Error} */ (error).message}` };
+    page.download = { problem: `Nothing was downloaded. ${(error as Error).message}` };
   }
   host.render();
 }
 
-/** @param {import('../base/fields.ts').Row[]} rows */
-function recordColumns(rows) {
+function recordColumns(rows: Row[]) {
   return [...new Set([recordTime, recordKey, ...columnsOf(rows, new Map(), undefined).keys()])];
 }
 
-/** Returns CSV with a column for each field. A value without fields goes into the column `_value`. @param {import('../base/fields.ts').Row[]} rows @param {string[]} [chosen] only these columns */
-export function csvOf(rows, chosen) {
+/**
+ * Returns CSV with a column for each field. A value without fields goes into the column `_value`.
+ * @param chosen only these columns
+ */
+export function csvOf(rows: Row[], chosen?: string[]) {
   const all = chosen ?? namesOf(rows);
   const names = all.length > columnsMax ? [] : all;
-  const isWhole = (/** @type {import('../base/fields.ts').Row} */ row) => row.fields === undefined || all.length > columnsMax;
+  const isWhole = (row: Row) => row.fields === undefined || all.length > columnsMax;
   const hasWhole = rows.some(isWhole);
   const lines = rows.map((row) => {
     const cells = names.map((name) => cell(chosen ? cellsOf(row).get(name)?.json : row.fields?.get(name)));
@@ -55,17 +63,16 @@ export function csvOf(rows, chosen) {
   return /[^\0-~]/.test(text) ? `\ufeff${text}` : text;
 }
 
-/** @param {string} [json] */
 export function cell(json = 'null') {
   return json === 'null' ? '' : json.startsWith('"') ? guarded(JSON.parse(json)) : json;
 }
 
-/** Puts an apostrophe before text that a spreadsheet might run as a formula, as `bitacora dump` does. @param {string} text */
-export function guarded(text) {
+/** Puts an apostrophe before text that a spreadsheet might run as a formula, as `bitacora dump` does. */
+export function guarded(text: string) {
   return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
 }
 
-/** Returns a line of CSV. Cells with semicolons or tabs are quoted too, because a spreadsheet may split there. @param {string[]} cells */
-export function line(cells) {
+/** Returns a line of CSV. Cells with semicolons or tabs are quoted too, because a spreadsheet may split there. */
+export function line(cells: string[]) {
   return `${cells.map((each) => (/[",;\t\r\n]/.test(each) ? `"${each.replaceAll('"', '""')}"` : each)).join()}\n`;
 }

@@ -1,4 +1,5 @@
 // Shows keys so that they can be told apart in a narrow column.
+
 import { h } from '../base/dom.ts';
 import { membersOf } from '../base/fields.ts';
 import { compact } from '../base/value.ts';
@@ -6,19 +7,18 @@ import { parses } from './filter/where.ts';
 
 const keyLengthMax = 120;
 
-/** @param {string} key */
-function partsOf(key) {
+function partsOf(key: string) {
   return key.startsWith('{"') && parses(key) ? membersOf(compact(key)) : undefined;
 }
 
-/** Returns the keys' field names if all keys are objects with the same fields, and otherwise ''. @param {string[]} keys */
-export function keyFields(keys) {
+/** Returns the keys' field names if all keys are objects with the same fields, and otherwise ''. */
+export function keyFields(keys: string[]) {
   const [first = '', ...others] = new Set(keys.map((key) => [...(partsOf(key)?.keys() ?? [])].join(' · ')));
   return others.length === 0 ? first : '';
 }
 
-/** @param {string} key @param {boolean} isNamed the column's header names the key's fields, so show only their values */
-export function keyLabel(key, isNamed) {
+/** @param isNamed the column's header names the key's fields, so show only their values */
+export function keyLabel(key: string, isNamed: boolean) {
   const parts = isNamed ? partsOf(key) : undefined;
   if (parts === undefined) return shortened(key) || '""';
   return [...parts.values()].flatMap((json, at) => {
@@ -29,8 +29,8 @@ export function keyLabel(key, isNamed) {
   });
 }
 
-/** Cuts the middle out of a long key, because keys mostly differ at their end. @param {string} text */
-function shortened(text) {
+/** Cuts the middle out of a long key, because keys mostly differ at their end. */
+function shortened(text: string) {
   return text.length > keyLengthMax
     ? `${text.slice(0, keyLengthMax / 3)}…${text.slice((-2 * keyLengthMax) / 3)}`
     : text;

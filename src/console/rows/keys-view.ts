@@ -1,52 +1,49 @@
 // Draws the Keys page: a list of keys or rows, and one key in detail.
-import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.ts';
+
 import { addressOf, unfiltered } from '../base/address.ts';
-import { keyParameter, keyText } from '../base/api.ts';
+import { keyParameter, keyText, type Table } from '../base/api.ts';
+import { button, type Child, count, h, rowCount } from '../base/dom.ts';
+import { beginsWith, may, maySql, noRightNote } from '../base/rights.ts';
+import { curlView } from '../base/terminal.ts';
+import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.ts';
 import { cardId, cardList, toggledColumns } from './cards/cards.ts';
 import { columnChooser } from './chooser.ts';
-import { button, count, h, rowCount } from '../base/dom.ts';
 import { filterBar } from './filter/filter.ts';
+import { searchBox } from './filter/search.ts';
 import { begin } from './key/key.ts';
 import { keyDetail } from './key/key-view.ts';
-import { follow, load } from './keys.ts';
+import { follow, type KeysPage, load } from './keys.ts';
 import { entryTable, toolbar } from './list.ts';
-import { buildingNote, isQuery, midnightNote, undecodedNote } from './query.ts';
-import { beginsWith, may, maySql, noRightNote } from '../base/rights.ts';
+import { buildingNote, isQuery, midnightNote, type Page, undecodedNote } from './query.ts';
 import { rowTable } from './rows.ts';
-import { searchBox } from './filter/search.ts';
-import { curlView } from '../base/terminal.ts';
 import { timelineView } from './timeline/timeline-view.ts';
 
-/** @typedef {import('./keys.ts').KeysPage} KeysPage @typedef {import('../base/api.ts').Table} Table */
-
-/** @param {KeysPage} page @param {string} text */
-function applyFilter(page, text) {
+function applyFilter(page: KeysPage, text: string) {
   const filter = encodeURIComponent(text);
   if (filter === page.host.place().filter) void load(page);
   else location.assign(page.address({ filter, after: '' }));
 }
 
-/** Puts the search into the URL. Back undoes the whole search, not each letter. @param {KeysPage} page @param {string} search */
-function applySearch(page, search) {
+/** Puts the search into the URL. Back undoes the whole search, not each letter. */
+function applySearch(page: KeysPage, search: string) {
   const place = page.host.place();
   if (search !== place.search)
     location[place.search === '' ? 'assign' : 'replace'](page.address({ search, after: '' }));
 }
 
-/** Opens or closes the card of a column. The focus goes to the card, or back to the column. @param {KeysPage} page @param {string} field */
-function toggleCard(page, field) {
+/** Opens or closes the card of a column. The focus goes to the card, or back to the column. */
+function toggleCard(page: KeysPage, field: string) {
   const moveFocus = () => {
-    const opener = [...document.querySelectorAll('th button')].find(
+    const opener = [...document.querySelectorAll<HTMLElement>('th button')].find(
       ({ ariaLabel }) => ariaLabel === `Values of ${field}`,
     );
-    /** @type {HTMLElement | undefined} */ (document.getElementById(cardId(field)) ?? opener)?.focus();
+    (document.getElementById(cardId(field)) ?? opener)?.focus();
   };
   addEventListener('hashchange', moveFocus, { once: true });
   location.assign(page.address({ columns: toggledColumns(page.host.place(), field) }));
 }
 
-/** @param {KeysPage} page */
-export function keysView(page) {
+export function keysView(page: KeysPage) {
   const { host, place, panel } = page;
   const table = host.table();
   const detail = keyDetail(panel);
@@ -74,8 +71,7 @@ export function keysView(page) {
   ];
 }
 
-/** @param {KeysPage} page @param {Table | undefined} table */
-function listView(page, table) {
+function listView(page: KeysPage, table: Table | undefined) {
   const { place, list, problem, isBuilding, trail, total } = page;
   if (table === undefined) return h('p.empty', 'Choose another table.');
   if (noRightNote(table) !== undefined) return h('p.empty', noRightNote(table));
@@ -96,8 +92,7 @@ function listView(page, table) {
     previous !== undefined && h('a', { href: page.address({ after: previous, key: '' }) }, '← Previous'),
     next && h('a', { href: page.address({ after: next, key: '' }) }, 'Next →'),
   ];
-  const pages = (/** @type {import('../base/dom.ts').Child} */ text) =>
-    h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
+  const pages = (text: Child) => h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
   const all = page.isWholeTable && isPart ? table.keys : undefined;
   if (page.showsRows)
     return [
@@ -111,8 +106,7 @@ function listView(page, table) {
   ];
 }
 
-/** @param {KeysPage} page @param {Table} table @param {import('./query.ts').Page} list @param {KeysPage['total']} all */
-function rowsView(page, table, list, all) {
+function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total']) {
   const { host, place, lead, columns, live, isEditing, isBuilding, download: saving } = page;
   const { rows, next, notJson, hints = [] } = list;
   const toggleEditing = () => {
@@ -138,7 +132,7 @@ function rowsView(page, table, list, all) {
     saving.text,
   ];
   const filter = keyText(place.filter);
-  const toggleField = (/** @type {string} */ field) => toggleCard(page, field);
+  const toggleField = (field: string) => toggleCard(page, field);
   const reload = () => {
     void load(page);
     host.render();
@@ -220,8 +214,7 @@ function rowsView(page, table, list, all) {
   ];
 }
 
-/** @param {KeysPage} page */
-function historyNote(page) {
+function historyNote(page: KeysPage) {
   const { prefix, search } = page.place;
   const key = beginsWith(search, prefix) ? search : prefix;
   if (key === '' || page.isRecords || !may(page.host.table(), 'history', key)) return undefined;
@@ -229,8 +222,7 @@ function historyNote(page) {
   return h('p.why', `Was the key “${keyText(key)}” deleted? `, h('a', { href }, 'Show its history'));
 }
 
-/** @param {KeysPage} page */
-function headersNote(page) {
+function headersNote(page: KeysPage) {
   const href = page.address({ rows: 'records', prefix: '', after: '', key: '' });
   return h(
     'p.why',
@@ -239,8 +231,7 @@ function headersNote(page) {
   );
 }
 
-/** @param {KeysPage} page @param {Table} shown */
-function emptyList(page, shown) {
+function emptyList(page: KeysPage, shown: Table) {
   const { skipped, completeSince } = shown;
   const { table, prefix } = page.place;
   const hidden = hiddenNote(shown);

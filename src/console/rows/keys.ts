@@ -1,12 +1,19 @@
 // The state of the Keys page, which follows the URL and the table's changes. keys-view.ts draws it.
-import { addressOf, unfiltered } from '../base/address.ts';
-import { ApiError, keyText, watch } from '../base/api.ts';
-import { loadCards } from './cards/cards.ts';
-import { closeCellEditor } from './cell-editor.ts';
+
+import type { Host } from '../app.ts';
+import { addressOf, type Place, unfiltered } from '../base/address.ts';
+import { ApiError, keyText, type Table, watch } from '../base/api.ts';
 import { changedCells, columnsOf, recordTime } from '../base/cells.ts';
-import { shownColumns } from './chooser.ts';
 import { pause } from '../base/dom.ts';
+import { noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
+import { isTimeField } from '../base/time.ts';
+import { type Card, loadCards } from './cards/cards.ts';
+import { closeCellEditor } from './cell-editor.ts';
+import { type Lead, shownColumns } from './chooser.ts';
+import { learnTypes, type QuotedNumbers, typeOf } from './column-types.ts';
+import type { Download } from './download.ts';
 import { Completion, learnNames } from './filter/filter.ts';
+import { type Box, showSearch } from './filter/search.ts';
 import { KeyPanel, load as loadKey, showTab } from './key/key.ts';
 import {
   followsClock,
@@ -14,49 +21,49 @@ import {
   isQuery,
   liveBody,
   newestFirst,
+  type Page,
   readCount,
   readPage,
   timeFieldOf,
   watchParameters,
 } from './query.ts';
-import { noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
-import { showSearch } from './filter/search.ts';
-import { isTimeField } from '../base/time.ts';
 import { loadTimeline, Timeline } from './timeline/timeline.ts';
-import { learnTypes, typeOf } from './column-types.ts';
 import { closeValueMenu } from './value-menu.ts';
 
-/** @typedef {import('../base/address.ts').Place} Place */
-/** @typedef {{ query: string, stop: AbortController, problem?: Error | undefined }} Live */
+interface Live {
+  query: string;
+  stop: AbortController;
+  problem?: Error | undefined;
+}
 
 const pageKeys = 100;
 /** With a time filter such as "last hour", the page reloads this often, because rows age out. */
 const clockEveryMs = 5_000;
 
 export class KeysPage {
+  readonly host: Host;
+  place: Place;
+  panel: KeyPanel;
+
   /** Whether a click on a cell edits it. */
   isEditing = false;
   /** The cursor of each page that the user has visited. */
   trail = [''];
 
-  /** @type {import('./query.ts').Page | undefined} */
-  list;
-  /** The number of rows on all pages, or why the node could not count. @type {number | Error | undefined} */
-  total;
-  /** @type {Error | undefined} */
-  problem;
+  list: Page | undefined;
+  /** The number of rows on all pages, or why the node could not count. */
+  total: number | Error | undefined;
+  problem: Error | undefined;
   /** Whether most values of the last page were JSON objects. */
   hasObjects = false;
-  /** Each column's path, by name. The order stays as the user pages through rows. @type {Map<string, string[]>} */
-  columns = new Map();
-  /** @type {Map<string, import('./cards/cards.ts').Card>} */
-  cards = new Map();
-  /** @type {import('./column-types.ts').QuotedNumbers} */
-  quotedNumbers = new Map();
+  /** Each column's path, by name. The order stays as the user pages through rows. */
+  columns: Map<string, string[]> = new Map();
+  cards: Map<string, Card> = new Map();
+  quotedNumbers: QuotedNumbers = new Map();
   timeline = new Timeline();
 
-  /** The cells that the last update has changed, by key. @type {Map<string, string[]>} */
-  changed = new Map();
+  /** The cells that the last update has changed, by key. */
+  changed: Map<string, string[]> = new Map();
   /** Whether the URL has changed and its rows are still loading. */
   isBusy = false;
   /** Whether the rows or their count wait for the node to build columns. */
@@ -67,18 +74,16 @@ export class KeysPage {
   isResting = false;
   isClosed = false;
   loading = new AbortController();
-  /** The watch that keeps the rows current. @type {Live | undefined} */
-  live;
-  /** @type {import('./download.ts').Download} */
-  download = {};
-  /** @type {import('./filter/search.ts').Box} */
-  searchBox = {};
+  /** The watch that keeps the rows current. */
+  live: Live | undefined;
+  download: Download = {};
+  searchBox: Box = {};
   completion = new Completion();
   /** The message about the last edit, such as “Saved.” */
   done = { key: '', text: '' };
 
-  /** @param {import('../app.ts').Host} host @param {Place} before the address until now */
-  constructor(host, before) {
+  /** @param before the address until now */
+  constructor(host: Host, before: Place) {
     this.host = host;
     this.place = { ...before, table: '' };
     this.panel = new KeyPanel(this, '');
@@ -97,8 +102,8 @@ export class KeysPage {
     return this.hasObjects || this.isView || isQuery(place) || place.columns !== '' || place.fields !== '';
   }
 
-  /** The first two columns of a table of records: the fields that the histogram plots and splits by. @returns {import('./chooser.ts').Lead} */
-  get lead() {
+  /** The first two columns of a table of records: the fields that the histogram plots and splits by. */
+  get lead(): Lead {
     if (!this.isRecords) return undefined;
     return { time: timeFieldOf(this.place, this.host.table()) ?? recordTime, split: keyText(this.place.split) };
   }
@@ -116,13 +121,12 @@ export class KeysPage {
     return !isNarrowed(place) && prefixesOf(this.host.table(), 'read').includes('');
   }
 
-  /** @param {string} name of a column */
-  typeOf(name) {
+  /** @param name of a column */
+  typeOf(name: string) {
     return isTimeField(this.host.table(), name) ? 'time' : typeOf(this.list?.rows ?? [], name, this.quotedNumbers);
   }
 
-  /** @param {Partial<Place>} change */
-  address(change) {
+  address(change: Partial<Place>) {
     const place = this.host.place();
     const isOtherKey = change.key !== undefined && change.key !== place.key;
     const next = { ...place, ...(isOtherKey && { tab: '' }), ...change };
@@ -130,10 +134,10 @@ export class KeysPage {
     return addressOf('keys', next);
   }
 
-  /** Loads the rows and the selected key of a new URL. @param {Place} next */
-  visit(next) {
+  /** Loads the rows and the selected key of a new URL. */
+  visit(next: Place) {
     const { place } = this;
-    const keeps = (/** @type {(keyof Place)[]} */ ...names) =>
+    const keeps = (...names: (keyof Place)[]) =>
       next.table === place.table && names.every((name) => next[name] === place[name]);
     const isSameRows = keeps('prefix', 'search', 'filter', 'time', 'from', 'to', 'zone');
     const isSameList = isSameRows && keeps('sort');
@@ -142,7 +146,7 @@ export class KeysPage {
     closeValueMenu();
     if (!keeps('search')) showSearch(this.searchBox, next.search);
     // The Back button can change the filter while its input has the focus. A redraw skips a focused input, so set it here.
-    const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#filter input'));
+    const input = document.querySelector<HTMLInputElement>('#filter input');
     if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
     this.place = next;
     if (!keeps('prefix')) this.columns = new Map();
@@ -166,8 +170,10 @@ export class KeysPage {
     queueMicrotask(() => {
       const { activeElement, body } = document;
       if (activeElement !== body && activeElement?.checkVisibility()) return;
-      const link = [...document.querySelectorAll('#list a')].find((each) => each.getAttribute('href') === left);
-      /** @type {HTMLElement | undefined} */ (next.key === '' ? link : document.querySelector('#detail'))?.focus();
+      const link = [...document.querySelectorAll<HTMLElement>('#list a')].find(
+        (each) => each.getAttribute('href') === left,
+      );
+      (next.key === '' ? link : document.querySelector<HTMLElement>('#detail'))?.focus();
     });
     this.panel.close();
     this.panel = new KeyPanel(this, next.key);
@@ -181,18 +187,20 @@ export class KeysPage {
     void load(this);
   }
 
-  /** Reloads the rows if a poll shows a change that no watch reports, such as new time fields. @param {import('../base/api.ts').Table} before the previous status */
-  observe(before) {
+  /**
+   * Reloads the rows if a poll shows a change that no watch reports, such as new time fields.
+   * @param before the previous status
+   */
+  observe(before: Table) {
     const table = this.host.table();
-    const timesOf = (/** @type {typeof before} */ { timeFields, dateFields }) => `${timeFields};${dateFields}`;
+    const timesOf = ({ timeFields, dateFields }: Table) => `${timeFields};${dateFields}`;
     if (table && timesOf(table) !== timesOf(before)) return void load(this, true);
     if (table === undefined || this.live !== undefined || !this.host.isLive) return;
     const hasFirstRows = before.keys === 0 && Boolean(table.keys);
     if (hasFirstRows || (before.hiddenOffsets && !table.hiddenOffsets)) void load(this, true);
   }
 
-  /** @param {string} key */
-  showWritten(key) {
+  showWritten(key: string) {
     void load(this);
     location.assign(this.address({ key }));
   }
@@ -210,14 +218,13 @@ export class KeysPage {
   }
 }
 
-/** @param {KeysPage} page */
-async function loadTypes({ host, list, shownNames: names, quotedNumbers, loading: { signal } }) {
+async function loadTypes({ host, list, shownNames: names, quotedNumbers, loading: { signal } }: KeysPage) {
   const table = host.table();
   if (table && list && (await learnTypes(table, { rows: list.rows, names, quotedNumbers, signal }))) host.render();
 }
 
-/** @param {KeysPage} page @param {boolean} [isUpdate] a change in the table caused the load */
-export async function load(page, isUpdate = false) {
+/** @param isUpdate a change in the table caused the load */
+export async function load(page: KeysPage, isUpdate = false) {
   if (page.isClosed) return;
   page.loading.abort();
   page.loading = new AbortController();
@@ -230,7 +237,7 @@ export async function load(page, isUpdate = false) {
   let startMs = performance.now();
   [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
   // Called while the node builds columns. Restarts `startMs`, so that this one-time wait does not lengthen the pause between loads.
-  const waitForColumns = (/** @type {boolean} */ isForRows) => {
+  const waitForColumns = (isForRows: boolean) => {
     if (signal.aborted) return;
     [startMs, page.isBuilding] = [performance.now(), isForRows];
     host.render();
@@ -276,7 +283,7 @@ export async function load(page, isUpdate = false) {
     if (signal.aborted) return;
   } catch (error) {
     if (signal.aborted) return;
-    [page.problem, page.isBuilding] = [/** @type {Error} */ (error), false];
+    [page.problem, page.isBuilding] = [error as Error, false];
     // The node is still reading the topic, or the user is over a limit.
     if (error instanceof ApiError && [429, 503].includes(error.status))
       setTimeout(() => signal.aborted || load(page), 2_000);
@@ -297,8 +304,8 @@ export async function load(page, isUpdate = false) {
   host.render();
 }
 
-/** Starts or stops the watch, as the page needs it. @param {KeysPage} page */
-export function follow(page) {
+/** Starts or stops the watch, as the page needs it. */
+export function follow(page: KeysPage) {
   const { host, problem } = page;
   // Do not watch after a refusal, which would recur. A TypeError is only a network failure.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
@@ -310,8 +317,7 @@ export function follow(page) {
   page.live?.stop.abort();
   page.live = undefined;
   if (query === undefined) return;
-  /** @type {Live} */
-  const own = { query, stop: new AbortController() };
+  const own: Live = { query, stop: new AbortController() };
   page.live = own;
   const update = () => {
     page.isStale = true;

@@ -1,24 +1,20 @@
 // The toolbar and list that the pages with keys and changes share.
-import { addressOf } from '../base/address.ts';
-import { keyText } from '../base/api.ts';
-import { h, verbatim } from '../base/dom.ts';
-import { keyFields, keyLabel } from './key-label.ts';
-import { linkedKey } from './key/misfit-key.ts';
-import { beginsWith, prefixesOf } from '../base/rights.ts';
-import { shortTime } from '../base/time.ts';
-import { preview } from '../base/value.ts';
 
-/**
- * @param {string} page
- * @param {import('../app.ts').Host} host
- * @param {import('../base/address.ts').Place} place
- * @param {...import('../base/dom.ts').Child} more
- */
-export function toolbar(page, host, place, ...more) {
+import type { Host } from '../app.ts';
+import { addressOf, type Place } from '../base/address.ts';
+import { type Entry, keyText } from '../base/api.ts';
+import type { EventAt } from '../base/dom.ts';
+import { type Child, h, verbatim } from '../base/dom.ts';
+import { beginsWith, prefixesOf } from '../base/rights.ts';
+import { type Context, shortTime } from '../base/time.ts';
+import { preview } from '../base/value.ts';
+import { linkedKey } from './key/misfit-key.ts';
+import { keyFields, keyLabel } from './key-label.ts';
+
+export function toolbar(page: string, host: Host, place: Place, ...more: Child[]) {
   const { table, prefix } = place;
-  const within = (/** @type {string} */ keys) =>
-    addressOf(page, { ...host.place(), prefix: keys, after: '', key: '', tab: '' });
-  const narrow = (/** @type {string} */ text) => location.replace(within(encodeURIComponent(text)));
+  const within = (keys: string) => addressOf(page, { ...host.place(), prefix: keys, after: '', key: '', tab: '' });
+  const narrow = (text: string) => location.replace(within(encodeURIComponent(text)));
   const [tables, shown] = [host.tables(), host.table()];
   const isRecords = shown?.rows === 'records';
   const own = prefixesOf(shown, 'read').filter((each) => each !== '');
@@ -27,8 +23,7 @@ export function toolbar(page, host, place, ...more) {
       ? h('code', keyText(each))
       : h('a', { href: within(each), 'aria-current': beginsWith(prefix, each) && 'true' }, keyText(each)),
   );
-  const choose = (/** @type {Event & { target: HTMLSelectElement }} */ { target }) =>
-    location.assign(`#/${page}/${target.value}`);
+  const choose = ({ target }: Event & { target: HTMLSelectElement }) => location.assign(`#/${page}/${target.value}`);
   const options = tables
     .filter(({ view }) => !view || page === 'keys')
     .map((each) => h('option', { selected: each.table === table }, each.table));
@@ -52,14 +47,13 @@ export function toolbar(page, host, place, ...more) {
   return [bar, own.length > 0 && h('p.prefixes', { id: 'prefixes' }, limit, parts)];
 }
 
-/**
- * Lists keys with a preview of their values.
- * @param {(import('../base/api.ts').Entry & { event?: string, reason?: string, difference?: () => Node[] })[]} entries
- * @param {(key: string) => string} address
- * @param {import('../base/time.ts').Context} context
- * @param {string} [current]
- */
-export function entryTable(entries, address, { table, zone }, current) {
+/** Lists keys with a preview of their values. */
+export function entryTable(
+  entries: (Entry & { event?: string; reason?: string; difference?: () => Child[] })[],
+  address: (key: string) => string,
+  { table, zone }: Context,
+  current?: string,
+) {
   const names = keyFields(entries.map(({ key }) => key));
   const titles = ['Key', 'Value', 'Version', 'Written', 'Expires'].map((title, at) =>
     h('th', { scope: 'col', 'data-type': at === 0 && names !== '' && names }, title),
@@ -90,11 +84,10 @@ export function entryTable(entries, address, { table, zone }, current) {
   return h('table.keys', { onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', rows));
 }
 
-/** @param {KeyboardEvent} event */
-export function moveFocus(event) {
+export function moveFocus(event: EventAt<HTMLElement, KeyboardEvent>) {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (step === undefined) return;
-  const links = [.../** @type {Element} */ (event.currentTarget).querySelectorAll('a')];
+  const links: HTMLElement[] = [...event.currentTarget.querySelectorAll('a')];
   event.preventDefault();
-  links[links.indexOf(/** @type {HTMLAnchorElement} */ (event.target)) + step]?.focus();
+  links[links.indexOf(event.target) + step]?.focus();
 }

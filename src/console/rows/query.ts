@@ -1,60 +1,80 @@
 // Asks the node for the rows that the page's URL selects.
+
+import type { Place } from '../base/address.ts';
 import { ApiError, keyParameter, keyText, parseEntries, request } from '../base/api.ts';
-import { jsonOf } from './filter/conditions.ts';
-import { fieldsOf, itemsOf, membersOf } from '../base/fields.ts';
-import { dayMs, hasZonedDates, isoText, isTimeField, utc } from '../base/time.ts';
+import { fieldsOf, itemsOf, membersOf, type Row } from '../base/fields.ts';
+import { type Context, dayMs, hasZonedDates, isoText, isTimeField, utc } from '../base/time.ts';
 import { compact } from '../base/value.ts';
+import { jsonOf } from './filter/conditions.ts';
 import { relativeTime, withFixedTimes } from './filter/where.ts';
 
-/**
- * @typedef {import('../base/address.ts').Place} Search
- * @typedef {{ rows: import('../base/fields.ts').Row[], next: string | undefined, characters: number, count?: number, notJson?: number,
- *   hints?: { code: string, field: string, message: string }[], index?: string | null, examined?: number, completeSince?: string, sent: Sent }} Page
- * @typedef {{ path: string, body?: string }} Sent a request
- * @typedef {import('../base/time.ts').Context & { signal: AbortSignal, onBuilding?: () => void, onHints?: (hints: Page['hints']) => void }} Options `onBuilding` runs before a query is tried again
- */
+export interface Page {
+  rows: Row[];
+  next: string | undefined;
+  characters: number;
+  count?: number;
+  notJson?: number;
+  hints?: { code: string; field: string; message: string }[];
+  index?: string | null;
+  examined?: number;
+  completeSince?: string;
+  sent: Sent;
+}
+
+/** a request */
+interface Sent {
+  path: string;
+  body?: string;
+}
+
+/** `onBuilding` runs before a query is tried again */
+export interface Options extends Context {
+  signal: AbortSignal;
+  onBuilding?: () => void;
+  onHints?: (hints: Page['hints']) => void;
+}
+
+/** The response to a scan or a query. */
+interface PageBody extends Omit<Page, 'rows' | 'next' | 'characters' | 'sent'> {
+  entries: Row[];
+  after?: string;
+  afterEncoding?: string;
+}
 
 export const buildingNote =
   'The node is reading these fields into columns, which makes later queries fast. Trying again …';
 const attemptsMax = 30;
 export const timeAdvice = 'Write a time such as 2026-03-01 14:30, now or now-2h.';
 
-/** Whether the rows are filtered or sorted, and so need a query. Otherwise a scan is used, which also returns non-JSON values. @param {Search} search */
-export function isQuery(search) {
+/** Whether the rows are filtered or sorted, and so need a query. Otherwise a scan is used, which also returns non-JSON values. */
+export function isQuery(search: Place) {
   return isNarrowed(search) || search.sort !== '';
 }
 
-/** @param {Search} search */
-export function isNarrowed({ search, filter, from, to }) {
+export function isNarrowed({ search, filter, from, to }: Place) {
   return search + filter + from + to !== '';
 }
 
-/** Whether the URL filters by a relative time. @param {Search} search */
-export function followsClock({ from, to, filter }) {
+/** Whether the URL filters by a relative time. */
+export function followsClock({ from, to, filter }: Place) {
   const text = keyText(filter);
   return from.startsWith('now') || to.startsWith('now') || withFixedTimes(text, () => '') !== text.trimEnd();
 }
 
-/**
- * Returns the field for the histogram and the time filter: the URL's, or else the table's first time field (`$record.time` is last).
- * @param {Search} search @param {Options['table']} table
- */
-export function timeFieldOf({ time }, table) {
+/** Returns the field for the histogram and the time filter: the URL's, or else the table's first time field (`$record.time` is last). */
+export function timeFieldOf({ time }: Place, table: Options['table']) {
   return keyText(time) || table?.timeFields?.[0];
 }
 
-/**
- * Returns the default sort of records, newest first. It uses the URL's `time` field, if any, so old links keep their order.
- * @param {Search} search
- */
-export function newestFirst({ time }) {
+/** Returns the default sort of records, newest first. It uses the URL's `time` field, if any, so old links keep their order. */
+export function newestFirst({ time }: Place) {
   const field = /^[^-,][^,]*$/.exec(keyText(time))?.[0] ?? '$record.time';
   // The offset breaks ties, because many records share a millisecond.
   return encodeURIComponent(`-${field},-$record.offset`);
 }
 
-/** Returns a hint for a filter like `ts=2026-03-01`, which matches only midnight. @param {Search} search @param {import('../base/time.ts').Context} context */
-export function midnightNote({ filter }, { table, zone }) {
+/** Returns a hint for a filter like `ts=2026-03-01`, which matches only midnight. */
+export function midnightNote({ filter }: Place, { table, zone }: Context) {
   const found = keyText(filter).matchAll(/([^\s(=<>!]+)\s*!?=\s*"?(\d{4}-\d\d-\d\d)(?=["\s)]|$)(?! \d\d:)/g);
   const [, field, date = ''] = [...found].find(([, name = '']) => hasZonedDates(table, name)) ?? [];
   const day = utc.read(date);
@@ -63,8 +83,8 @@ export function midnightNote({ filter }, { table, zone }) {
   return `${date} means only its midnight in ${zone.name}. The whole day is ${field}>=${date} ${field}<${next}.`;
 }
 
-/** Translates the filter bar to JSON. Times without an offset are in the page's zone. Throws on a syntax error. @param {Search} search @param {import('../base/time.ts').Context} context */
-function whereOf({ filter }, { table, zone }) {
+/** Translates the filter bar to JSON. Times without an offset are in the page's zone. Throws on a syntax error. */
+function whereOf({ filter }: Place, { table, zone }: Context) {
   return jsonOf(keyText(filter), (field, json) => {
     if (zone.name === 'UTC' || !isTimeField(table, field)) return json;
     return json.replace(/"(\d{4}-\d\d-\d\d([T ][\d:.]+)?)"/g, (quoted, text, clock) => {
@@ -74,14 +94,14 @@ function whereOf({ filter }, { table, zone }) {
   });
 }
 
-/** Returns a `$search` filter for each word or quoted phrase. @param {string} text */
-export function searchFilters(text) {
+/** Returns a `$search` filter for each word or quoted phrase. */
+export function searchFilters(text: string) {
   const words = [...text.matchAll(/"([^"]+)"?|[^\s"]\S*/g)].map(([word, phrase]) => phrase ?? word);
   return [...new Set(words)].map((word) => JSON.stringify({ $search: word }));
 }
 
-/** Returns the filters for the time range. Throws if the range is invalid. @param {Search} search @param {import('../base/time.ts').Context} context */
-function rangeFilters(search, { table, zone }) {
+/** Returns the filters for the time range. Throws if the range is invalid. */
+function rangeFilters(search: Place, { table, zone }: Context) {
   const field = timeFieldOf(search, table);
   return Object.entries({ $gte: keyText(search.from), $lt: keyText(search.to) }).flatMap(([name, text]) => {
     if (text === '') return [];
@@ -94,11 +114,8 @@ function rangeFilters(search, { table, zone }) {
   });
 }
 
-/**
- * Returns the parameters of the watch on the rows. They omit the search text and the time filter, so that editing those does not restart the watch.
- * @param {Search} search @param {import('../base/time.ts').Context} context
- */
-export function watchParameters(search, context) {
+/** Returns the parameters of the watch on the rows. They omit the search text and the time filter, so that editing those does not restart the watch. */
+export function watchParameters(search: Place, context: Context) {
   const json = whereOf(search, context);
   const where = encodeURIComponent(json);
   // Watch without the filter if it is too long for a URL, or has a relative time, which a watch refuses.
@@ -106,14 +123,13 @@ export function watchParameters(search, context) {
   return `table=${search.table}&prefix=${search.prefix}${isFiltered ? `&where=${where}` : ''}`;
 }
 
-/** Returns the body of a live query that repeats the query of a result page. @param {Search} search @param {Page} page */
-export function liveBody({ table, prefix }, { sent: { body = '' } }) {
+/** Returns the body of a live query that repeats the query of a result page. */
+export function liveBody({ table, prefix }: Place, { sent: { body = '' } }: Page) {
   const source = JSON.stringify({ table, prefix: keyText(prefix) || undefined });
   return `{"queries":{"page":${source.slice(0, -1)},${body.slice(1)}}}`;
 }
 
-/** @param {Search} search @param {number} limit @param {Options} options */
-export async function readPage(search, limit, options) {
+export async function readPage(search: Place, limit: number, options: Options) {
   const { signal } = options;
   const { table, prefix, sort, after } = search;
   // Views do not support `/rpc/scan`, so query them.
@@ -127,18 +143,14 @@ export async function readPage(search, limit, options) {
   return pageOf({ text: await (await request(path, { signal })).text(), sent: { path } }, options.table?.format.value);
 }
 
-/** @param {Search} search @param {Options} options */
-export async function readCount(search, options) {
+export async function readCount(search: Place, options: Options): Promise<number> {
   const { count = 0, notJson = 0 } = JSON.parse((await query(search, { count: true }, options)).text);
   return isQuery(search) ? count : count + notJson;
 }
 
-/** @param {Search} search @param {{ rows: number, characters: number }} limits @param {Options} options */
-export async function readAll(search, limits, options) {
-  /** @type {Page['rows']} */
-  const rows = [];
-  /** @type {string | undefined} */
-  let after = '';
+export async function readAll(search: Place, limits: { rows: number; characters: number }, options: Options) {
+  const rows: Row[] = [];
+  let after: string | undefined = '';
   for (let characters = 0; after !== undefined && rows.length < limits.rows && characters < limits.characters; ) {
     const page = await readPage({ ...search, after }, Math.min(10_000, limits.rows - rows.length), options);
     rows.push(...page.rows);
@@ -148,8 +160,8 @@ export async function readAll(search, limits, options) {
   return { rows, isWhole: after === undefined };
 }
 
-/** @param {Search} search @param {object} members @param {string | undefined} also a further filter @param {Options} options */
-export async function readGroups(search, members, also, options) {
+/** @param also a further filter */
+export async function readGroups(search: Place, members: object, also: string | undefined, options: Options) {
   const response = membersOf(compact((await query(search, members, options, also)).text));
   const hints = JSON.parse(response.get('hints') ?? '[]');
   options.onHints?.(hints);
@@ -157,18 +169,16 @@ export async function readGroups(search, members, also, options) {
   return { groups: itemsOf(response.get('groups') ?? '[]').map(membersOf), hasMore: response.has('after'), note };
 }
 
-/** @param {Page['hints']} hints */
-export function undecodedNote(hints) {
+export function undecodedNote(hints: Page['hints']) {
   return hints?.find(({ code }) => code === 'values_undecoded')?.message;
 }
 
-/** Returns the filters in the page's URL, which must all hold. @param {Search} search @param {import('../base/time.ts').Context} context */
-export function filtersOf(search, context) {
+/** Returns the filters in the page's URL, which must all hold. */
+export function filtersOf(search: Place, context: Context) {
   return [whereOf(search, context), ...rangeFilters(search, context), ...searchFilters(keyText(search.search))];
 }
 
-/** @param {Search} search @param {object} members @param {Options} options @param {string} [also] */
-async function query(search, members, options, also) {
+async function query(search: Place, members: object, options: Options, also?: string) {
   const { signal, onBuilding } = options;
   const path = `/rpc/query?table=${search.table}${search.prefix && `&prefix=${search.prefix}`}`;
   const filters = [...filtersOf(search, options), also ?? '{}'].filter((each) => each !== '{}');
@@ -188,16 +198,15 @@ async function query(search, members, options, also) {
   }
 }
 
-/** Whether the query timed out while the node is still building its columns. @param {unknown} error */
-function isBuilding(error) {
+/** Whether the query timed out while the node is still building its columns. */
+function isBuilding(error: unknown) {
   return (
     error instanceof ApiError && error.code === 'query_too_slow' && /columns?\b.* being built/i.test(error.message)
   );
 }
 
-/** @param {{ text: string, sent: Sent }} response @param {string | undefined} format @returns {Page} */
-function pageOf({ text, sent }, format) {
-  const { entries, after, afterEncoding, ...counts } = parseEntries(text);
+function pageOf({ text, sent }: { text: string; sent: Sent }, format: string | undefined): Page {
+  const { entries, after, afterEncoding, ...counts } = parseEntries<PageBody>(text);
   for (const entry of entries) entry.fields = fieldsOf(entry, format);
   const next = after === undefined ? undefined : keyParameter(after, afterEncoding);
   return { ...counts, rows: entries, next, characters: text.length, sent };

@@ -1,35 +1,37 @@
 // Draws JSON objects as rows, with a column for each field.
-import { keyParameter, keyText } from '../base/api.ts';
-import { chosenFields } from './cards/cards.ts';
-import { editCell, isPatchable } from './cell-editor.ts';
+
+import { keyParameter, keyText, type Table } from '../base/api.ts';
 import { cellsOf, hasNullValue, recordKey, recordTime } from '../base/cells.ts';
 import { button, h, opening, svg } from '../base/dom.ts';
-import { keyFields, keyLabel } from './key-label.ts';
-import { load } from './keys.ts';
-import { isMisfit, linkedKey } from './key/misfit-key.ts';
-import { newestFirst } from './query.ts';
+import type { Row } from '../base/fields.ts';
 import { may, mayName } from '../base/rights.ts';
-import { cellView } from '../base/time.ts';
+import { type Context, cellView } from '../base/time.ts';
 import { fieldView, preview } from '../base/value.ts';
+import { chosenFields } from './cards/cards.ts';
+import { editCell, isPatchable } from './cell-editor.ts';
+import { isMisfit, linkedKey } from './key/misfit-key.ts';
+import { keyFields, keyLabel } from './key-label.ts';
+import { type KeysPage, load } from './keys.ts';
+import { newestFirst } from './query.ts';
 import { offerValue } from './value-menu.ts';
 
-/**
- * @typedef {import('../base/fields.ts').Row} Row
- * @typedef {import('./keys.ts').KeysPage} KeysPage
- * @typedef {{ table: import('../base/api.ts').Table, toggle: (field: string) => void }} View `toggle` opens or closes a card
- */
+/** `toggle` opens or closes a card */
+interface RowTableOptions {
+  table: Table;
+  toggle: (field: string) => void;
+}
 
 /** The longest value that a click can filter by. A longer one would not fit into the URL. */
 const filteredLengthMax = 4_000;
 
-/** Draws the rows. In a table of records, each row begins with its time instead of its key. @param {Row[]} rows @param {KeysPage} page @param {View} view */
-export function rowTable(rows, page, view) {
+/** Draws the rows. In a table of records, each row begins with its time instead of its key. */
+export function rowTable(rows: Row[], page: KeysPage, view: RowTableOptions) {
   const { shownNames: names, isRecords, lead, changed, isBusy } = page;
   const context = page.host.context();
   const types = names.map((name) => page.typeOf(name));
   const ownKeys = rows.map((row) => (isRecords ? cellsOf(row).get(recordKey)?.json : keyOf(row)) ?? 'null');
   const fieldsOfKeys = keyFields(ownKeys.filter((key) => key !== 'null' || !isRecords));
-  const isKey = (/** @type {string} */ name) => isRecords && name === recordKey;
+  const isKey = (name: string) => isRecords && name === recordKey;
   const body = rows.map((row) => {
     const key = linkedKey(row, view.table);
     const href = page.address({ key });
@@ -42,9 +44,9 @@ export function rowTable(rows, page, view) {
         isKey(name) && 'own-key',
         changed.get(row.key)?.includes(name) && 'changed',
       ];
-      const onclick = (/** @type {{ currentTarget: Element }} */ { currentTarget }) => edit?.(currentTarget);
+      const onclick = ({ currentTarget }: { currentTarget: Element }) => edit?.(currentTarget);
       const label = `Edit ${name} of ${keyText(key)}`;
-      const offer = (/** @type {{ currentTarget: HTMLElement }} */ { currentTarget: opener }) =>
+      const offer = ({ currentTarget: opener }: { currentTarget: HTMLElement }) =>
         json && getSelection()?.isCollapsed && offerValue(page, { field: name, json, opener, href });
       const canFilter =
         name !== '' && mayName(view.table, name) && json !== undefined && json.length <= filteredLengthMax;
@@ -83,32 +85,26 @@ export function rowTable(rows, page, view) {
   );
 }
 
-/**
- * Returns a function that opens the cell's editor, or undefined if the cell is not editable.
- * @param {KeysPage} page @param {View['table']} table @param {Row} row @param {string} name
- */
-function editorOf(page, table, row, name) {
+/** Returns a function that opens the cell's editor, or undefined if the cell is not editable. */
+function editorOf(page: KeysPage, table: Table, row: Row, name: string) {
   if (!page.isEditing || isMisfit(row, table)) return undefined;
   const path = cellsOf(row).get(name)?.path ?? page.columns.get(name);
   const key = keyParameter(row.key, row.keyEncoding);
   if (path === undefined || !isPatchable(row, path) || !may(table, 'write', key)) return undefined;
-  return (/** @type {Element} */ opener) =>
+  return (opener: Element) =>
     editCell(table, { row, path, type: page.typeOf(name), opener }, () => void load(page, true));
 }
 
-/** @param {Row} row */
-function keyOf({ key, keyEncoding }) {
+function keyOf({ key, keyEncoding }: Row) {
   return keyText(keyParameter(key, keyEncoding));
 }
 
-/** @param {string | undefined} json @param {boolean} isNamed */
-export function recordKeyView(json = 'null', isNamed = false) {
+export function recordKeyView(json: string | undefined = 'null', isNamed = false) {
   if (json === 'null') return fieldView(json);
   return json.startsWith('"') ? keyLabel(JSON.parse(json), false) : keyLabel(json, isNamed);
 }
 
-/** @param {Row} row @param {import('../base/time.ts').Context} context */
-export function timeLabel(row, context, field = recordTime) {
+export function timeLabel(row: Row, context: Context, field = recordTime) {
   const json = cellsOf(row).get(field)?.json ?? 'null';
   const time = json !== 'null' && cellView(json, field, context);
   return hasNullValue(row)
@@ -116,8 +112,7 @@ export function timeLabel(row, context, field = recordTime) {
     : time || h('span.muted', `record ${row.key}`);
 }
 
-/** @param {string} name @param {string} type @param {KeysPage} page @param {View} view */
-function title(name, type, page, { table, toggle }) {
+function title(name: string, type: string, page: KeysPage, { table, toggle }: RowTableOptions) {
   const [first] = keyText(page.place.sort).split(',');
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
   const isTime = page.isRecords && keyText(newestFirst(page.place)).startsWith(`-${name},`);
@@ -148,22 +143,22 @@ function title(name, type, page, { table, toggle }) {
   );
 }
 
-/** Moves the focus between keys and values with the arrow keys. Enter clicks a value. @param {KeyboardEvent & { target: HTMLElement }} event */
-function moveFocus(event) {
+/** Moves the focus between keys and values with the arrow keys. Enter clicks a value. */
+function moveFocus(event: KeyboardEvent & { target: HTMLElement }) {
   if (event.key === 'Enter' && event.target.matches('.pick')) {
     event.preventDefault();
     event.target.click();
   }
   const step = { ArrowDown: 1, ArrowUp: -1, ArrowRight: 1, ArrowLeft: -1 }[event.key];
-  const cell = /** @type {HTMLTableCellElement | null} */ (event.target.closest('td, th'));
+  const cell = event.target.closest<HTMLTableCellElement>('td, th');
   const row = cell?.closest('tr');
   if (step === undefined || !cell || !row || event.altKey || event.metaKey) return;
   const isVertical = /Up|Down/.test(event.key);
   const line = isVertical
     ? [...(row.parentElement?.children ?? [])].map((each) => each.children[cell.cellIndex])
     : [...row.cells];
-  const stops = line.flatMap((each) => each?.querySelector('a, button, .pick') ?? []);
-  const next = /** @type {HTMLElement | undefined} */ (stops[stops.indexOf(event.target) + step]);
+  const stops = line.flatMap((each) => each?.querySelector<HTMLElement>('a, button, .pick') ?? []);
+  const next = stops[stops.indexOf(event.target) + step];
   if (next !== undefined || isVertical) event.preventDefault();
   next?.focus();
 }

@@ -1,25 +1,30 @@
 // The menu of a clicked value. It is not a child of the row, because rows may move.
+
 import { keyText } from '../base/api.ts';
-import { narrowed, valueCondition } from './filter/conditions.ts';
 import { button, h } from '../base/dom.ts';
 import { cellTime, hasZonedDates, timeOf } from '../base/time.ts';
+import { narrowed, valueCondition } from './filter/conditions.ts';
+import type { KeysPage } from './keys.ts';
 
-/** @param {import('./keys.ts').KeysPage} page @param {{ field: string, json: string, opener: HTMLElement, href?: string }} value `href` opens its record */
-export function offerValue(page, { field, json, opener, href }) {
+/** @param value `href` opens its record */
+export function offerValue(
+  page: KeysPage,
+  { field, json, opener, href }: { field: string; json: string; opener: HTMLElement; href?: string },
+) {
   const { host } = page;
   const table = host.table();
   const time = cellTime(json, field, table) ?? (hasZonedDates(table, field) && timeOf(json));
   // Add the UTC offset to a time, or the filter would read this constant in the page's zone.
   const exact = time ? JSON.stringify(host.zone.text(time.ms, time.fraction)) : json;
   const text = exact.startsWith('"') ? JSON.parse(exact) : exact;
-  const item = (/** @type {string} */ title, /** @type {string} */ sign, /** @type {() => unknown} */ act) => {
+  const item = (title: string, sign: string, act: () => unknown) => {
     const onclick = () => {
       menu.hidePopover();
       act();
     };
     return button(title, onclick, { 'data-sign': sign });
   };
-  const filter = (/** @type {string} */ sign) => () => {
+  const filter = (sign: string) => () => {
     const next = narrowed(keyText(host.place().filter), [valueCondition(field, exact, true, sign)]);
     location.assign(page.address({ filter: encodeURIComponent(next), after: '' }));
   };
@@ -39,7 +44,7 @@ export function offerValue(page, { field, json, opener, href }) {
     if (event.key === 'Escape') opener.focus();
     if (step === undefined) return;
     event.preventDefault();
-    items.at((items.indexOf(/** @type {HTMLButtonElement} */ (event.target)) + step) % items.length)?.focus();
+    items.at((items.indexOf(event.target as HTMLButtonElement) + step) % items.length)?.focus();
   };
   closeValueMenu();
   document.body.append(menu);

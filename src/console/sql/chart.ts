@@ -1,21 +1,26 @@
 // Draws a chart for each column of numbers in a result: lines over time, or bars for categories.
-import { roundUp } from '../overview/charts.ts';
+
 import { h, show, svg } from '../base/dom.ts';
-import { hasZone, isNumber, isTime } from './requests.ts';
-import { timeOf, utc } from '../base/time.ts';
+import { timeOf, utc, type Zone } from '../base/time.ts';
+import { fieldView } from '../base/value.ts';
+import { roundUp } from '../overview/charts.ts';
 import { edgesOf, stepFor } from '../rows/timeline/time-counts.ts';
 import { tickText } from '../rows/timeline/timeline-view.ts';
-import { fieldView } from '../base/value.ts';
+import { hasZone, isNumber, isTime, type Result } from './requests.ts';
 
-/** @typedef {import('../base/time.ts').Zone} Zone @typedef {{ ms: number, label: string, json: string, value: number }} Point */
+interface Point {
+  ms: number;
+  label: string;
+  json: string;
+  value: number;
+}
 
 const chartsMax = 4;
 const barsMax = 20;
 /** timeline.css has colors for this many lines. */
 const linesMax = 6;
 
-/** @param {import('./requests.ts').Result} result @param {Zone} pageZone */
-export function chartView({ columns, rows, isWhole }, pageZone) {
+export function chartView({ columns, rows, isWhole }: Result, pageZone: Zone) {
   const all = columns.map((column, at) => ({ ...column, at }));
   const others = all.filter((column) => !isNumber(column));
   // If all columns are numbers, the first one, such as a year, labels the rows.
@@ -51,17 +56,16 @@ function textOf(json = 'null') {
   return json.startsWith('"') ? String(JSON.parse(json)).slice(0, 200) : json;
 }
 
-/** Returns a range that includes zero and all values. @param {Point[]} points */
-function rangeOf(points) {
+/** Returns a range that includes zero and all values. */
+function rangeOf(points: Point[]) {
   const values = points.map(({ value }) => value).filter(Number.isFinite);
   return { low: Math.min(0, ...values), high: Math.max(0, ...values) };
 }
 
-/** @param {Point[]} points */
-function barsView(points) {
+function barsView(points: Point[]) {
   const shown = points.slice(0, barsMax);
   const { low, high } = rangeOf(shown);
-  const share = (/** @type {number} */ value) => `${Number.isFinite(value) ? (100 * value) / (high - low || 1) : 0}%`;
+  const share = (value: number) => `${Number.isFinite(value) ? (100 * value) / (high - low || 1) : 0}%`;
   const bars = shown.map(({ label, json, value }) => {
     const bar = { x: share(Math.min(0, value) - low), width: share(Math.abs(value)), height: '100%', rx: 4 };
     const shape = svg('svg', { 'aria-hidden': 'true' }, svg('rect', bar));
@@ -73,11 +77,9 @@ function barsView(points) {
   return [h('ul.bars', bars), h('p.hint', points.length > barsMax && `The first ${barsMax} rows.`)];
 }
 
-/** @param {string} title @param {Point[]} all @param {Zone} zone */
-function linesView(title, all, zone) {
+function linesView(title: string, all: Point[], zone: Zone) {
   const known = all.filter(({ ms, value }) => Number.isFinite(ms + value)).sort((a, b) => a.ms - b.ms);
-  const peak = (/** @type {string} */ name) =>
-    Math.max(...known.map(({ label, value }) => (label === name ? Math.abs(value) : 0)));
+  const peak = (name: string) => Math.max(...known.map(({ label, value }) => (label === name ? Math.abs(value) : 0)));
   const peaks = new Map([...new Set(known.map(({ label }) => label))].map((label) => [label, peak(label)]));
   const labels = [...peaks.keys()].sort((a, b) => Number(peaks.get(b)) - Number(peaks.get(a))).slice(0, linesMax);
   const points = known.filter(({ label }) => labels.includes(label));
@@ -86,32 +88,32 @@ function linesView(title, all, zone) {
   const span = first === last ? { from: first - 1000, to: last + 1000 } : { from: first, to: last };
   const { low, high } = rangeOf(points);
   const [bottom, top] = [low < 0 ? -roundUp(-low) : 0, high > 0 || low === 0 ? roundUp(high) : 0];
-  const x = (/** @type {number} */ ms) => (100 * (ms - span.from)) / (span.to - span.from);
-  const y = (/** @type {number} */ value) => (100 * (top - value)) / (top - bottom);
+  const x = (ms: number) => (100 * (ms - span.from)) / (span.to - span.from);
+  const y = (value: number) => (100 * (top - value)) / (top - bottom);
   const step = stepFor(span, 5);
   const ticks = edgesOf(span, step, zone).filter((ms) => ms >= span.from && x(ms) < 97);
-  const color = (/** @type {string} */ label) => `var(--${peaks.size > 1 ? `hue${labels.indexOf(label)}` : 'all'})`;
+  const color = (label: string) => `var(--${peaks.size > 1 ? `hue${labels.indexOf(label)}` : 'all'})`;
   const paths = labels.flatMap((label) => {
     const places = points.filter((point) => point.label === label).map(({ ms, value }) => `${x(ms)} ${y(value)}`);
     const style = `stroke:${color(label)}`;
     const dots = places.length <= 60 && svg('path', { class: 'dots', style, d: `M${places.join('h0M')}h0` });
     return [svg('path', { style, d: `M${places.join('L')}` }), dots];
   });
-  const entry = (/** @type {string} */ label, /** @type {string} */ value = '') => [
+  const entry = (label: string, value: string = '') => [
     h('span.swatch', { style: `background:${color(label)}` }),
     h('span.label', label),
     h('strong', value),
   ];
-  const onpointermove = (/** @type {PointerEvent & { currentTarget: Element }} */ { currentTarget, clientX }) => {
+  const onpointermove = ({ currentTarget, clientX }: PointerEvent & { currentTarget: Element }) => {
     const { left, width } = currentTarget.getBoundingClientRect();
-    const distance = (/** @type {Point} */ { ms }) => Math.abs(x(ms) - (100 * (clientX - left)) / width);
+    const distance = ({ ms }: Point) => Math.abs(x(ms) - (100 * (clientX - left)) / width);
     const { ms } = points.reduce((best, point) => (distance(point) < distance(best) ? point : best));
     const values = points
       .filter((point) => point.ms === ms)
       .map(({ label, json }) => h('div.entry', entry(label, json)));
     const side = x(ms) < 50 ? `left:${x(ms)}%` : `right:${100 - x(ms)}%`;
     show(
-      /** @type {Element} */ (currentTarget.lastElementChild),
+      currentTarget.lastElementChild!,
       h('div.band', { style: `left:${x(ms)}%;width:1px` }),
       h('div.tip', { style: side }, h('div.muted', zone.text(ms)), values),
     );
@@ -126,7 +128,7 @@ function linesView(title, all, zone) {
   return [
     h(
       'div.plot',
-      { onpointermove, onpointerleave: ({ currentTarget }) => show(currentTarget.lastElementChild) },
+      { onpointermove, onpointerleave: ({ currentTarget }) => show(currentTarget.lastElementChild!) },
       svg('svg', picture, svg('path', { class: 'grid', d: grid }), ...paths),
       h(
         'div.scale',

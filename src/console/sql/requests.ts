@@ -1,12 +1,21 @@
 // Asks the node for the results of statements and for the columns of tables, and quotes names and strings for SQL.
+
 import { ApiError, json, lines, request } from '../base/api.ts';
 import { itemsOf } from '../base/fields.ts';
 import { compact } from '../base/value.ts';
 
-/**
- * @typedef {{ name: string, type: string }} Column
- * @typedef {{ columns: Column[], notices: string[], rows: string[][], isWhole: boolean }} Result Each cell is JSON text, because the browser would round numbers.
- */
+export interface Column {
+  name: string;
+  type: string;
+}
+
+/** Each cell is JSON text, because the browser would round numbers. */
+export interface Result {
+  columns: Column[];
+  notices: string[];
+  rows: string[][];
+  isWhole: boolean;
+}
 
 /** PostgreSQL takes these words as names only in double quotes. */
 const reserved =
@@ -17,58 +26,51 @@ leading left like limit localtime localtimestamp natural not notnull null offset
 right select session_user similar some symmetric system_user table tablesample then to trailing true union unique user using variadic verbose when
 where window with`.split(/\s/);
 
-/** @param {string} name */
-export function sqlName(name) {
+export function sqlName(name: string) {
   return /^[a-z_][a-z\d_]*$/.test(name) && !reserved.includes(name) ? name : `"${name.replaceAll('"', '""')}"`;
 }
 
-/** Returns an SQL string literal. Control characters are escaped, because the editor would change line ends. @param {string} text */
-export function sqlText(text) {
+/** Returns an SQL string literal. Control characters are escaped, because the editor would change line ends. */
+export function sqlText(text: string) {
   const quoted = `'${text.replaceAll("'", "''")}'`;
   if (!/\p{Cc}/u.test(text)) return quoted;
-  const escaped = (/** @type {string} */ sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  const escaped = (sign: string) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return `E${quoted.replace(/[\p{Cc}\\]/gu, escaped)}`;
 }
 
-/** @param {Column} column */
-export function isNumber({ type }) {
+export function isNumber({ type }: Column) {
   return /^(smallint|integer|bigint|numeric|real|double precision)[^[]*$/.test(type);
 }
 
-/** @param {Column} column */
-export function isTime({ type }) {
+export function isTime({ type }: Column) {
   return /^(date|timestamp)[^[]*$/.test(type);
 }
 
-/** @param {Column} column */
-export function hasZone({ type }) {
+export function hasZone({ type }: Column) {
   return /^timestamp(tz|.* with time zone)$/.test(type);
 }
 
-/** Returns the tables' names, sorted, because `explore` lists open ones first. @returns {Promise<string[]>} */
-export async function readTables() {
-  return (await json('/rpc/sql')).tables.map((/** @type {Column} */ { name }) => name).sort();
+/** Returns the tables' names, sorted, because `explore` lists open ones first. */
+export async function readTables(): Promise<string[]> {
+  return (await json<{ tables: { name: string }[] }>('/rpc/sql')).tables.map(({ name }) => name).sort();
 }
 
-/** @param {string} table @returns {Promise<Column[]>} */
-export async function readColumns(table) {
-  return (await json(`/rpc/sql?table=${encodeURIComponent(table)}`)).tables[0].columns;
+export async function readColumns(table: string): Promise<Column[]> {
+  const { tables } = await json<{ tables: [{ columns: Column[] }] }>(`/rpc/sql?table=${encodeURIComponent(table)}`);
+  return tables[0].columns;
 }
 
-/**
- * Reads a result up to the limits. Rejects if the response breaks off before that.
- * @param {{ sql: string, zone: string }} statement
- * @param {{ rows: number, cells: number, characters: number }} limits
- * @param {AbortSignal} signal
- * @returns {Promise<Result>}
- */
-export async function readResult(statement, limits, signal) {
+/** Reads a result up to the limits. Rejects if the response breaks off before that. */
+export async function readResult(
+  statement: { sql: string; zone: string },
+  limits: { rows: number; cells: number; characters: number },
+  signal: AbortSignal,
+): Promise<Result> {
   const done = new AbortController();
   const headers = { 'Content-Type': 'application/json' };
   const options = { method: 'POST', headers, body: JSON.stringify(statement) };
   const response = await request('/rpc/sql', { ...options, signal: AbortSignal.any([signal, done.signal]) });
-  /** @type {Result | undefined} */
-  let result;
+  let result: Result | undefined;
   let characters = 0;
   try {
     for await (const part of lines(response)) {

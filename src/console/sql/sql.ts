@@ -1,15 +1,24 @@
 // The SQL page. The console loads the files of this folder only when this page is opened.
-import { addressOf } from '../base/address.ts';
-import { ApiError, keyText } from '../base/api.ts';
-import { button, count, duration, h, part, rowCount, saveFile, verbatim } from '../base/dom.ts';
-import { cell, guarded, line } from '../rows/download.ts';
-import { hasZone, isNumber, readColumns, readResult, readTables, sqlName } from './requests.ts';
-import { chartView } from './chart.ts';
-import { translations } from './translate.ts';
-import { timeOf } from '../base/time.ts';
-import { fieldView } from '../base/value.ts';
 
-/** @typedef {import('./requests.ts').Column} Column @typedef {import('./requests.ts').Result} Result @typedef {import('../base/address.ts').Place} Place */
+import type { Host } from '../app.ts';
+import { addressOf, type Place } from '../base/address.ts';
+import { ApiError, keyText } from '../base/api.ts';
+import { button, count, duration, h, rowCount, saveFile, verbatim } from '../base/dom.ts';
+import { timeOf, type Zone } from '../base/time.ts';
+import { fieldView } from '../base/value.ts';
+import { cell, guarded, line } from '../rows/download.ts';
+import { chartView } from './chart.ts';
+import {
+  type Column,
+  hasZone,
+  isNumber,
+  type Result,
+  readColumns,
+  readResult,
+  readTables,
+  sqlName,
+} from './requests.ts';
+import { type Translation, translations } from './translate.ts';
 
 const shownLimits = { rows: 1_000, cells: 20_000, characters: 5_000_000 };
 const fileLimits = { rows: 100_000, cells: Infinity, characters: 50_000_000 };
@@ -20,35 +29,40 @@ await new Promise((resolve) => {
   document.head.append(h('link', { rel: 'stylesheet', href: 'console/sql.css', onload: resolve, onerror: resolve }));
 });
 
+/** A statement, and what became of it. */
+interface Statement {
+  sql: string;
+  zone: Zone;
+  result?: Result;
+  problem?: Error;
+  tookMs?: number;
+}
+
 /** The state of the page. The statement and its result stay until the login changes. */
 export class SqlPage {
+  readonly host: Host;
   // The SQL in the editor.
   text = '';
   sought = '';
-  /** The statements from "Open in SQL" that the user can choose. @type {import('./translate.ts').Translation[]} */
-  offers = [];
+  /** The statements from "Open in SQL" that the user can choose. */
+  offers: Translation[] = [];
 
-  /** @type {string[] | Error | undefined} */
-  tables;
-  /** The columns of the tables that are unfolded. They are undefined while they load. @type {Map<string, Column[] | Error | undefined>} */
-  columns = new Map();
-  /** The last statement, and what became of it. @type {{ sql: string, zone: import('../base/time.ts').Zone, result?: Result, problem?: Error, tookMs?: number } | undefined} */
-  last;
+  tables: string[] | Error | undefined;
+  /** The columns of the tables that are unfolded. They are undefined while they load. */
+  columns: Map<string, Column[] | Error | undefined> = new Map();
+  /** The last statement, and what became of it. */
+  last: Statement | undefined;
 
-  /** The request that is under way. @type {{ stop: AbortController, startMs: number } | undefined} */
-  running;
+  /** The request that is under way. */
+  running: { stop: AbortController; startMs: number } | undefined;
   note = '';
 
-  /** @param {import('../app.ts').Host} host */
-  constructor(host) {
+  constructor(host: Host) {
     this.host = host;
   }
 
-  /**
-   * Puts the URL's SQL into the editor, but does not run it: any web page can link here, and a statement may be costly.
-   * @param {Place} place
-   */
-  visit(place) {
+  /** Puts the URL's SQL into the editor, but does not run it: any web page can link here, and a statement may be costly. */
+  visit(place: Place) {
     void orProblem(readTables()).then((tables) => {
       this.tables = tables;
       this.host.render();
@@ -57,15 +71,14 @@ export class SqlPage {
     if (keyText(place.sql) !== this.text) this.begin(keyText(place.sql));
   }
 
-  /** @param {string} text */
-  begin(text) {
+  begin(text: string) {
     this.cancel();
     this.setText(text);
     [this.last, this.offers, this.note] = [undefined, [], ''];
   }
 
-  /** Translates the Keys page's query to SQL, and puts it into the editor. @param {Place} place */
-  async translate(place) {
+  /** Translates the Keys page's query to SQL, and puts it into the editor. */
+  async translate(place: Place) {
     const { hash } = location;
     const name = keyText(place.table);
     this.begin('');
@@ -80,21 +93,19 @@ export class SqlPage {
       this.offers = translations(place, columns, { table, zone });
       this.choose(this.offers[0]?.sql ?? '');
     } catch (error) {
-      this.last = { sql: '', zone, problem: /** @type {Error} */ (error) };
+      this.last = { sql: '', zone, problem: error as Error };
       this.host.render();
     }
   }
 
-  /** @param {string} sql */
-  choose(sql) {
+  choose(sql: string) {
     this.setText(sql);
     this.remember();
     this.host.render();
     editor()?.focus();
   }
 
-  /** @param {string} text */
-  setText(text) {
+  setText(text: string) {
     this.text = text;
     const area = editor();
     if (area && area.value !== text) area.value = text;
@@ -107,8 +118,7 @@ export class SqlPage {
     history.replaceState(null, '', addressOf('sql', { table: '', sql: sql ?? '', zone: zone ?? '' }));
   }
 
-  /** @param {string} name */
-  async unfold(name) {
+  async unfold(name: string) {
     this.columns.set(name, undefined);
     const columns = await orProblem(readColumns(name));
     if (this.columns.has(name)) this.columns.set(name, columns);
@@ -116,11 +126,8 @@ export class SqlPage {
     return columns;
   }
 
-  /**
-   * Runs a statement. Resolves with its result or error, or with undefined if the user cancels.
-   * @param {NonNullable<SqlPage['last']>} statement @param {typeof shownLimits} limits
-   */
-  async ask({ sql, zone }, limits) {
+  /** Runs a statement. Resolves with its result or error, or with undefined if the user cancels. */
+  async ask({ sql, zone }: Statement, limits: typeof shownLimits) {
     this.cancel();
     const own = { stop: new AbortController(), startMs: Date.now() };
     [this.running, this.note] = [own, ''];
@@ -148,8 +155,8 @@ export class SqlPage {
     editor()?.setSelectionRange(place.start, place.end);
   }
 
-  /** Saves the result as CSV. A truncated result is fetched again with higher limits. @param {NonNullable<SqlPage['last']>} last */
-  async download(last) {
+  /** Saves the result as CSV. A truncated result is fetched again with higher limits. */
+  async download(last: Statement) {
     const result = last.result?.isWhole ? last.result : await this.ask(last, fileLimits);
     if (result === undefined) return;
     if (result instanceof Error) this.note = `Nothing was downloaded. ${result.message}`;
@@ -178,13 +185,13 @@ export class SqlPage {
       this.host.render();
       editor()?.focus();
     };
-    const onkeydown = (/** @type {KeyboardEvent} */ event) => {
+    const onkeydown = (event: KeyboardEvent) => {
       if (event.key === 'Escape' && this.running) cancel();
       if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return;
       event.preventDefault();
       void this.run();
     };
-    const oninput = (/** @type {{ target: HTMLTextAreaElement }} */ { target }) => {
+    const oninput = ({ target }: { target: HTMLTextAreaElement }) => {
       this.text = target.value;
     };
     const props = { id: 'statement', 'aria-label': 'Statement', placeholder: 'select * from …', rows: 8, ...verbatim };
@@ -217,29 +224,26 @@ export class SqlPage {
 }
 
 function editor() {
-  return /** @type {HTMLTextAreaElement | null} */ (part('statement'));
+  return document.querySelector<HTMLTextAreaElement>('#statement');
 }
 
-/** @param {Column} column */
-function shortType({ type }) {
+function shortType({ type }: Column) {
   return type.replace(/ with(out)? time zone/, (_, without) => (without ? '' : 'tz'));
 }
 
-/** @template T @param {Promise<T>} promise @returns {Promise<T | Error>} */
-function orProblem(promise) {
+function orProblem<T>(promise: Promise<T>): Promise<T | Error> {
   const broken = new Error('The connection broke before the whole answer had arrived. Try again.');
   return promise.catch((error) => (error instanceof ApiError ? error : broken));
 }
 
-/** @param {SqlPage} page @param {number} startMs */
-function progressText({ host }, startMs) {
+function progressText({ host }: SqlPage, startMs: number) {
   const reading = host.tables().filter(({ ready, progress }) => !ready && progress);
   const parts = reading.map(({ table, progress }) => ` Reading “${table}”: ${progress?.percent}%.`);
   return `Running for ${Math.floor((Date.now() - startMs) / 1000)} s.${parts.join('')}`;
 }
 
-/** Returns the start and end of the word at which the statement failed. The node counts code points from 1. @param {NonNullable<SqlPage['last']>} last */
-function placeOf({ sql, problem }) {
+/** Returns the start and end of the word at which the statement failed. The node counts code points from 1. */
+function placeOf({ sql, problem }: Statement) {
   const position = problem instanceof ApiError ? problem.problem.position : undefined;
   if (position === undefined) return undefined;
   const start = [...sql].slice(0, position - 1).join('').length;
@@ -247,8 +251,7 @@ function placeOf({ sql, problem }) {
   return { start, end: start + word.length };
 }
 
-/** @param {NonNullable<SqlPage['last']>} last @param {Error} problem */
-function problemView(last, problem) {
+function problemView(last: Statement, problem: Error) {
   const { start, end } = placeOf(last) ?? {};
   const before = last.sql.slice(0, start).split('\n');
   const [after = ''] = last.sql.slice(end).split('\n');
@@ -269,15 +272,14 @@ function problemView(last, problem) {
   );
 }
 
-/** @param {SqlPage} page */
-function outcomeView(page) {
+function outcomeView(page: SqlPage) {
   const { last } = page;
   if (last?.problem) return problemView(last, last.problem);
   if (last?.result === undefined) return undefined;
   const { columns, rows, notices, isWhole } = last.result;
   const { zone } = page.host;
-  const cellView = (/** @type {string} */ json, /** @type {number} */ at) => {
-    const column = /** @type {Column} */ (columns[at]);
+  const cellView = (json: string, at: number) => {
+    const column = columns[at]!;
     const time = hasZone(column) && timeOf(json);
     const title = json.length > 40 && (json.startsWith('"') ? JSON.parse(json) : json).slice(0, 2_000);
     const shown = time ? h('time', zone.text(time.ms, time.fraction)) : fieldView(json);
@@ -321,10 +323,9 @@ function outcomeView(page) {
   ];
 }
 
-/** @param {SqlPage} page */
-function tablesView(page) {
+function tablesView(page: SqlPage) {
   const { tables, columns, host } = page;
-  const nameButton = (/** @type {string} */ name) =>
+  const nameButton = (name: string) =>
     button(name, () => insert(page, sqlName(name)), { class: 'name', title: `Insert ${sqlName(name)}` });
   const all = Array.isArray(tables) ? tables : [];
   const found = all.filter((name) => name.toLowerCase().includes(page.sought.trim().toLowerCase()));
@@ -343,7 +344,7 @@ function tablesView(page) {
     const folder = { class: 'fold', 'aria-label': `Columns of ${name}`, 'aria-expanded': String(columns.has(name)) };
     return h('li', { id: `table-${name}` }, button('', toggle, folder), nameButton(name), columns.has(name) && inside);
   });
-  const oninput = (/** @type {{ target: HTMLInputElement }} */ { target }) => {
+  const oninput = ({ target }: { target: HTMLInputElement }) => {
     page.sought = target.value;
     host.render();
   };
@@ -359,9 +360,9 @@ function tablesView(page) {
   );
 }
 
-/** Inserts a name at the cursor. @param {SqlPage} page @param {string} name */
-function insert(page, name) {
-  const area = /** @type {HTMLTextAreaElement} */ (editor());
+/** Inserts a name at the cursor. */
+function insert(page: SqlPage, name: string) {
+  const area = editor()!;
   const isApart = /(^|[\s.(])$/.test(area.value.slice(0, area.selectionStart).slice(-1));
   area.focus();
   // Unlike `setRangeText`, this command can be undone.

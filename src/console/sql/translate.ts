@@ -1,26 +1,41 @@
 // "Open in SQL": translates the Keys page's query to SQL. Notes report what differs or is left out.
+
+import type { Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
-import { chosenFields } from '../rows/cards/cards.ts';
 import { itemsOf, membersOf } from '../base/fields.ts';
-import { filtersOf, isQuery, timeFieldOf } from '../rows/query.ts';
-import { hasZone, isNumber, isTime, sqlName, sqlText } from './requests.ts';
-import { isTimeField, timeOf, utc } from '../base/time.ts';
-import { numberPattern } from '../rows/column-types.ts';
+import { type Context, isTimeField, timeOf, utc } from '../base/time.ts';
 import { compact } from '../base/value.ts';
+import { chosenFields } from '../rows/cards/cards.ts';
+import { numberPattern } from '../rows/column-types.ts';
 import { splitFields } from '../rows/filter/where.ts';
+import { filtersOf, isQuery, timeFieldOf } from '../rows/query.ts';
+import { type Column, hasZone, isNumber, isTime, sqlName, sqlText } from './requests.ts';
 
-/**
- * @typedef {{ title: string, sql: string, notes: string[] }} Translation
- * @typedef {import('./requests.ts').Column & { field: string, sql: string, path: string[] }} Source
- *   Where a field is in SQL: `sql` is its column, and `path` is its path within a JSON column.
- */
+export interface Translation {
+  title: string;
+  sql: string;
+  notes: string[];
+}
 
-/** @type {Record<string, string>} */
-const signs = { $eq: '=', $gt: '>', $gte: '>=', $lt: '<', $lte: '<=' };
-/** @type {Record<string, string>} */
-const unitNames = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week', mo: 'month', y: 'year' };
-/** The SQL column for each member of `$record`. @type {Record<string, string>} */
-const recordColumns = {
+/** Where a field is in SQL: `sql` is its column, and `path` is its path within a JSON column. */
+interface Source extends Column {
+  field: string;
+  sql: string;
+  path: string[];
+}
+
+const signs: Record<string, string> = { $eq: '=', $gt: '>', $gte: '>=', $lt: '<', $lte: '<=' };
+const unitNames: Record<string, string> = {
+  s: 'second',
+  m: 'minute',
+  h: 'hour',
+  d: 'day',
+  w: 'week',
+  mo: 'month',
+  y: 'year',
+};
+/** The SQL column for each member of `$record`. */
+const recordColumns: Record<string, string> = {
   ...{ time: '_timestamp', partition: '_partition', offset: '_offset', key: '_record_key', value: '_value' },
   ...{ headers: '_headers', headerValues: '_header_values', type: '_type' },
 };
@@ -29,12 +44,9 @@ const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
 /** SQL cannot express a part of the query. The message says why. */
 class NotInSql extends Error {}
 
-/**
- * Returns one SQL statement for each part of the Keys page: its rows, value counts and histogram. The default comes first. Throws if the filter is invalid.
- * @param {import('../base/address.ts').Place} place @param {import('./requests.ts').Column[]} columns @param {import('../base/time.ts').Context} context
- */
-export function translations(place, columns, context) {
-  const translate = (/** @type {string} */ title, /** @type {(writer: Writer) => string[]} */ write) => {
+/** Returns one SQL statement for each part of the Keys page: its rows, value counts and histogram. The default comes first. Throws if the filter is invalid. */
+export function translations(place: Place, columns: Column[], context: Context) {
+  const translate = (title: string, write: (writer: Writer) => string[]) => {
     const writer = new Writer(columns, context);
     const where = writer.where(place);
     const [list, ...rest] = write(writer);
@@ -50,26 +62,27 @@ export function translations(place, columns, context) {
   const time = timeFieldOf(place, context.table);
   if (time === undefined || place.every === '') return [...cards, rows];
   const split = keyText(place.split);
-  /** @type {[string, string?][]} */
-  const by = split === '' ? [[time, keyText(place.every)]] : [[time, keyText(place.every)], [split]];
+  const by: [string, string?][] =
+    split === '' ? [[time, keyText(place.every)]] : [[time, keyText(place.every)], [split]];
   const histogram = translate('Histogram', (writer) => writer.groups(by, (count) => `order by ${places(count)}`));
   return split === '' ? [...cards, rows, histogram] : [histogram, ...cards, rows];
 }
 
 /** Writes the parts of one statement, and collects its notes. */
 class Writer {
-  /** @type {Set<string>} */
-  notes = new Set();
+  readonly columns: Column[];
+  readonly context: Context;
+  readonly isRecords: boolean;
+  notes: Set<string> = new Set();
 
-  /** @param {import('./requests.ts').Column[]} columns @param {import('../base/time.ts').Context} context */
-  constructor(columns, context) {
+  constructor(columns: Column[], context: Context) {
     this.columns = columns;
     this.context = context;
     this.isRecords = context.table?.rows === 'records';
   }
 
-  /** Returns the part's SQL in an array. If SQL cannot express it, adds a note and returns []. @param {string} part @param {() => string} write */
-  attempt(part, write) {
+  /** Returns the part's SQL in an array. If SQL cannot express it, adds a note and returns []. */
+  attempt(part: string, write: () => string) {
     try {
       return [write()];
     } catch (error) {
@@ -79,14 +92,13 @@ class Writer {
     }
   }
 
-  /** @param {string} field @returns {Source} */
-  source(field) {
+  source(field: string): Source {
     const [first = '', ...rest] = field.split('.');
     const isOfRecord = this.isRecords && first === '$record';
     const [name, path] = isOfRecord ? [recordColumns[rest[0] ?? ''], rest.slice(1)] : [first, rest];
     // A value's field named like a built-in SQL column, such as `_key`, must not resolve to that column. Only `$record` fields may.
     const taken = isOfRecord ? [] : [...ownColumns, ...(this.isRecords ? Object.values(recordColumns) : [])];
-    const find = (/** @type {string | undefined} */ sought) =>
+    const find = (sought: string | undefined) =>
       this.columns.find((column) => column.name === sought && !taken.includes(sought));
     const [outer, dotted] = [find(name), path.length > 0 ? find(field) : undefined];
     if (dotted && outer?.type !== 'json') return { ...dotted, field, sql: sqlName(field), path: [] };
@@ -97,13 +109,12 @@ class Writer {
     return { ...outer, field, sql: sqlName(outer.name), path };
   }
 
-  /** Whether filters compare the field as a time or a declared type, even if SQL has it as JSON or text. @param {Source} source */
-  isTyped({ field }) {
+  /** Whether filters compare the field as a time or a declared type, even if SQL has it as JSON or text. */
+  isTyped({ field }: Source) {
     return isTimeField(this.context.table, field) || this.context.table?.types?.[field] !== undefined;
   }
 
-  /** @param {import('../base/address.ts').Place} place */
-  where(place) {
+  where(place: Place) {
     const parts = filtersOf(place, this.context).flatMap((json) => partsOf(compact(json)));
     const conditions = parts.flatMap((json) => this.attempt(`the condition ${json}`, () => this.filter(json)));
     const prefix = keyText(place.prefix);
@@ -118,8 +129,8 @@ class Writer {
     return conditions.length === 0 ? '' : `where ${conditions.join('\n  and ')}`;
   }
 
-  /** Translates a filter. The SQL may be null where the filter is false, so negate it with `is not true`. @param {string} json @returns {string} */
-  filter(json) {
+  /** Translates a filter. The SQL may be null where the filter is false, so negate it with `is not true`. */
+  filter(json: string): string {
     const conditions = [...membersOf(json)].map(([name, value]) => {
       if (name === '$search') return this.search(JSON.parse(value));
       if (name !== '$and' && name !== '$or') return this.tests(this.source(name), value);
@@ -129,8 +140,7 @@ class Writer {
     return joined(conditions, 'and');
   }
 
-  /** @param {string} text */
-  search(text) {
+  search(text: string) {
     this.notes.add(
       'Unlike the search, ILIKE tells accents apart, reads the names in JSON, and reads times and numbers as SQL writes them.',
     );
@@ -142,8 +152,8 @@ class Writer {
     return joined(tests, 'or');
   }
 
-  /** @param {Source} source @param {string} json the operators for a field, or its value @returns {string} */
-  tests(source, json) {
+  /** @param json the operators for a field, or its value */
+  tests(source: Source, json: string): string {
     if (!json.startsWith('{"$')) return this.oneOf(source, [json]);
     const tests = [...membersOf(json)].map(([name, value]) => {
       if (name === '$not') return opposite(this.tests(source, value));
@@ -164,11 +174,10 @@ class Writer {
     return joined(tests, 'and');
   }
 
-  /** @param {Source} source @param {string[]} all */
-  oneOf(source, all) {
+  oneOf(source: Source, all: string[]) {
     if (source.type === 'json') return all.length === 0 ? 'false' : this.inJson(source, all, '==');
     // The filter `a=5` matches both 5 and "5". Drop the "5" unless the column is text.
-    const isTwin = (/** @type {string} */ json) => json.startsWith('"') && all.includes(json.slice(1, -1));
+    const isTwin = (json: string) => json.startsWith('"') && all.includes(json.slice(1, -1));
     const own = all.filter((json) => json !== 'null' && (source.type === 'text' || !isTwin(json)));
     const constants = [...new Set(own.flatMap((json) => this.constant(source, json) ?? []))];
     const list = constants.length === 1 ? `= ${constants[0]}` : `in (${constants.join(', ')})`;
@@ -179,11 +188,8 @@ class Writer {
     );
   }
 
-  /**
-   * Translates a constant to SQL. Returns undefined if its type differs from the column's, so that it matches nothing.
-   * @param {Source} source @param {string} json
-   */
-  constant(source, json) {
+  /** Translates a constant to SQL. Returns undefined if its type differs from the column's, so that it matches nothing. */
+  constant(source: Source, json: string) {
     const { type, field } = source;
     if (/^(null|\[|\{(?!"\$now"))/.test(json)) throw new NotInSql(`SQL cannot compare a column with ${json}`);
     if (isTime(source)) return this.time(source, json);
@@ -201,8 +207,8 @@ class Writer {
     return text === undefined ? undefined : literal(text);
   }
 
-  /** Translates a time constant. A time without a zone counts as UTC. @param {Source} source @param {string} json */
-  time(source, json) {
+  /** Translates a time constant. A time without a zone counts as UTC. */
+  time(source: Source, json: string) {
     const [, sign, amount, unit = ''] = /^\{"\$now":"([-+]?)(\d+)(\w+)"\}$/.exec(json) ?? [];
     if (amount !== undefined) {
       // Add days and longer units in UTC, as a filter does.
@@ -218,8 +224,7 @@ class Writer {
     return `timestamp '${utc.text(time.ms, time.fraction).slice(0, -1)}'`;
   }
 
-  /** @param {Source} source @param {string} operator @param {string} text */
-  like(source, operator, text) {
+  like(source: Source, operator: string, text: string) {
     if (source.type === 'json' && operator === '$prefix')
       return this.inJson(source, [JSON.stringify(text)], 'starts with');
     if (!/^(text|json)$/.test(source.type) || this.isTyped(source))
@@ -229,11 +234,8 @@ class Writer {
     return `${this.value(source)} ilike ${pattern('%', text)}`;
   }
 
-  /**
-   * Returns SQL that compares a field in a JSON column with `constants`. Like a filter, it tests each array item, and only values of the same type.
-   * @param {Source} source @param {string[]} constants @param {string} sign
-   */
-  inJson(source, constants, sign) {
+  /** Returns SQL that compares a field in a JSON column with `constants`. Like a filter, it tests each array item, and only values of the same type. */
+  inJson(source: Source, constants: string[], sign: string) {
     const { field, path, sql } = source;
     if (this.isTyped(source)) throw new NotInSql(`“${field}” has its type only in filters, and is JSON in SQL`);
     if (constants.some((json) => /^[[{]/.test(json))) throw new NotInSql('a JSON path compares only single values');
@@ -247,22 +249,22 @@ class Writer {
       this.notes.add(`In SQL, “${field}” is null only if it has no value in any item of an array.`);
     const steps = path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('');
     // Use the jsonpath `$ == 1`. The form `$ ? (@ == 1)` would search nested arrays, which bitacora's filters do not.
-    const matches = (/** @type {string[]} */ tests) =>
+    const matches = (tests: string[]) =>
       `jsonb_path_match(${sql}::jsonb, ${literal(tests.map((test) => `$${steps} ${test}`).join(' || '))})`;
     const found = matches(constants.map((json) => `${sign} ${json}`));
     if (!constants.includes('null')) return found;
     return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(matches(['!= null']))})`;
   }
 
-  /** Returns the SQL for a field's value, as text if its column is JSON. @param {Source} source */
-  value(source) {
+  /** Returns the SQL for a field's value, as text if its column is JSON. */
+  value(source: Source) {
     if (source.type !== 'json') return source.sql;
     this.notes.add(`SQL takes “${source.field}” as one text, also if it is a number or an array.`);
     return textIn(source);
   }
 
-  /** @param {string} chosen the fields that the view shows */
-  fields(chosen) {
+  /** @param chosen the fields that the view shows */
+  fields(chosen: string) {
     if (chosen === '') return '*';
     const list = splitFields(chosen).flatMap((field) =>
       field === ''
@@ -275,8 +277,8 @@ class Writer {
     return [...new Set(['_key', ...list])].join(', ');
   }
 
-  /** Returns ORDER BY as in a query: missing fields sort lowest, and the key breaks ties. @param {string} sort */
-  order(sort) {
+  /** Returns ORDER BY as in a query: missing fields sort lowest, and the key breaks ties. */
+  order(sort: string) {
     const list = (sort === '' ? [] : sort.split(',')).flatMap((item) =>
       this.attempt(`the order by “${item}”`, () => {
         const source = this.source(item.replace(/^-/, ''));
@@ -286,8 +288,7 @@ class Writer {
             `SQL sorts “${field}” only by its numbers and texts, so other values may come in another order.`,
           );
         const json = member(sql, path, '->');
-        const only = (/** @type {string} */ kind) =>
-          `case json_typeof(${json}) when '${kind}' then ${textIn(source)} end`;
+        const only = (kind: string) => `case json_typeof(${json}) when '${kind}' then ${textIn(source)} end`;
         const values = type === 'json' ? [only('string'), `${only('number')}::float8`] : [sql];
         const nulls = /^_(offset|partition)$/.test(sql) ? '' : item.startsWith('-') ? ' nulls last' : ' nulls first';
         return values.map((value) => `${value}${item.startsWith('-') ? ' desc' : ''}${nulls}`).join(',\n  ');
@@ -297,8 +298,7 @@ class Writer {
     return `order by ${[...list, ...last.filter((name) => !list.some((item) => item.startsWith(name)))].join(', ')}`;
   }
 
-  /** @param {[field: string, every?: string][]} by @param {(count: number) => string} order */
-  groups(by, order) {
+  groups(by: [field: string, every?: string][], order: (count: number) => string) {
     const list = by.flatMap(([field, every]) =>
       this.attempt(`the groups by “${field}”`, () => {
         const source = this.source(field);
@@ -310,63 +310,55 @@ class Writer {
     return [`${list.join(', ')}, count(*)`, `group by ${places(list.length)}`, order(list.length)];
   }
 
-  /**
-   * Returns SQL that rounds a time down to a multiple of `every`, in the statement's zone. A date has no zone.
-   * @param {Source} source @param {string} every
-   */
-  ranges(source, every) {
+  /** Returns SQL that rounds a time down to a multiple of `every`, in the statement's zone. A date has no zone. */
+  ranges(source: Source, every: string) {
     const { sql, type, field } = source;
     const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(every) ?? [];
     if (!isTime(source)) throw new NotInSql(`“${field}” is no time in SQL`);
     const time = hasZone(source) ? sql : type === 'date' ? `${sql}::timestamp` : `${sql} at time zone 'UTC'`;
     if (amount === '1' || every === '3mo')
       return `date_trunc('${amount === '1' ? unitNames[unit] : 'quarter'}', ${time})`;
-    const bin = (/** @type {string} */ of) => `date_bin('${amount} ${unitNames[unit]}s', ${of}, '2000-01-01')`;
+    const bin = (of: string) => `date_bin('${amount} ${unitNames[unit]}s', ${of}, '2000-01-01')`;
     if (unit === 's' || unit === 'm' || (unit === 'h' && type === 'date')) return bin(time);
     if (unit === 'h') return `${bin(`${time === sql ? sql : `(${time})`}::timestamp`)}::timestamptz`;
     throw new NotInSql(`SQL has no ranges of ${every}`);
   }
 }
 
-/** Splits a filter into the parts that must all hold, so that SQL omits only those that it cannot express. @param {string} json @returns {string[]} */
-function partsOf(json) {
+/** Splits a filter into the parts that must all hold, so that SQL omits only those that it cannot express. */
+function partsOf(json: string): string[] {
   return [...membersOf(json)].flatMap(([name, value]) =>
     name === '$and' ? itemsOf(value).flatMap(partsOf) : `{${JSON.stringify(name)}:${value}}`,
   );
 }
 
-/** @param {string[]} conditions @param {string} word */
-function joined(conditions, word) {
+function joined(conditions: string[], word: string) {
   return conditions.length > 1 ? `(${conditions.join(` ${word} `)})` : (conditions[0] ?? String(word === 'and'));
 }
 
-/** @param {string} condition */
-function opposite(condition) {
+function opposite(condition: string) {
   return `(${condition}) is not true`;
 }
 
-/** @param {string} text */
-function literal(text) {
+function literal(text: string) {
   if (/[\0\p{Surrogate}]/u.test(text)) throw new NotInSql('a text of SQL cannot have all of its characters');
   return sqlText(text);
 }
 
-/** Returns a LIKE pattern: `start`, the escaped `text`, and %. @param {string} start @param {string} text */
-function pattern(start, text) {
+/** Returns a LIKE pattern: `start`, the escaped `text`, and %. */
+function pattern(start: string, text: string) {
   return literal(`${start}${text.replace(/[\\%_]/g, '\\$&')}%`);
 }
 
-/** @param {string} column @param {string[]} path @param {string} last the operator of the last step */
-function member(column, path, last) {
+/** @param last the operator of the last step */
+function member(column: string, path: string[], last: string) {
   return column + path.map((part, at) => ` ${at === path.length - 1 ? last : '->'} ${literal(part)}`).join('');
 }
 
-/** @param {Source} source */
-function textIn({ sql, path }) {
+function textIn({ sql, path }: Source) {
   return path.length === 0 ? `${sql} #>> '{}'` : member(sql, path, '->>');
 }
 
-/** @param {number} count */
-function places(count) {
+function places(count: number) {
   return Array.from({ length: count }, (_, at) => at + 1).join(', ');
 }

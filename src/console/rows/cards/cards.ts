@@ -1,39 +1,49 @@
 // A card for each column that the user has chosen, with bars that filter on a click.
-import { ApiError, keyText } from '../../base/api.ts';
-import { isAbout, narrowed, quotedName, rangeConditions, valueCondition, widened } from '../filter/conditions.ts';
-import { button, count, factList, h, rowCount, svg } from '../../base/dom.ts';
-import { buildingNote } from '../query.ts';
-import { readSummary } from './summary.ts';
-import { fieldView } from '../../base/value.ts';
-import { splitFields, termsOf } from '../filter/where.ts';
 
-/**
- * @typedef {import('../keys.ts').Place} Place
- * @typedef {{ summary?: import('./summary.ts').Summary | undefined, problem?: Error | undefined, isBusy?: boolean, isBuilding?: boolean,
- *   wantsRanges?: boolean }} Card
- * @typedef {{ filter: string, apply: (filter: string) => void, toggle: (field: string) => void, reload: () => void }} Actions
- */
+import type { Place } from '../../base/address.ts';
+import { ApiError, keyText } from '../../base/api.ts';
+import { button, count, factList, h, rowCount, svg } from '../../base/dom.ts';
+import type { Row } from '../../base/fields.ts';
+import { fieldView } from '../../base/value.ts';
+import { isAbout, narrowed, quotedName, rangeConditions, valueCondition, widened } from '../filter/conditions.ts';
+import { splitFields, termsOf } from '../filter/where.ts';
+import type { KeysPage } from '../keys.ts';
+import { buildingNote, type Options } from '../query.ts';
+import { type Histogram, readSummary, type Summary } from './summary.ts';
+
+export interface Card {
+  summary?: Summary | undefined;
+  problem?: Error | undefined;
+  isBusy?: boolean;
+  isBuilding?: boolean;
+  wantsRanges?: boolean;
+}
+
+interface Actions {
+  filter: string;
+  apply: (filter: string) => void;
+  toggle: (field: string) => void;
+  reload: () => void;
+}
 
 const cardsMax = 6;
 
-/** @param {Place} place */
-export function chosenFields({ columns }) {
+export function chosenFields({ columns }: Place) {
   return columns === '' ? [] : [...new Set(splitFields(keyText(columns)))].slice(0, cardsMax);
 }
 
-/** Adds or removes a field's card in the URL parameter `columns`. At the limit, the oldest is dropped. @param {Place} place @param {string} field */
-export function toggledColumns(place, field) {
+/** Adds or removes a field's card in the URL parameter `columns`. At the limit, the oldest is dropped. */
+export function toggledColumns(place: Place, field: string) {
   const fields = chosenFields(place);
   const next = fields.includes(field) ? fields.filter((each) => each !== field) : [field, ...fields];
   return encodeURIComponent(next.slice(0, cardsMax).map(quotedName).join());
 }
 
-/**
- * @param {import('../keys.ts').KeysPage} page
- * @param {{ isUpdate: boolean, shown: import('../../base/fields.ts').Row[] }} load
- * @param {import('../query.ts').Options} options
- */
-export async function loadCards({ place, cards, host }, { isUpdate, shown }, options) {
+export async function loadCards(
+  { place, cards, host }: KeysPage,
+  { isUpdate, shown }: { isUpdate: boolean; shown: Row[] },
+  options: Options,
+) {
   const fields = chosenFields(place);
   for (const field of cards.keys()) if (!fields.includes(field)) cards.delete(field);
   for (const field of fields) {
@@ -56,13 +66,11 @@ export async function loadCards({ place, cards, host }, { isUpdate, shown }, opt
   }
 }
 
-/** @param {string} field */
-export function cardId(field) {
+export function cardId(field: string) {
   return `card-${encodeURIComponent(quotedName(field))}`;
 }
 
-/** @param {import('../keys.ts').KeysPage} page @param {Actions} actions */
-export function cardList({ place, cards }, actions) {
+export function cardList({ place, cards }: KeysPage, actions: Actions) {
   return h(
     'div',
     { id: 'cards' },
@@ -70,8 +78,7 @@ export function cardList({ place, cards }, actions) {
   );
 }
 
-/** @param {string} field @param {Card} card @param {Actions} actions */
-function cardView(field, card, actions) {
+function cardView(field: string, card: Card, actions: Actions) {
   const { filter, apply, toggle, reload } = actions;
   const { summary, problem, isBusy, isBuilding } = card;
   const without = widened(filter, (condition) => isAbout(condition, field));
@@ -112,8 +119,7 @@ function cardView(field, card, actions) {
   );
 }
 
-/** @param {import('./summary.ts').Summary} summary */
-function noteOn({ values: { top, isWhole, isTooMany }, histogram }) {
+function noteOn({ values: { top, isWhole, isTooMany }, histogram }: Summary) {
   if (isTooMany) {
     const what = histogram ? 'Besides numbers, this column has' : 'This column has';
     return `${what} too many different values to count. Narrow the rows with a search, a filter or a prefix.`;
@@ -122,8 +128,7 @@ function noteOn({ values: { top, isWhole, isTooMany }, histogram }) {
   return top.length === 0 && !histogram && 'No values.';
 }
 
-/** @param {string} field @param {import('./summary.ts').Summary} summary @param {Actions} actions */
-function valueList(field, { values: { top, isWhole }, histogram }, { filter, apply }) {
+function valueList(field: string, { values: { top, isWhole }, histogram }: Summary, { filter, apply }: Actions) {
   const most = Math.max(...top.map(({ rows }) => rows));
   const present = termsOf(filter);
   const bars = top.map(({ json, rows }) => {
@@ -150,16 +155,20 @@ function valueList(field, { values: { top, isWhole }, histogram }, { filter, app
 }
 
 /**
- * Labels a bar. A string is quoted if it could pass for another value. @param {string} json @param {boolean} isMixed whether the card has numbers or booleans
+ * Labels a bar. A string is quoted if it could pass for another value.
+ * @param isMixed whether the card has numbers or booleans
  */
-export function valueLabel(json, isMixed) {
+export function valueLabel(json: string, isMixed: boolean) {
   const needsQuotes =
     json === '"null"' || /^"\s+"$/.test(json) || (isMixed && /^"(-?\d[\d.e+-]*|true|false)"$/i.test(json));
   return json === 'null' ? h('i', 'null or missing') : needsQuotes ? json : fieldView(json);
 }
 
-/** @param {string} field @param {import('./summary.ts').Histogram} histogram @param {Actions} actions */
-function histogramView(field, { ranges, min, max, average = Number.NaN }, { filter, apply }) {
+function histogramView(
+  field: string,
+  { ranges, min, max, average = Number.NaN }: Histogram,
+  { filter, apply }: Actions,
+) {
   const most = Math.max(1, ...ranges.map(({ rows }) => rows));
   const bars = ranges.map((range) => {
     const text = `${range.from} to under ${range.to}: ${rowCount(range.rows)}`;
@@ -195,7 +204,7 @@ function histogramView(field, { ranges, min, max, average = Number.NaN }, { filt
   );
 }
 
-/** Returns a bar's length, with a minimum that keeps it visible. @param {number} rows @param {number} most */
-function percent(rows, most) {
+/** Returns a bar's length, with a minimum that keeps it visible. */
+function percent(rows: number, most: number) {
   return `${rows === 0 ? 0 : Math.max(2, (100 * rows) / most).toFixed(1)}%`;
 }

@@ -2,26 +2,22 @@
 
 const rangesMax = 20n;
 
-/** Parses a number as `units` × 10 ^ `power`. Returns undefined for other JSON and very long numbers. @param {string} json */
-function decimalOf(json) {
+/** Parses a number as `units` × 10 ^ `power`. Returns undefined for other JSON and very long numbers. */
+function decimalOf(json: string) {
   const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e([-+]?\d{1,3}))?$/i.exec(json) ?? [];
   if (whole === undefined || json.length > 1_000) return undefined;
   return { units: BigInt(whole + fraction), power: Number(exponent) - fraction.length };
 }
 
-/**
- * Scales two numbers to integers in a common unit, and returns its `power` of ten. Two spare digits allow narrow ranges.
- * @param {string} first @param {string} second
- */
-function aligned(first, second) {
+/** Scales two numbers to integers in a common unit, and returns its `power` of ten. Two spare digits allow narrow ranges. */
+function aligned(first: string, second: string) {
   const [a, b] = [decimalOf(first), decimalOf(second)];
   if (a === undefined || b === undefined) return undefined;
   const power = Math.min(a.power, b.power) - 2;
   return { low: a.units * 10n ** BigInt(a.power - power), high: b.units * 10n ** BigInt(b.power - power), power };
 }
 
-/** @param {bigint} units @param {number} power */
-function textOf(units, power) {
+function textOf(units: bigint, power: number) {
   if (units === 0n) return '0';
   const [, sign, digits = '', zeros = ''] = /^(-?)(\d*[1-9])(0*)$/.exec(String(units)) ?? [];
   const exponent = power + zeros.length;
@@ -31,8 +27,8 @@ function textOf(units, power) {
   return `${sign}${padded.slice(0, exponent)}.${padded.slice(exponent)}`;
 }
 
-/** Whether both are numbers and `first <= second`. @param {string} first @param {string} second */
-export function isAtMost(first, second) {
+/** Whether both are numbers and `first <= second`. */
+export function isAtMost(first: string, second: string) {
   const both = aligned(first, second);
   return both !== undefined && both.low <= both.high;
 }
@@ -40,10 +36,8 @@ export function isAtMost(first, second) {
 /**
  * Splits `min` to `max` into about 10 to 20 ranges of equal, round width. Each includes `from` and excludes `to`. There are none unless `min` and `max`
  * are different numbers.
- * @param {string} min
- * @param {string} max
  */
-export function rangesOf(min, max) {
+export function rangesOf(min: string, max: string) {
   const both = aligned(min, max);
   if (both === undefined || both.low >= both.high) return [];
   const { low, high, power } = both;

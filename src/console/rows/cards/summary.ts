@@ -1,17 +1,36 @@
 // Asks the node what a column holds: its most frequent values, or how many numbers or times lie in each range.
+
+import type { Place } from '../../base/address.ts';
 import { ApiError } from '../../base/api.ts';
 import { cellsOf } from '../../base/cells.ts';
-import { readGroups } from '../query.ts';
-import { rangesOf } from './ranges.ts';
+import type { Row } from '../../base/fields.ts';
 import { isTimeField } from '../../base/time.ts';
+import { type Options, readGroups } from '../query.ts';
 import { leftOutNote, readBars, readExtent } from '../timeline/time-counts.ts';
+import { rangesOf } from './ranges.ts';
 
-/**
- * @typedef {{ top: { json: string, rows: number }[], isWhole: boolean, isTooMany?: boolean, note?: string | undefined }} Values
- * @typedef {{ ranges: { from: string, to: string, rows: number }[], min?: string, max?: string, average?: number }} Histogram
- * @typedef {{ values: Values, histogram?: Histogram, hasChoice?: boolean }} Summary with a histogram, `values` has the non-numbers
- * @typedef {(members: object, also?: string) => ReturnType<typeof readGroups>} Ask
- */
+interface Values {
+  top: { json: string; rows: number }[];
+  isWhole: boolean;
+  isTooMany?: boolean;
+  note?: string | undefined;
+}
+
+export interface Histogram {
+  ranges: { from: string; to: string; rows: number }[];
+  min?: string;
+  max?: string;
+  average?: number;
+}
+
+/** with a histogram, `values` has the non-numbers */
+export interface Summary {
+  values: Values;
+  histogram?: Histogram;
+  hasChoice?: boolean;
+}
+
+type Ask = (members: object, also?: string) => ReturnType<typeof readGroups>;
 
 const valuesMax = 10;
 const otherValuesMax = 4;
@@ -22,26 +41,27 @@ const finite = '{"$gte":-1e308,"$lte":1e308}';
 const counted = { $count: {} };
 
 /**
- * @param {import('../query.ts').Search} search
- * @param {string} field
- * @param {object} view
- * @param {boolean | undefined} view.wantsRanges by default, whether most values are numbers
- * @param {import('../../base/fields.ts').Row[]} view.shown some of the matching rows
- * @param {import('../query.ts').Options} options
- * @returns {Promise<Summary>}
+ * @param view.wantsRanges by default, whether most values are numbers
+ * @param view.shown some of the matching rows
  */
-export async function readSummary(search, field, { wantsRanges, shown }, options) {
+export async function readSummary(
+  search: Place,
+  field: string,
+  { wantsRanges, shown }: { wantsRanges: boolean | undefined; shown: Row[] },
+  options: Options,
+): Promise<Summary> {
   if (isTimeField(options.table, field)) return readTimes(search, field, options);
-  /** @type {Ask} */
-  const ask = (members, also) => readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
+  const ask: Ask = (members, also) =>
+    readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
   const readTop = () => readValues(ask, field, valuesMax);
   // Counting each value is slow if there are many, so try it first only if the shown rows have few distinct values.
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };
   const asked = { rows: counted, min: { $min: field }, max: { $max: field }, average: { $avg: field } };
-  const [numbers = new Map()] = (await ask({ group: { values: asked } }, finite)).groups;
-  const [min, max] = [numbers.get('min'), numbers.get('max')];
+  const [numbers = new Map<string, string>()] = (await ask({ group: { values: asked } }, finite)).groups;
+  const min = numbers.get('min') ?? 'null';
+  const max = numbers.get('max') ?? 'null';
   // If the field has arrays, `max` is no number, so there are no ranges. Their counts would be wrong: [1, 9] matches both `>= 4` and `< 5`.
   const ranges = rangesOf(min, max).map((range) => ({ ...range, rows: 0 }));
   if (ranges.length === 0) return { values: values ?? (await readTop()) };
@@ -59,8 +79,7 @@ export async function readSummary(search, field, { wantsRanges, shown }, options
   };
 }
 
-/** @param {import('../query.ts').Search} search @param {string} field @param {import('../query.ts').Options} options @returns {Promise<Summary>} */
-async function readTimes(search, field, options) {
+async function readTimes(search: Place, field: string, options: Options): Promise<Summary> {
   const extent = await readExtent(search, field, options);
   const { span, zone } = extent;
   const values = { top: [], isWhole: true, note: leftOutNote(extent) };
@@ -70,14 +89,12 @@ async function readTimes(search, field, options) {
   return { values, histogram: { ranges } };
 }
 
-/** @param {Ask} ask @param {string} operators */
-async function readRows(ask, operators) {
+async function readRows(ask: Ask, operators: string) {
   const { groups } = await ask({ group: { values: { rows: counted } } }, operators);
   return Number(groups[0]?.get('rows'));
 }
 
-/** @param {Ask} ask @param {string} field @param {number} limit @param {string} [operators] @returns {Promise<Values>} */
-export async function readValues(ask, field, limit, operators) {
+export async function readValues(ask: Ask, field: string, limit: number, operators?: string): Promise<Values> {
   const name = field === 'rows' ? 'count' : 'rows';
   const members = { group: { by: [field], values: { [name]: counted } }, sort: [`-${name}`], limit: limit + 1 };
   try {

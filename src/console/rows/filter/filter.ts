@@ -1,27 +1,27 @@
 // The filter bar, with its help and the completion of fields' names.
 
 import { cellsOf, namesInLists } from '../../base/cells.ts';
-import { quotedName } from './conditions.ts';
+import type { EventAt } from '../../base/dom.ts';
 import { factList, h, show, verbatim } from '../../base/dom.ts';
+import type { Row } from '../../base/fields.ts';
+import { quotedName } from './conditions.ts';
 
 const offersMax = 8;
 const namesMax = 2_000;
 
 export class Completion {
-  /** The field names seen so far in this table's rows. @type {Set<string>} */
-  known = new Set();
-  /** @type {string[]} */
-  offers = [];
+  /** The field names seen so far in this table's rows. */
+  known: Set<string> = new Set();
+  offers: string[] = [];
   active = -1;
   /** The part of the text that a completion replaces. */
   word = { start: 0, end: 0 };
 }
 
-/** @param {Completion} completion @param {string} filter @param {(filter: string) => void} apply */
-export function filterBar(completion, filter, apply) {
-  const submit = (/** @type {SubmitEvent} */ event) => {
+export function filterBar(completion: Completion, filter: string, apply: (filter: string) => void) {
+  const submit = (event: EventAt<HTMLFormElement>) => {
     event.preventDefault();
-    apply(String(new FormData(/** @type {HTMLFormElement} */ (event.target)).get('filter')).trim());
+    apply(String(new FormData(event.currentTarget).get('filter')).trim());
   };
   const examples = Object.entries({
     'category=bikes price<500': 'Both hold. There are also != <= > >=',
@@ -56,8 +56,7 @@ export function filterBar(completion, filter, apply) {
   );
 }
 
-/** @param {Completion} state @param {import('../../base/fields.ts').Row[]} rows */
-export function learnNames({ known }, rows) {
+export function learnNames({ known }: Completion, rows: Row[]) {
   for (const row of rows) {
     const leaves = [...cellsOf(row)].filter(([, { isParent }]) => !isParent).map(([name]) => name);
     for (const name of [...leaves, ...namesInLists(row)])
@@ -65,11 +64,8 @@ export function learnNames({ known }, rows) {
   }
 }
 
-/**
- * Returns the partial field name at the end of `text`, or undefined if a value or JSON is being typed.
- * @param {string} text
- */
-export function typedName(text) {
+/** Returns the partial field name at the end of `text`, or undefined if a value or JSON is being typed. */
+export function typedName(text: string) {
   if (text.trimStart().startsWith('{')) return undefined;
   // Mask strings and lists, because no name is completed inside or right after one.
   const bare = text.replace(/"(?:[^"\\]|\\.)*"|\[[^\]]*\]?/g, '=').replace(/(?<=^|\s)\(+/g, ' ');
@@ -78,12 +74,12 @@ export function typedName(text) {
   return isValue ? undefined : typed;
 }
 
-/** @param {Completion} state @param {HTMLInputElement} input @param {boolean} isAsked suggest names even if nothing is typed */
-function offer(state, input, isAsked) {
+/** @param isAsked suggest names even if nothing is typed */
+function offer(state: Completion, input: HTMLInputElement, isAsked: boolean) {
   const caret = input.selectionStart ?? 0;
   const typed = typedName(input.value.slice(0, caret));
   const sought = (typed ?? '').replace(/^"/, '').toLowerCase();
-  const place = (/** @type {string} */ name) => Math.min(1, name.toLowerCase().indexOf(sought));
+  const place = (name: string) => Math.min(1, name.toLowerCase().indexOf(sought));
   const names =
     typed === undefined || (/^(or|and|)$/i.test(typed) && !isAsked)
       ? []
@@ -94,17 +90,16 @@ function offer(state, input, isAsked) {
   state.active = -1;
 }
 
-/** @param {Completion} state @param {HTMLInputElement} input @param {string} name */
-function accept(state, input, name) {
+function accept(state: Completion, input: HTMLInputElement, name: string) {
   input.setRangeText(quotedName(name), state.word.start, state.word.end, 'end');
   state.offers = [];
 }
 
-const filterInput = () => /** @type {HTMLInputElement} */ (document.querySelector('#filter input'));
-const activeId = (/** @type {Completion} */ { offers, active }) => (active in offers ? `offer-${active}` : undefined);
+const filterInput = () => document.querySelector<HTMLInputElement>('#filter input')!;
+const activeId = ({ offers, active }: Completion) => (active in offers ? `offer-${active}` : undefined);
 
-/** Redraws only the suggested names, because redrawing the rows on each keystroke is too slow. @param {Completion} state */
-function draw(state) {
+/** Redraws only the suggested names, because redrawing the rows on each keystroke is too slow. */
+function draw(state: Completion) {
   const list = document.getElementById('offers');
   if (list === null) return;
   show(list, offerList(state));
@@ -113,11 +108,10 @@ function draw(state) {
   else filterInput().setAttribute('aria-activedescendant', id);
 }
 
-/** @param {Completion} state */
-function offerList(state) {
+function offerList(state: Completion) {
   const options = state.offers.map((name, at) => {
     // Use mousedown, because a click would first take the focus from the input.
-    const onmousedown = (/** @type {MouseEvent & { currentTarget: Element }} */ event) => {
+    const onmousedown = (event: MouseEvent & { currentTarget: Element }) => {
       event.preventDefault();
       accept(state, filterInput(), event.currentTarget.textContent ?? '');
       draw(state);
@@ -131,18 +125,17 @@ function offerList(state) {
   return options.length > 0 && h('ul', { role: 'listbox', 'aria-label': 'Fields' }, options);
 }
 
-/** @param {Completion} state @param {(text: string) => void} onText */
-function completing(state, onText) {
+function completing(state: Completion, onText: (text: string) => void) {
   return {
     'aria-autocomplete': 'list',
     'aria-controls': 'offers',
     'aria-activedescendant': activeId(state),
-    oninput: (/** @type {{ target: HTMLInputElement }} */ { target }) => {
+    oninput: ({ target }: { target: HTMLInputElement }) => {
       offer(state, target, false);
       draw(state);
       onText(target.value);
     },
-    onclick: (/** @type {{ target: HTMLInputElement }} */ { target }) => {
+    onclick: ({ target }: { target: HTMLInputElement }) => {
       offer(state, target, target.value === '');
       draw(state);
     },
@@ -151,7 +144,7 @@ function completing(state, onText) {
       // Draw later, because blur also fires while the page removes the input.
       queueMicrotask(() => draw(state));
     },
-    onkeydown: (/** @type {KeyboardEvent & { target: HTMLInputElement }} */ event) => {
+    onkeydown: (event: KeyboardEvent & { target: HTMLInputElement }) => {
       const { key, target, shiftKey } = event;
       const { offers, active } = state;
       const chosen =

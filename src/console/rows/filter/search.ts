@@ -3,24 +3,28 @@ import { h, svg, verbatim } from '../../base/dom.ts';
 
 const pauseMs = 150;
 
-/** @typedef {{ timer?: ReturnType<typeof setTimeout>, sent?: string | undefined }} Box `sent` is the last text that the box has put into the address */
+/** `sent` is the last text that the box has put into the address */
+export interface Box {
+  timer?: ReturnType<typeof setTimeout>;
+  sent?: string | undefined;
+}
 
 /**
  * Copies the URL's search text into the search input, unless the user typed it there and may still be typing.
- * @param {Box} box @param {string} search percent-encoded
+ * @param search percent-encoded
  */
-export function showSearch(box, search) {
+export function showSearch(box: Box, search: string) {
   const isOwn = search === box.sent;
   box.sent = undefined;
   if (isOwn) return;
   clearTimeout(box.timer);
-  const input = /** @type {HTMLInputElement | null} */ (document.querySelector('#search input'));
+  const input = document.querySelector<HTMLInputElement>('#search input');
   if (input !== null) input.value = keyText(search);
 }
 
-/** @param {Box} box @param {string} search percent-encoded @param {(search: string) => void} apply */
-export function searchBox(box, search, apply) {
-  const send = (/** @type {HTMLInputElement} */ input, /** @type {string} */ text) => {
+/** @param search percent-encoded */
+export function searchBox(box: Box, search: string, apply: (search: string) => void) {
+  const send = (input: HTMLInputElement, text: string) => {
     // The user may have left the page meanwhile.
     if (!input.isConnected) return;
     box.sent = encodeURIComponent(text.trim());

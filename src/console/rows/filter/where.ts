@@ -1,13 +1,18 @@
 // The short filter syntax, such as `price<500`. The CLI imports this file too, so it uses no browser or Node.js API.
 
-/** @type {Record<string, string>} */
-const textOperators = { '^=': '$prefix', '~=': '$contains' };
-/** @type {Record<string, string>} */
-const operators = { '=': '$eq', '!=': '$ne', '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte', ...textOperators };
-/** @type {Record<string, string>} */
-const listOperators = { '=': '$in', '!=': '$nin' };
-/** Maps refused operators to the ones to suggest. If allowed, `a==1` would compare `a` with "=1". @type {Record<string, string>} */
-const foreignOperators = { '==': '=', '<>': '!=', '=<': '<=', '=>': '>=' };
+const textOperators: Record<string, string> = { '^=': '$prefix', '~=': '$contains' };
+const operators: Record<string, string> = {
+  '=': '$eq',
+  '!=': '$ne',
+  '<': '$lt',
+  '<=': '$lte',
+  '>': '$gt',
+  '>=': '$gte',
+  ...textOperators,
+};
+const listOperators: Record<string, string> = { '=': '$in', '!=': '$nin' };
+/** Maps refused operators to the ones to suggest. If allowed, `a==1` would compare `a` with "=1". */
+const foreignOperators: Record<string, string> = { '==': '=', '<>': '!=', '=<': '<=', '=>': '>=' };
 /** Matches an operator. `~=` does not match at the very start, so `~=5` compares the field `~` with 5. */
 const operator = '==|<>|=<|=>|(?<!^)~=|[!^<>]=|[=<>]';
 const literal = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?|true|false|null)$/;
@@ -29,48 +34,46 @@ const token = new RegExp(
   'i',
 );
 
-/**
- * @typedef {(condition: string, why: string) => Error} Refusal makes the error to throw
- * @typedef {(field: string, json: string) => string} Adjust may change the constant of a comparison
- */
+/** makes the error to throw */
+type Refusal = (condition: string, why: string) => Error;
 
-/** Splits a filter from an older console's URL into conditions. @param {string} text */
-export function splitConditions(text) {
+/** may change the constant of a comparison */
+type Adjust = (field: string, json: string) => string;
+
+/** Splits a filter from an older console's URL into conditions. */
+export function splitConditions(text: string) {
   if (text.trimStart().startsWith('{')) return [text];
   return (text.match(word) ?? []).filter((each) => each.toLowerCase() !== 'and');
 }
 
-/** Splits a list of names such as `-price,"size, cm"`. @param {string} text @returns {string[]} */
-export function splitFields(text) {
+/** Splits a list of names such as `-price,"size, cm"`. */
+export function splitFields(text: string): string[] {
   if (text.startsWith(',')) return ['', ...splitFields(text.slice(1))];
   return [...text.matchAll(listed)].map(([, sign, name = '', bare]) => bare?.trim() ?? sign + nameOf(name));
 }
 
 /**
  * The filter as JSON in which numbers keep their digits. All conditions must hold.
- * @param {readonly string[]} conditions
- * @param {(condition: string, why: string) => Error} refusal makes the error to throw
+ * @param refusal makes the error to throw
  */
-export function filterOf(conditions, refusal) {
+export function filterOf(conditions: readonly string[], refusal: (condition: string, why: string) => Error) {
   const filters = conditions.map((each) => conditionOf(each.trim(), (why) => refusal(each.trim().slice(0, 80), why)));
   return joined('$and', filters);
 }
 
-/** @param {string} name @param {string[]} filters */
-function joined(name, filters) {
+function joined(name: string, filters: string[]) {
   return filters.length > 1 ? `{"${name}":[${filters.join()}]}` : (filters[0] ?? '{}');
 }
 
-/** Splits an expression into conditions, filters in JSON, parentheses, `and` and `or`. @param {string} text */
-function tokensOf(text) {
+/** Splits an expression into conditions, filters in JSON, parentheses, `and` and `or`. */
+function tokensOf(text: string) {
   const tokens = [];
   for (let rest = text.trim(); rest !== ''; rest = rest.slice(tokens.at(-1)?.length).trimStart())
     tokens.push(rest.startsWith('{') ? leadingObject(rest) : (token.exec(rest)?.[0] ?? rest));
   return tokens;
 }
 
-/** @param {string} text */
-function leadingObject(text) {
+function leadingObject(text: string) {
   let depth = 0;
   for (const { 0: found, index } of text.matchAll(new RegExp(`${quoted}|[{}]`, 'gs'))) {
     depth += found === '{' ? 1 : found === '}' ? -1 : 0;
@@ -79,27 +82,20 @@ function leadingObject(text) {
   return text;
 }
 
-/**
- * Translates an expression of the filter bar or of `--filter` to JSON. `and`, or a space, binds more tightly than `or`.
- * @param {string} text
- * @param {Refusal} refusal
- * @param {Adjust} [adjust]
- */
-export function expressionOf(text, refusal, adjust = (_, json) => json) {
+/** Translates an expression of the filter bar or of `--filter` to JSON. `and`, or a space, binds more tightly than `or`. */
+export function expressionOf(text: string, refusal: Refusal, adjust: Adjust = (_, json) => json) {
   const tokens = tokensOf(text);
-  const refused = (/** @type {string} */ why) => refusal(text.trim().slice(0, 80), why);
+  const refused = (why: string) => refusal(text.trim().slice(0, 80), why);
   const quoteAdvice = 'Put a value that has parentheses in double quotes.';
   let at = 0;
-  /** @param {number} depth @returns {string} */
-  const group = (depth) => {
+  const group = (depth: number): string => {
     if (depth > depthMax) throw refused(`Parentheses may be nested up to ${depthMax} levels deep.`);
-    /** @type {string[][]} */
-    const branches = [[]];
+    const branches: string[][] = [[]];
     for (let next = tokens[at++]; next !== undefined || depth > 0; next = tokens[at++]) {
       if (next === undefined) throw refused('A ( is not closed.');
       if (next === ')' && depth === 0) throw refused(`A ) closes nothing. ${quoteAdvice}`);
       if (next === ')') break;
-      const own = (/** @type {string} */ why) => refusal(String(next).slice(0, 80), why);
+      const own = (why: string) => refusal(String(next).slice(0, 80), why);
       if (/^or$/i.test(next)) branches.push([]);
       else if (next === '(') branches.at(-1)?.push(group(depth + 1));
       else if (/^[^"[{]*\([^)]*$/.test(next)) throw own(`Parentheses go around whole conditions. ${quoteAdvice}`);
@@ -115,10 +111,9 @@ export function expressionOf(text, refusal, adjust = (_, json) => json) {
   return group(0);
 }
 
-/** Splits an expression into the terms that must all hold. A top-level `or` makes it one term. @param {string} text */
-export function termsOf(text) {
-  /** @type {string[]} */
-  const terms = [];
+/** Splits an expression into the terms that must all hold. A top-level `or` makes it one term. */
+export function termsOf(text: string) {
+  const terms: string[] = [];
   let [depth, start, end] = [0, 0, 0];
   for (const each of tokensOf(text)) {
     const at = text.indexOf(each, end);
@@ -131,8 +126,11 @@ export function termsOf(text) {
   return depth === 0 ? terms : [text];
 }
 
-/** Replaces the relative times of an expression. @param {string} text @param {(relative: string) => string} fix returns the time for `now-1h` */
-export function withFixedTimes(text, fix) {
+/**
+ * Replaces the relative times of an expression.
+ * @param fix returns the time for `now-1h`
+ */
+export function withFixedTimes(text: string, fix: (relative: string) => string) {
   let [fixed, end] = ['', 0];
   for (const each of tokensOf(text)) {
     const at = text.indexOf(each, end);
@@ -149,10 +147,10 @@ export function withFixedTimes(text, fix) {
   return fixed;
 }
 
-/** Converts a filter from an older console's URL to today's syntax. @param {string} old */
-export function translated(old) {
+/** Converts a filter from an older console's URL to today's syntax. */
+export function translated(old: string) {
   const conditions = splitConditions(old);
-  const attempt = (/** @type {(refusal: Refusal) => string} */ parse) => {
+  const attempt = (parse: (refusal: Refusal) => string) => {
     try {
       return parse(() => new Error());
     } catch {
@@ -169,11 +167,8 @@ export function translated(old) {
   return spelled.join(' ');
 }
 
-/**
- * Translates one condition to JSON. `adjust` may rewrite its value. Without `adjust`, the word "now" is text, not the current time.
- * @param {string} condition @param {(why: string) => Error} refusal @param {Adjust} [adjust]
- */
-function conditionOf(condition, refusal, adjust) {
+/** Translates one condition to JSON. `adjust` may rewrite its value. Without `adjust`, the word "now" is text, not the current time. */
+function conditionOf(condition: string, refusal: (why: string) => Error, adjust?: Adjust) {
   if (condition.startsWith('{')) {
     if (parses(condition)) return condition;
     throw refusal('A filter that begins with { must be JSON, with names in double quotes.');
@@ -188,8 +183,7 @@ function conditionOf(condition, refusal, adjust) {
   return `{${JSON.stringify(field)}:{"${name}":${constant}}}`;
 }
 
-/** @param {string} condition @param {(why: string) => Error} refusal */
-function comparisonOf(condition, refusal) {
+function comparisonOf(condition: string, refusal: (why: string) => Error) {
   const [, field = '', sign = '', rest = ''] = parts.exec(condition) ?? [];
   if (field === '') {
     throw refusal('Write a field, one of = != < <= > >= ^= ~=, and a value. Put what has spaces in double quotes.');
@@ -210,13 +204,11 @@ function comparisonOf(condition, refusal) {
   return { field: nameOf(field.trimEnd()), sign, name, given, json: isAsTyped ? value : JSON.stringify(value) };
 }
 
-/** @param {string} text @returns {string} */
-function nameOf(text) {
+function nameOf(text: string): string {
   return text.startsWith('"') && parses(text) ? JSON.parse(text) : text;
 }
 
-/** @param {string} text */
-export function parses(text) {
+export function parses(text: string) {
   try {
     JSON.parse(text);
     return true;

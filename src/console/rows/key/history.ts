@@ -1,46 +1,60 @@
 // The tab "History" of a key: its versions in Kafka, what each has changed, and how to restore one.
-import { oldRecordsWarning } from '../about.ts';
-import { ApiError, fromBase64, readEntries, request, versionOf } from '../../base/api.ts';
+
+import { ApiError, type Entry, fromBase64, readEntries, request, versionOf } from '../../base/api.ts';
 import { button, count, h } from '../../base/dom.ts';
 import { changedNames, fieldsOf } from '../../base/fields.ts';
+import type { Zone } from '../../base/time.ts';
 import { preview } from '../../base/value.ts';
+import { oldRecordsWarning } from '../about.ts';
+import type { KeyPanel } from './key.ts';
 
-/**
- * @typedef {import('../../base/api.ts').Entry & { deleted?: true, author?: string, current?: true, lost?: string, spelling?: string, bytes?: string,
- *   headers?: { name: string, value?: string }[] }} Version
- * @typedef {{ versions: Version[], after?: string, searched?: { offsetsLeft: number }, note?: string, mayWrite?: boolean, topic?: string }} Page
- * @typedef {import('./key.ts').KeyPanel} KeyPanel
- * @typedef {object} View
- * @property {KeyPanel} panel
- * @property {Page} page the last page, with the versions of all pages
- * @property {boolean} isLoading
- * @property {string} [problem]
- * @property {string} [message]
- * @property {Version | undefined} [chosen] the version to restore
- */
+interface Version extends Entry {
+  deleted?: true;
+  author?: string;
+  current?: true;
+  lost?: string;
+  spelling?: string;
+  bytes?: string;
+  headers?: { name: string; value?: string }[];
+}
+
+interface Page {
+  versions: Version[];
+  after?: string;
+  searched?: { offsetsLeft: number };
+  note?: string;
+  mayWrite?: boolean;
+  topic?: string;
+}
+
+export interface KeyHistory {
+  panel: KeyPanel;
+  /** the last page, with the versions of all pages */
+  page: Page;
+  isLoading: boolean;
+  problem?: string;
+  message?: string;
+  /** the version to restore */
+  chosen?: Version | undefined;
+}
 
 /** After this many pages, the search continues only if the user asks. */
 const pagesAtOnce = 5;
 const versionsAtOnce = 20;
 const changesMax = 50;
 
-/** @param {KeyPanel} panel @param {Pick<View, 'problem' | 'message'>} [news] */
-export function openHistory(panel, news) {
+export function openHistory(panel: KeyPanel, news?: Pick<KeyHistory, 'problem' | 'message'>) {
   panel.history = { panel, page: { versions: [] }, isLoading: true, ...news };
   return search(panel.history);
 }
 
-/**
- * Reloads the history, unless the user is confirming a restore. The restore is conditional on the version that the user saw, which a reload would replace.
- * @param {KeyPanel} panel
- */
-export function refreshHistory(panel) {
+/** Reloads the history, unless the user is confirming a restore. The restore is conditional on the version that the user saw, which a reload would replace. */
+export function refreshHistory(panel: KeyPanel) {
   const { history } = panel;
   if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });
 }
 
-/** @param {View} own */
-async function search(own) {
+async function search(own: KeyHistory) {
   const { panel } = own;
   const wanted = own.page.versions.length + versionsAtOnce;
   own.isLoading = true;
@@ -49,27 +63,25 @@ async function search(own) {
       panel.host.render();
       const { versions, after } = own.page;
       const path = `${panel.path().replace('?', '/history?')}&bytes=true${after ? `&after=${after}` : ''}`;
-      const next = await readEntries(path);
+      const next = await readEntries<Page>(path);
       own.page = { ...next, versions: [...versions, ...next.versions] };
       if (next.after === undefined || own.page.versions.length >= wanted) break;
     }
   } catch (error) {
-    own.problem = /** @type {Error} */ (error).message;
+    own.problem = (error as Error).message;
   }
   own.isLoading = false;
   if (panel.history === own) panel.host.render();
 }
 
-/**
- * Restores a version by writing its bytes again. Fails if the key has changed since the list was loaded.
- * @param {View} own @param {Version} version @param {string} format
- */
-async function restore(own, { bytes = '', contentType, schema, decodeError }, format) {
+/** Restores a version by writing its bytes again. Fails if the key has changed since the list was loaded. */
+async function restore(own: KeyHistory, { bytes = '', contentType, schema, decodeError }: Version, format: string) {
   const { panel, page } = own;
   const current = page.versions.find((each) => each.current && !each.deleted);
   const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
-  /** @type {Record<string, string>} */
-  const headers = isLive ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` } : { 'If-None-Match': '*' };
+  const headers: Record<string, string> = isLive
+    ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` }
+    : { 'If-None-Match': '*' };
   // Send an encoded value as octet-stream, which the node stores without encoding it again. Keep the content type's parameters: they may name the schema.
   const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;
   const parameters = /;.*/.exec(contentType ?? '')?.[0] ?? '';
@@ -84,15 +96,14 @@ async function restore(own, { bytes = '', contentType, schema, decodeError }, fo
   } catch (error) {
     const isConflict = error instanceof ApiError && error.status === 412;
     const changed = 'Somebody has changed this key meanwhile. Nothing was written. This is its history now.';
-    const problem = isConflict ? changed : /** @type {Error} */ (error).message;
+    const problem = isConflict ? changed : (error as Error).message;
     if (panel.history === own) await openHistory(panel, { problem });
   }
 }
 
-const cut = (/** @type {string} */ text) => (text.length > 300 ? `${text.slice(0, 300)}…` : text);
+const cut = (text: string) => (text.length > 300 ? `${text.slice(0, 300)}…` : text);
 
-/** @param {View} own */
-export function historyView(own) {
+export function historyView(own: KeyHistory) {
   const { panel, page, isLoading, problem, message } = own;
   const format = panel.host.table()?.format.value ?? 'auto';
   const { versions, after, searched, note } = page;
@@ -125,8 +136,7 @@ export function historyView(own) {
   ];
 }
 
-/** @param {Version} version @param {import('../../base/time.ts').Zone} zone */
-function heading(version, zone) {
+function heading(version: Version, zone: Zone) {
   const { timestamp, author, current, lost, spelling, expiresAt, headers } = version;
   return [
     h(
@@ -143,8 +153,8 @@ function heading(version, zone) {
   ];
 }
 
-/** The fields that differ from the version before. @param {Version} version @param {Version | undefined} older @param {string} format */
-function changes(version, older, format) {
+/** The fields that differ from the version before. */
+function changes(version: Version, older: Version | undefined, format: string) {
   if (version.deleted) return h('p.muted', 'Deleted.');
   const [before, after] = [older && !older.deleted ? fieldsOf(older, format) : undefined, fieldsOf(version, format)];
   if (after === undefined) return h('p', h('code', preview(version)));
@@ -158,15 +168,14 @@ function changes(version, older, format) {
   return [h('dl', rows), names.length > changesMax && h('p.hint', `And ${count(names.length - changesMax)} more.`)];
 }
 
-/** Shows the version before a deletion. @param {Version | undefined} older @param {string} format */
-function lastValue(older, format) {
+/** Shows the version before a deletion. */
+function lastValue(older: Version | undefined, format: string) {
   return older && !older.deleted && h('div', h('p.muted', 'The version before it:'), changes(older, undefined, format));
 }
 
-/** @param {View} own @param {Version} version @param {string} format */
-function actions(own, version, format) {
+function actions(own: KeyHistory, version: Version, format: string) {
   if (!own.page.mayWrite || version.deleted || (version.current && version.expiresAt === undefined)) return undefined;
-  const choose = (/** @type {Version | undefined} */ next) => {
+  const choose = (next: Version | undefined) => {
     own.chosen = next;
     own.panel.host.render();
   };

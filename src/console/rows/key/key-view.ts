@@ -1,22 +1,22 @@
 // Draws one key: its value, its editor, and a conflict with somebody else's write.
-import { keepNote, oldRecordsWarning } from '../about.ts';
+
 import { fromBase64, hex, keyText, versionOf } from '../../base/api.ts';
 import { hasNullValue } from '../../base/cells.ts';
-import { button, bytes, duration, factList, h, verbatim } from '../../base/dom.ts';
+import type { EventAt } from '../../base/dom.ts';
+import { button, bytes, duration, factList, h, type Props, verbatim } from '../../base/dom.ts';
 import { fieldsOf } from '../../base/fields.ts';
-import { historyView } from './history.ts';
-import { begin, cancel, hasHistory, load, write } from './key.ts';
-import { misfitRequest, misfitView } from './misfit-key.ts';
-import { relatedView } from './related.ts';
 import { may } from '../../base/rights.ts';
 import { curlView } from '../../base/terminal.ts';
 import { compact, comparison, editable, formNames, indent, valueView } from '../../base/value.ts';
+import { keepNote, oldRecordsWarning } from '../about.ts';
 import { parses } from '../filter/where.ts';
+import { historyView } from './history.ts';
+import type { Found, Header, KeyPanel, Task } from './key.ts';
+import { begin, cancel, hasHistory, load, write } from './key.ts';
+import { misfitRequest, misfitView } from './misfit-key.ts';
+import { relatedView } from './related.ts';
 
-/** @import { Found, Header, KeyPanel, Task } from './key.ts' */
-
-/** @param {KeyPanel} panel */
-export function keyDetail(panel) {
+export function keyDetail(panel: KeyPanel) {
   const { page, host, key, task } = panel;
   if (task?.conflict) return conflictView(panel, task, task.conflict);
   if (task !== undefined && task.kind !== 'delete') return editor(panel, task);
@@ -32,13 +32,12 @@ export function keyDetail(panel) {
   ];
 }
 
-/** @param {KeyPanel} panel @param {string} tab `history`, or a form of the value */
-function chooseTab({ page }, tab) {
+/** @param tab `history`, or a form of the value */
+function chooseTab({ page }: KeyPanel, tab: string) {
   location.replace(page.address({ tab }));
 }
 
-/** @param {KeyPanel} panel */
-function tabs(panel) {
+function tabs(panel: KeyPanel) {
   return h(
     'div.tabs',
     button('Current', () => chooseTab(panel, ''), { 'aria-pressed': String(!panel.history) }),
@@ -46,8 +45,7 @@ function tabs(panel) {
   );
 }
 
-/** @param {KeyPanel} panel */
-function valueTab(panel) {
+function valueTab(panel: KeyPanel) {
   const { problem, found } = panel;
   const absence = panel.page.isView
     ? 'The view has no row with this key.'
@@ -59,8 +57,7 @@ function valueTab(panel) {
   ];
 }
 
-/** @param {KeyPanel} panel @param {Found} shown */
-function valueDetail(panel, { entry, forms, headers }) {
+function valueDetail(panel: KeyPanel, { entry, forms, headers }: Found) {
   const { host, task } = panel;
   const table = host.table();
   const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
@@ -113,27 +110,23 @@ function valueDetail(panel, { entry, forms, headers }) {
   ];
 }
 
-/** @param {Header[] | Error | undefined} headers */
-function headersView(headers) {
+function headersView(headers: Header[] | Error | undefined) {
   if (headers instanceof Error) return h('p.muted', `The headers cannot be shown. ${headers.message}`);
   if (headers === undefined || headers.length === 0) return undefined;
   const rows = factList(headers.map((header) => [header.name, headerValue(header)]));
   return h('div', h('h3', 'Headers'), rows);
 }
 
-/** @param {Header} header */
-function headerValue({ value, encoding }) {
+function headerValue({ value, encoding }: Header) {
   if (value === null || value === '') return h('span.muted', value === null ? 'null' : 'empty');
   return encoding === undefined ? value : [hex(fromBase64(value)).join(' '), h('span.muted', ' hex')];
 }
 
-/** @param {Task} current */
-function problemOf({ problem: text }) {
+function problemOf({ problem: text }: Task) {
   return text !== undefined && h('p.problem', { id: 'problem', role: 'alert', tabindex: -1 }, text);
 }
 
-/** @param {KeyPanel} panel @param {Task} current */
-function confirmation(panel, current) {
+function confirmation(panel: KeyPanel, current: Task) {
   return h(
     'div.actions',
     { id: 'task', role: 'group', 'aria-label': 'Delete this key?' },
@@ -144,16 +137,15 @@ function confirmation(panel, current) {
   );
 }
 
-/** @param {KeyPanel} panel @param {Task} current */
-function editor(panel, current) {
+function editor(panel: KeyPanel, current: Task) {
   const table = panel.host.table();
   const { id, based, mine, seconds } = current;
   const format = table?.format.value ?? 'auto';
   const isPlain = format === 'auto' || format === 'bytes';
-  const save = (/** @type {SubmitEvent} */ event) => {
+  const save = (event: EventAt<HTMLFormElement>) => {
     event.preventDefault();
-    const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
-    const given = (/** @type {string} */ name) => String(data.get(name) ?? '');
+    const data = new FormData(event.currentTarget);
+    const given = (name: string) => String(data.get(name) ?? '');
     // An HTML form submits line ends as CRLF. Undo that, unless the old value had CRLF.
     const hasCrlf = based?.forms.text?.includes('\r\n');
     const written = hasCrlf ? given('value') : given('value').replaceAll('\r\n', '\n');
@@ -166,7 +158,7 @@ function editor(panel, current) {
     const type = given('type') || (isPlain && based !== undefined ? '' : guess);
     void write(panel, { ...current, mine: { key, text, type, seconds: given('seconds') } }, based);
   };
-  const input = (/** @type {string} */ title, /** @type {import('../../base/dom.ts').Props} */ props) =>
+  const input = (title: string, props: Props<HTMLInputElement>) =>
     h('label', title, h('input', { ...verbatim, ...props }));
   return h(
     'form',
@@ -215,8 +207,8 @@ function editor(panel, current) {
   );
 }
 
-/** Shows both versions of a conflict for the user to choose. @param {KeyPanel} panel @param {Task} current @param {{ theirs: Found | undefined }} conflict */
-function conflictView(panel, current, { theirs }) {
+/** Shows both versions of a conflict for the user to choose. */
+function conflictView(panel: KeyPanel, current: Task, { theirs }: { theirs: Found | undefined }) {
   const { kind, based, mine } = current;
   const key = mine?.key ?? panel.key;
   const stored = theirs ? (editable(theirs.forms) ?? `${bytes(theirs.forms.bytes.length)} that are not text`) : '';

@@ -1,45 +1,68 @@
 // One key: its state, and how to read, change and delete it. key-view.ts draws it.
-import { ApiError, encode, json, parseEntries, request, watch } from '../../base/api.ts';
-import { focus, pause } from '../../base/dom.ts';
-import { openHistory, refreshHistory } from './history.ts';
-import { misfitRequest, readMisfit } from './misfit-key.ts';
-import { followRelated } from './related.ts';
-import { may } from '../../base/rights.ts';
-import { formsOf } from '../../base/value.ts';
 
-/**
- * @typedef {{ name: string, value: string | null, encoding?: 'base64' }} Header
- * @typedef {{ entry: import('../../base/api.ts').Entry, etag: string, forms: import('../../base/value.ts').Forms,
- *   headers?: Header[] | Error | undefined }} Found
- * @typedef {{ key: string, text: string, type: string, seconds: string }} Draft
- * @typedef {object} Task what the user is doing with the key
- * @property {'new' | 'edit' | 'delete'} kind
- * @property {number} id
- * @property {Found | undefined} based the version that the user has seen
- * @property {string} seconds until that version expires
- * @property {Draft} [mine]
- * @property {string} [problem]
- * @property {{ theirs: Found | undefined }} [conflict]
- */
+import type { Host } from '../../app.ts';
+import { ApiError, type Entry, encode, json, parseEntries, request, watch } from '../../base/api.ts';
+import { focus, pause } from '../../base/dom.ts';
+import { may } from '../../base/rights.ts';
+import { type Forms, formsOf } from '../../base/value.ts';
+import type { KeysPage } from '../keys.ts';
+import { type KeyHistory, openHistory, refreshHistory } from './history.ts';
+import { misfitRequest, readMisfit } from './misfit-key.ts';
+import { followRelated, type Related } from './related.ts';
+
+export interface Header {
+  name: string;
+  value: string | null;
+  encoding?: 'base64';
+}
+
+export interface Found {
+  entry: Entry;
+  etag: string;
+  forms: Forms;
+  headers?: Header[] | Error | undefined;
+}
+
+interface Draft {
+  key: string;
+  text: string;
+  type: string;
+  seconds: string;
+}
+
+/** what the user is doing with the key */
+export interface Task {
+  kind: 'new' | 'edit' | 'delete';
+  id: number;
+  /** the version that the user has seen */
+  based: Found | undefined;
+  /** until that version expires */
+  seconds: string;
+  mine?: Draft;
+  problem?: string;
+  conflict?: { theirs: Found | undefined };
+}
 
 const viewRowEveryMs = 3_000;
 
 /** The state of the open key. It follows every later version of the key. */
 export class KeyPanel {
-  /** The tab "History", if it is open. @type {import('./history.ts').View | undefined} */
-  history;
+  readonly page: KeysPage;
+  readonly host: Host;
+  readonly table: string;
+  readonly key: string;
 
-  /** The key's value: undefined while loading, and null if there is none. @type {Found | null | undefined} */
-  found;
-  /** The entry, if its key cannot be decoded in the table's key format. @type {import('../../base/api.ts').Entry | undefined} */
-  misfit;
-  /** @type {import('./related.ts').Related[]} */
-  related = [];
-  /** @type {Error | undefined} */
-  problem;
+  /** The tab "History", if it is open. */
+  history: KeyHistory | undefined;
 
-  /** @type {Task | undefined} */
-  task;
+  /** The key's value: undefined while loading, and null if there is none. */
+  found: Found | null | undefined;
+  /** The entry, if its key cannot be decoded in the table's key format. */
+  misfit: Entry | undefined;
+  related: Related[] = [];
+  problem: Error | undefined;
+
+  task: Task | undefined;
   tasks = 0;
   /** Whether the value has changed since the user began to edit or delete it. */
   isOutdated = false;
@@ -47,8 +70,8 @@ export class KeyPanel {
   /** Aborts the requests for headers and related rows when the key is reloaded. Browsers open only six connections to a node. */
   extras = new AbortController();
 
-  /** @param {import('../keys.ts').KeysPage} page @param {string} key empty if no key is open */
-  constructor(page, key) {
+  /** @param key empty if no key is open */
+  constructor(page: KeysPage, key: string) {
     this.page = page;
     this.host = page.host;
     this.key = key;
@@ -57,7 +80,7 @@ export class KeyPanel {
     void load(this);
     if (page.isView) void loadRepeatedly(this);
     if (page.isView || misfitRequest(this)) return;
-    const onEvents = (/** @type {import('../../base/api.ts').Entry[]} */ events) => update(this, events.at(-1));
+    const onEvents = (events: Entry[]) => update(this, events.at(-1));
     void watch(`table=${this.table}&key=${key}`, { signal: this.leave.signal, onEvents, onProblem: () => {} });
   }
 
@@ -72,26 +95,25 @@ export class KeyPanel {
   }
 }
 
-/** Polls a view's row. A view has no watches, and its live query may not include this row. @param {KeyPanel} panel */
-async function loadRepeatedly(panel) {
+/** Polls a view's row. A view has no watches, and its live query may not include this row. */
+async function loadRepeatedly(panel: KeyPanel) {
   const { signal } = panel.leave;
   for (await pause(viewRowEveryMs, signal); !signal.aborted; await pause(viewRowEveryMs, signal)) await load(panel);
 }
 
-/** Opens or closes the history, as the URL says. @param {KeyPanel} panel */
-export function showTab(panel) {
+/** Opens or closes the history, as the URL says. */
+export function showTab(panel: KeyPanel) {
   if (panel.page.place.tab !== 'history' || !hasHistory(panel)) panel.history = undefined;
   else if (panel.history === undefined) void openHistory(panel);
 }
 
-/** @param {KeyPanel} panel */
-export function hasHistory(panel) {
+export function hasHistory(panel: KeyPanel) {
   const { page, host, key } = panel;
   return key !== '' && !page.isRecords && !misfitRequest(panel) && may(host.table(), 'history', key);
 }
 
-/** @param {KeyPanel} panel @param {import('../../base/api.ts').Entry | undefined} last the latest change */
-async function update(panel, last) {
+/** @param last the latest change */
+async function update(panel: KeyPanel, last: Entry | undefined) {
   if (last === undefined) return;
   // Skip a change that is already shown. Compare timestamps too, because offsets repeat after a swap.
   const shown = panel.found?.entry;
@@ -102,8 +124,7 @@ async function update(panel, last) {
   else await load(panel);
 }
 
-/** @param {KeyPanel} panel */
-export async function load(panel) {
+export async function load(panel: KeyPanel) {
   const { page, host, leave } = panel;
   try {
     const batch = misfitRequest(panel);
@@ -126,7 +147,7 @@ export async function load(panel) {
     } else panel.related = [];
   } catch (error) {
     if (leave.signal.aborted) return;
-    panel.problem = /** @type {Error} */ (error);
+    panel.problem = error as Error;
   }
   host.render();
 }
@@ -134,28 +155,28 @@ export async function load(panel) {
 /**
  * Returns this version's headers, an error, or undefined if the key has another version by now.
  * Headers come from Kafka. They load separately, so that the value shows even while Kafka is down.
- * @param {string} path
- * @param {import('../../base/api.ts').Entry} entry
- * @param {AbortSignal} signal
- * @returns {Promise<Header[] | Error | undefined>}
  */
-async function readHeaders(path, { partition, offset }, signal) {
+async function readHeaders(
+  path: string,
+  { partition, offset }: Entry,
+  signal: AbortSignal,
+): Promise<Header[] | Error | undefined> {
   try {
-    const latest = await json(`${path}&headers=true`, { signal });
+    const latest = await json<Entry & { headers?: Header[] }>(`${path}&headers=true`, { signal });
     return latest.partition === partition && latest.offset === offset ? latest.headers : undefined;
   } catch (error) {
-    const { code } = /** @type {ApiError} */ (error);
+    const { code } = error as ApiError;
     if (signal.aborted || code === 'key_not_found') return undefined;
-    return code === 'log_unavailable' ? new Error('Kafka does not respond.') : /** @type {Error} */ (error);
+    return code === 'log_unavailable' ? new Error('Kafka does not respond.') : (error as Error);
   }
 }
 
-/** Reads a key's entry and, except in a view, its bytes. Returns undefined if it has no value. @param {string} path @returns {Promise<Found | undefined>} */
-async function read(path, isView = false) {
+/** Reads a key's entry and, except in a view, its bytes. Returns undefined if it has no value. */
+async function read(path: string, isView = false): Promise<Found | undefined> {
   try {
     for (let attempt = 1; ; attempt += 1) {
       const response = await request(path);
-      const entry = parseEntries(await response.text());
+      const entry = parseEntries<Entry>(await response.text());
       if (isView) return { entry, etag: '', forms: formsOf(entry, new Uint8Array()) };
       const raw = await request(path, { headers: { Accept: 'application/octet-stream' } });
       const forms = formsOf(entry, new Uint8Array(await raw.arrayBuffer()));
@@ -169,8 +190,7 @@ async function read(path, isView = false) {
   }
 }
 
-/** @param {KeyPanel} panel @param {Task['kind']} kind */
-export function begin(panel, kind) {
+export function begin(panel: KeyPanel, kind: Task['kind']) {
   panel.tasks += 1;
   panel.isOutdated = false;
   panel.page.done = { key: '', text: '' };
@@ -182,8 +202,7 @@ export function begin(panel, kind) {
   focus({ new: '#task input', edit: '#task textarea', delete: '#task button' }[kind]);
 }
 
-/** @param {KeyPanel} panel */
-export function cancel(panel) {
+export function cancel(panel: KeyPanel) {
   const kind = panel.task?.kind;
   panel.task = undefined;
   if (panel.key !== '') void load(panel);
@@ -191,11 +210,8 @@ export function cancel(panel) {
   focus(`#${kind}`);
 }
 
-/**
- * Saves or deletes the key, on the condition that it still has the version `over`.
- * @param {KeyPanel} panel @param {Task} current @param {Found | undefined} over
- */
-export async function write(panel, current, over) {
+/** Saves or deletes the key, on the condition that it still has the version `over`. */
+export async function write(panel: KeyPanel, current: Task, over: Found | undefined) {
   const { mine, based, seconds } = current;
   const { signal } = panel.leave;
   const key = mine?.key ?? panel.key;
@@ -206,8 +222,7 @@ export async function write(panel, current, over) {
     if (key === panel.key) await load(panel);
     focus('#detail');
   };
-  /** @type {Record<string, string>} */
-  const headers = over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': over.etag };
+  const headers: Record<string, string> = over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': over.etag };
   try {
     if (mine === undefined) {
       await request(panel.path(key), { method: 'DELETE', headers });
@@ -229,7 +244,7 @@ export async function write(panel, current, over) {
     // If an earlier save failed but the stored value equals the user's, that save worked after all.
     if (current.problem !== undefined && mine !== undefined && theirs?.forms.text === mine.text) return finish();
     const conflict = isConflict && { conflict: { theirs } };
-    panel.task = { ...current, problem: /** @type {Error} */ (reason).message, ...conflict };
+    panel.task = { ...current, problem: (reason as Error).message, ...conflict };
     panel.host.render();
     focus('#problem');
   }

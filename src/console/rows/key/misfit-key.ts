@@ -1,40 +1,39 @@
 // Reads keys whose bytes do not fit the table's key format. Only a batch request takes raw bytes: a key in a URL is converted with that format.
-import { base64, keyParameter, readEntries } from '../../base/api.ts';
+
+import type { Host } from '../../app.ts';
+import type { Problem } from '../../base/api.ts';
+import { base64, type Entry, keyParameter, readEntries, type Table } from '../../base/api.ts';
 import { h } from '../../base/dom.ts';
 import { curlView } from '../../base/terminal.ts';
 import { preview } from '../../base/value.ts';
 
-/** @typedef {import('../../base/api.ts').Entry} Entry @typedef {import('../../base/api.ts').Table | undefined} Table */
-
-/** @param {Entry} entry @param {Table} table */
-export function isMisfit({ keyEncoding }, table) {
+export function isMisfit({ keyEncoding }: Entry, table: Table | undefined) {
   return keyEncoding !== undefined && !/^(auto|string|bytes)$/.test(table?.format.key ?? 'auto');
 }
 
-/** Returns the key as a URL parameter. An extra leading % marks a key that does not fit the key format. @param {Entry} entry @param {Table} table */
-export function linkedKey(entry, table) {
+/** Returns the key as a URL parameter. An extra leading % marks a key that does not fit the key format. */
+export function linkedKey(entry: Entry, table: Table | undefined) {
   return (isMisfit(entry, table) ? '%' : '') + keyParameter(entry.key, entry.keyEncoding);
 }
 
-/** Returns a batch request for a key that is marked as raw bytes by an extra leading %, or else undefined. @param {{ table: string, key: string }} place */
-export function misfitRequest({ table, key }) {
+/** Returns a batch request for a key that is marked as raw bytes by an extra leading %, or else undefined. */
+export function misfitRequest({ table, key }: { table: string; key: string }) {
   if (!/^%(%[\da-f]{2})+$/i.test(key)) return undefined;
   const bytes = Uint8Array.from(key.slice(2).split('%'), (digits) => Number.parseInt(digits, 16));
   const body = JSON.stringify({ keyEncoding: 'base64', keys: [base64(bytes)] });
   return { path: `/rpc/batch?table=${table}`, body, headers: { 'Content-Type': 'application/json' } };
 }
 
-/** @typedef {NonNullable<ReturnType<typeof misfitRequest>>} Sent */
+type Sent = NonNullable<ReturnType<typeof misfitRequest>>;
 
-/** @param {Sent} sent @returns {Promise<Entry>} */
-export async function readMisfit({ path, ...options }) {
-  const [entry] = (await readEntries(path, { method: 'POST', ...options })).values;
+export async function readMisfit({ path, ...options }: Sent): Promise<Entry> {
+  const { values } = await readEntries<{ values: [Entry & Problem] }>(path, { method: 'POST', ...options });
+  const [entry] = values;
   if (entry.code) throw new Error(entry.detail);
   return entry;
 }
 
-/** @param {Entry | undefined} entry @param {Sent} sent @param {import('../../app.ts').Host} host */
-export function misfitView(entry, sent, host) {
+export function misfitView(entry: Entry | undefined, sent: Sent, host: Host) {
   return [
     h(
       'p.problem',

@@ -1,28 +1,46 @@
 // Shows the rows of other tables that the setting `relations` links to the selected key.
-import { parseEntries, request } from '../../base/api.ts';
+
+import type { Entry } from '../../base/api.ts';
+import { parseEntries, request, type Table } from '../../base/api.ts';
 import { count, h, pause, rowCount } from '../../base/dom.ts';
 import { fieldsOf, itemsOf, membersOf } from '../../base/fields.ts';
-import { cellView } from '../../base/time.ts';
+import { type Context, cellView, type Zone } from '../../base/time.ts';
 import { compact, fieldView } from '../../base/value.ts';
+import type { KeyPanel } from './key.ts';
 
-/**
- * @typedef {{ table?: string, key?: string | Record<string, string>, on?: Record<string, string>, where?: object, sort?: string[] }} Relation A view tells only the names and fields of its relations.
- * @typedef {{ name: string, relation: Relation, rows: string[], isList?: boolean, isCut?: boolean, values?: string[], where?: string | undefined,
- *   problem?: string }} Related `rows`, `where` and the parent's `values` are JSON
- */
+/** A view tells only the names and fields of its relations. */
+export interface Relation {
+  table?: string;
+  key?: string | Record<string, string>;
+  on?: Record<string, string>;
+  where?: object;
+  sort?: string[];
+}
+
+/** `rows`, `where` and the parent's `values` are JSON */
+export interface Related {
+  name: string;
+  relation: Relation;
+  rows: string[];
+  isList?: boolean;
+  isCut?: boolean | undefined;
+  values?: string[];
+  where?: string | undefined;
+  problem?: string;
+}
 
 const rowsMax = 10;
 const columnsMax = 12;
 /** Related rows are polled, because the key's watch does not cover other tables. */
 const refreshEveryMs = 3_000;
 
-/** Reads the related rows now, and again from time to time. @param {import('./key.ts').KeyPanel} panel @param {AbortSignal} signal */
-export async function followRelated(panel, signal) {
+/** Reads the related rows now, and again from time to time. */
+export async function followRelated(panel: KeyPanel, signal: AbortSignal) {
   const path = panel.path();
   while (!signal.aborted) {
     const startMs = performance.now();
     const table = panel.host.table();
-    const next = [];
+    const next: Related[] = [];
     // Each relation has a request of its own, so that one that fails does not hide the others.
     for (const [name, relation] of Object.entries(table?.relations ?? {})) {
       const found = await read(path, table, name, relation, signal).catch(({ message }) => ({
@@ -40,14 +58,13 @@ export async function followRelated(panel, signal) {
   }
 }
 
-/** @param {string} path @param {import('../../base/api.ts').Table | undefined} table @param {string} name @param {Relation} relation @param {AbortSignal} signal */
-async function read(path, table, name, relation, signal) {
+async function read(path: string, table: Table | undefined, name: string, relation: Relation, signal: AbortSignal) {
   const text = compact(await (await request(`${path}&include=${encodeURIComponent(name)}`, { signal })).text());
-  const entry = parseEntries(text);
+  const entry = parseEntries<Entry & { cut?: string[] }>(text);
   const found = at(text, 'included', name) ?? 'null';
   const rows = found.startsWith('[') ? itemsOf(found) : found === 'null' ? [] : [found];
-  const parent = fieldsOf(entry, table?.format.value) ?? new Map();
-  const own = (/** @type {string} */ field) => {
+  const parent = fieldsOf(entry, table?.format.value) ?? new Map<string, string>();
+  const own = (field: string) => {
     const [first = '', ...rest] = field.split('.');
     return at(parent.get(first), ...rest) ?? parent.get(field) ?? 'null';
   };
@@ -57,8 +74,8 @@ async function read(path, table, name, relation, signal) {
   return { rows, isList: found.startsWith('['), isCut: entry.cut?.includes(name), values, where };
 }
 
-/** Returns the JSON text at a path. @param {string | undefined} outer @param {...string} path */
-function at(outer, ...path) {
+/** Returns the JSON text at a path. */
+function at(outer: string | undefined, ...path: string[]) {
   return path.reduce(
     (text, part) =>
       text?.[0] === '{' ? membersOf(text).get(part) : text?.[0] === '[' ? itemsOf(text)[+part] : undefined,
@@ -66,11 +83,8 @@ function at(outer, ...path) {
   );
 }
 
-/**
- * Fetches a relation's filter as JSON text, so that no number is rounded.
- * @param {string | undefined} table @param {string} name @param {AbortSignal} signal
- */
-async function whereOf(table, name, signal) {
+/** Fetches a relation's filter as JSON text, so that no number is rounded. */
+async function whereOf(table: string | undefined, name: string, signal: AbortSignal) {
   const tables = itemsOf(at(compact(await (await request('/tables', { signal })).text()), 'tables') ?? '[]');
   return at(
     tables.find((each) => at(each, 'table') === JSON.stringify(table)),
@@ -80,12 +94,8 @@ async function whereOf(table, name, signal) {
   );
 }
 
-/**
- * Returns the URL parameters that show a relation's rows on the Keys page.
- * @param {Related} related
- * @param {import('../../base/api.ts').Table[]} tables
- */
-function searchOf({ relation: { table, key, on, sort }, values = [], where }, tables) {
+/** Returns the URL parameters that show a relation's rows on the Keys page. */
+function searchOf({ relation: { table, key, on, sort }, values = [], where }: Related, tables: Table[]) {
   if (typeof key === 'string') {
     const [value = ''] = values;
     // Turn the field's JSON into a key of the related table. Unquote a string, unless the keys are JSON.
@@ -101,8 +111,7 @@ function searchOf({ relation: { table, key, on, sort }, values = [], where }, ta
   return `q=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
 }
 
-/** @param {Related[]} all @param {import('../../base/api.ts').Table[]} tables @param {import('../../base/time.ts').Zone} zone */
-export function relatedView(all, tables, zone) {
+export function relatedView(all: Related[], tables: Table[], zone: Zone) {
   return h(
     'div',
     { id: 'related' },
@@ -110,8 +119,7 @@ export function relatedView(all, tables, zone) {
   );
 }
 
-/** @param {Related} related @param {import('../../base/api.ts').Table[]} tables @param {import('../../base/time.ts').Zone} zone */
-function relationView(related, tables, zone) {
+function relationView(related: Related, tables: Table[], zone: Zone) {
   const { name, relation, rows, isList, isCut, values, problem } = related;
   const { table } = relation;
   const total = `${isCut ? 'More than ' : ''}${rowCount(rows.length)}`;
@@ -141,8 +149,7 @@ function relationView(related, tables, zone) {
   );
 }
 
-/** @param {string[]} rows @param {string} label @param {import('../../base/time.ts').Context} context */
-function gridOf(rows, label, context) {
+function gridOf(rows: string[], label: string, context: Context) {
   const fields = rows.map((row) => (row.startsWith('{"') ? membersOf(row) : new Map()));
   const names = [...new Set(fields.flatMap((each) => [...each.keys()]))].filter(
     (name) => !/^\$(included|decodeError)$/.test(name),

@@ -1,16 +1,36 @@
 // Asks the node how many rows lie in each range of time.
-import { count, rowCount } from '../../base/dom.ts';
-import { readGroups } from '../query.ts';
-import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc } from '../../base/time.ts';
 
-/**
- * @typedef {{ amount: number, unit: string, ms: number, text: string }} Step
- * @typedef {{ from: number, to: number }} Span in milliseconds, `to` excluded
- * @typedef {Span & { rows: number, parts: number[] }} Bar `parts` has the rows of each value of the split
- * @typedef {{ span: Span | undefined, timeless: number, distant: number, zone: Zone }} Extent
- *   `distant` counts the outliers outside of `span`. Bars begin at round times in `zone`
- * @typedef {import('../query.ts').Search} Search @typedef {import('../query.ts').Options} Options @typedef {import('../../base/time.ts').Zone} Zone
- */
+import type { Place } from '../../base/address.ts';
+import { count, rowCount } from '../../base/dom.ts';
+import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc, type Zone } from '../../base/time.ts';
+import { type Options, readGroups } from '../query.ts';
+
+export interface Step {
+  amount: number;
+  unit: string;
+  ms: number;
+  text: string;
+}
+
+/** in milliseconds, `to` excluded */
+export interface Span {
+  from: number;
+  to: number;
+}
+
+/** `parts` has the rows of each value of the split */
+export interface Bar extends Span {
+  rows: number;
+  parts: number[];
+}
+
+/** `distant` counts the outliers outside of `span`. Bars begin at round times in `zone` */
+export interface Extent {
+  span: Span | undefined;
+  timeless: number;
+  distant: number;
+  zone: Zone;
+}
 
 const steps = '1s 5s 15s 30s 1m 5m 15m 30m 1h 3h 6h 12h 1d 1w 1mo 3mo 1y 5y 25y 100y 1000y'.split(' ').map((text) => {
   const [amount, unit] = [Number.parseInt(text, 10), text.replace(/\d+/, '')];
@@ -21,34 +41,31 @@ const chosenBarsMax = 400;
 /** Rows count as outliers if a gap of this length separates them from the others, and they are at most this share of all. */
 const outliers = { gapMs: 90 * dayMs, share: 0.05 };
 
-/** Returns the shortest step that makes at most about `most` ranges. @param {Span} span @param {number} most @returns {Step} */
-export function stepFor({ from, to }, most) {
-  return steps.find(({ ms }) => (to - from) / ms <= most) ?? /** @type {Step} */ (steps.at(-1));
+/** Returns the shortest step that makes at most about `most` ranges. */
+export function stepFor({ from, to }: Span, most: number): Step {
+  return steps.find(({ ms }) => (to - from) / ms <= most) ?? steps.at(-1)!;
 }
 
-/**
- * Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so each bar is a sum of groups.
- * @param {Step} step
- */
-function countedStep({ amount, unit }) {
+/** Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so each bar is a sum of groups. */
+function countedStep({ amount, unit }: Step) {
   const part = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
-  return /** @type {Step} */ (steps.find(({ text }) => text === part));
+  return steps.find(({ text }) => text === part)!;
 }
 
-/** Returns the durations of a bar that the user may choose. Even with split bars, the query stays below `groupsMax` groups. @param {Span} span */
-export function stepsWithin({ from, to }) {
-  const ranges = (/** @type {Step} */ { ms }) => (to - from) / ms;
+/** Returns the durations of a bar that the user may choose. Even with split bars, the query stays below `groupsMax` groups. */
+export function stepsWithin({ from, to }: Span) {
+  const ranges = ({ ms }: Step) => (to - from) / ms;
   return steps.filter(
     (step) => ranges(step) > 1.5 && ranges(step) <= chosenBarsMax && ranges(countedStep(step)) <= groupsMax / 7,
   );
 }
 
-/** Returns the edges of the ranges that cover the span. They are round times in the zone. @param {Span} span @param {Step} step @param {Zone} zone */
-export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
-  const rest = (/** @type {number} */ value, size = ms) => ((value % size) + size) % size;
+/** Returns the edges of the ranges that cover the span. They are round times in the zone. */
+export function edgesOf({ from, to }: Span, { amount, unit, ms }: Step, zone: Zone) {
+  const rest = (value: number, size = ms) => ((value % size) + size) % size;
   // Bars of up to an hour ignore clock changes, so the hour that repeats when DST ends has its own bars.
   const isShort = ms <= 3_600_000;
-  const floor = (/** @type {number} */ at) => at - rest(zone.wall(at));
+  const floor = (at: number) => at - rest(zone.wall(at));
   const first = new Date(zone.wall(from));
   const month = first.getUTCFullYear() * 12 + first.getUTCMonth();
   const months = month - rest(month, unit === 'y' ? 12 * amount : amount) - 1970 * 12;
@@ -64,13 +81,26 @@ export function edgesOf({ from, to }, { amount, unit, ms }, zone) {
   return edges;
 }
 
-/**
- * Counts the rows by time. Each returned group has its start in `from`, which is NaN for rows without a time.
- * @param {Search} search
- * @param {{ field: string, every: string, zone: Zone, split?: string | undefined, also?: string | undefined, withEnds?: boolean }} question
- * @param {Options} options
- */
-async function readCounts(search, { field, every, zone, split, also, withEnds }, options) {
+/** Counts the rows by time. Each returned group has its start in `from`, which is NaN for rows without a time. */
+async function readCounts(
+  search: Place,
+  {
+    field,
+    every,
+    zone,
+    split,
+    also,
+    withEnds,
+  }: {
+    field: string;
+    every: string;
+    zone: Zone;
+    split?: string | undefined;
+    also?: string | undefined;
+    withEnds?: boolean;
+  },
+  options: Options,
+) {
   // `mark` prefixes the aggregates' names, so that they differ from the grouped fields.
   const mark = `${field}${split ?? ''}`.includes('#') ? '##' : '#';
   const ends = withEnds && { [`${mark}min`]: { $min: field }, [`${mark}max`]: { $max: field } };
@@ -79,7 +109,7 @@ async function readCounts(search, { field, every, zone, split, also, withEnds },
   const { groups, hasMore } = await readGroups(search, members, also, options);
   if (hasMore) throw new Error('These rows have too many different values to draw. Narrow them with a filter.');
   return groups.map((group) => {
-    const ms = (/** @type {string} */ name) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
+    const ms = (name: string) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
     const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
     // `min` and `max` are NaN if a row has a list of times. Then assume that the rows span a month, the longest interval.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
@@ -88,8 +118,7 @@ async function readCounts(search, { field, every, zone, split, also, withEnds },
   });
 }
 
-/** @param {Extent} extent */
-export function leftOutNote({ timeless, distant }) {
+export function leftOutNote({ timeless, distant }: Extent) {
   const parts = [
     timeless > 0 && `${rowCount(timeless)} without a time`,
     distant > 0 && `${count(distant)} outlier${distant > 1 ? 's' : ''}`,
@@ -97,13 +126,12 @@ export function leftOutNote({ timeless, distant }) {
   return timeless + distant > 0 ? `Not drawn: ${parts.filter(Boolean).join(', ')}.` : undefined;
 }
 
-/** Finds the rows' span of time, without outliers, which would squeeze all other rows into one bar. @param {Search} search @param {string} field @param {Options} options @returns {Promise<Extent>} */
-export async function readExtent(search, field, options) {
+/** Finds the rows' span of time, without outliers, which would squeeze all other rows into one bar. */
+export async function readExtent(search: Place, field: string, options: Options): Promise<Extent> {
   const months = await readCounts(search, { field, every: '1mo', zone: options.zone, withEnds: true }, options);
-  const sum = (/** @type {{ rows: number }[]} */ all) => all.reduce((total, { rows }) => total + rows, 0);
+  const sum = (all: { rows: number }[]) => all.reduce((total, { rows }) => total + rows, 0);
   const timed = months.filter(({ from }) => !Number.isNaN(from)).sort((a, b) => a.from - b.from);
-  /** @type {(Span & { rows: number })[]} */
-  const clusters = [];
+  const clusters: (Span & { rows: number })[] = [];
   for (const { span, rows } of timed) {
     const last = clusters.at(-1);
     if (last === undefined || span.from - last.to > outliers.gapMs) clusters.push({ ...span, rows });
@@ -122,20 +150,29 @@ export async function readExtent(search, field, options) {
   return { span, zone, timeless: sum(months) - sum(timed), distant: sum(timed) - sum(kept) };
 }
 
-/**
- * @param {Search} search
- * @param {{ field: string, span: Span, zone: Zone, barsMax: number, chosen?: string, split?: string, values?: string[] }} chart `chosen` names a step, and `values` of the split are JSON
- * @param {Options} options
- */
-export async function readBars(search, { field, span, zone, barsMax, chosen, split, values = [] }, options) {
+/** @param chart `chosen` names a step, and `values` of the split are JSON */
+export async function readBars(
+  search: Place,
+  {
+    field,
+    span,
+    zone,
+    barsMax,
+    chosen,
+    split,
+    values = [],
+  }: { field: string; span: Span; zone: Zone; barsMax: number; chosen?: string; split?: string; values?: string[] },
+  options: Options,
+) {
   const choices = stepsWithin(span);
   const step = choices.find(({ text }) => text === chosen) ?? stepFor(span, barsMax);
   const edges = edgesOf(span, step, zone);
-  /** @type {Bar[]} */
-  const bars = edges.slice(1).map((to, at) => ({ from: Number(edges[at]), to, rows: 0, parts: values.map(() => 0) }));
+  const bars: Bar[] = edges
+    .slice(1)
+    .map((to, at) => ({ from: Number(edges[at]), to, rows: 0, parts: values.map(() => 0) }));
   const every = countedStep(step).text;
   const within = JSON.stringify({ [field]: { $gte: isoText(Number(edges[0])), $lt: isoText(Number(edges.at(-1))) } });
-  const barAt = (/** @type {number} */ ms) => bars.find(({ from, to }) => from <= ms && ms < to);
+  const barAt = (ms: number) => bars.find(({ from, to }) => from <= ms && ms < to);
   const ofValues = `{"$and":[${within},{${JSON.stringify(split)}:{"$in":[${values}]}}]}`;
   const [totals, parts] = await Promise.all([
     readCounts(search, { field, every, zone, also: within }, options),

@@ -1,12 +1,12 @@
 import { keyText } from '../../base/api.ts';
+import type { EventAt } from '../../base/dom.ts';
 import { button, h, part, verbatim } from '../../base/dom.ts';
+import { isoText, utc, type Zone } from '../../base/time.ts';
+import type { KeysPage } from '../keys.ts';
 import { timeAdvice } from '../query.ts';
-import { isoText, utc } from '../../base/time.ts';
+import type { Span } from './time-counts.ts';
 
-/** @typedef {import('../keys.ts').KeysPage} KeysPage @typedef {import('./time-counts.ts').Span} Span @typedef {import('../../base/time.ts').Zone} Zone */
-
-/** @type {Record<string, string>} */
-const usual = {
+const usual: Record<string, string> = {
   'now-5m': 'Last 5 minutes',
   'now-15m': 'Last 15 minutes',
   'now-1h': 'Last hour',
@@ -18,22 +18,18 @@ const usual = {
   '': 'All time',
 };
 
-/**
- * Puts the time range into the address. The field is included, because another node may choose another default field.
- * @param {KeysPage} page @param {string} field @param {string[]} ends
- */
-function showRange(page, field, ends) {
+/** Puts the time range into the address. The field is included, because another node may choose another default field. */
+function showRange(page: KeysPage, field: string, ends: string[]) {
   const [from = '', to = '', time = ''] = [...ends, field].map(encodeURIComponent);
   location.assign(page.address({ from, to, time, after: '' }));
 }
 
-/** @param {KeysPage} page @param {string} field @param {Span} span */
-export function showSpan(page, field, { from, to }) {
+export function showSpan(page: KeysPage, field: string, { from, to }: Span) {
   showRange(page, field, [from, to].map(isoText));
 }
 
-/** Triples the time range. A range such as "last hour" stays relative to now. @param {KeysPage} page @param {string} field */
-export function zoomOut(page, field) {
+/** Triples the time range. A range such as "last hour" stays relative to now. */
+export function zoomOut(page: KeysPage, field: string) {
   const ends = [page.place.from, page.place.to].map(keyText);
   const [, amount, unit] = /^now-(\d+)(\w+),now$/.exec(ends.join()) ?? [];
   const [from = 0, to = 0] = ends.map((end) => page.host.zone.moment(end));
@@ -42,44 +38,43 @@ export function zoomOut(page, field) {
   else showRange(page, field, ['', '']);
 }
 
-/** Formats a span so that both ends can be pasted into a filter. @param {Span} span @param {Zone} zone */
-export function spanText({ from, to }, zone) {
+/** Formats a span so that both ends can be pasted into a filter. */
+export function spanText({ from, to }: Span, zone: Zone) {
   return [from, to].map((ms) => zone.text(ms).replace(/(:\d\d):00(?=[-+Z])/, '$1')).join(' to ');
 }
 
-/** @param {KeysPage} page @param {string} field */
-export function rangePicker(page, field) {
+export function rangePicker(page: KeysPage, field: string) {
   const { zone } = page.host;
   const [from = '', to = ''] = [page.place.from, page.place.to].map(keyText).map((text) => {
     const time = zone.read(text);
     return time ? zone.text(time.ms, time.fraction) : text;
   });
-  const choose = (/** @type {string[]} */ ends) => {
+  const choose = (ends: string[]) => {
     part('range').hidePopover();
     showRange(page, field, ends);
   };
-  const onsubmit = (/** @type {SubmitEvent & { target: HTMLFormElement }} */ event) => {
+  const onsubmit = (event: EventAt<HTMLFormElement>) => {
     event.preventDefault();
-    const inputs = [...event.target.querySelectorAll('input')];
+    const inputs = [...event.currentTarget.querySelectorAll('input')];
     const texts = inputs.map(({ value }) => value.trim());
     const [start = 0, end = 0] = texts.map((text) => zone.moment(text));
     const wrong = texts.findIndex((text) => text !== '' && Number.isNaN(zone.moment(text)));
     if (wrong >= 0) inputs[wrong]?.setCustomValidity(timeAdvice);
     else if (start >= end) inputs[1]?.setCustomValidity('The end must be later than the start.');
-    const fixed = (/** @type {string} */ text) => {
+    const fixed = (text: string) => {
       const time = zone.read(text);
       return time ? utc.text(time.ms, time.fraction).replace(' ', 'T') : text;
     };
-    if (event.target.reportValidity()) choose(texts.map(fixed));
+    if (event.currentTarget.reportValidity()) choose(texts.map(fixed));
   };
-  const oninput = (/** @type {{ currentTarget: HTMLFormElement }} */ { currentTarget }) => {
+  const oninput = ({ currentTarget }: { currentTarget: HTMLFormElement }) => {
     for (const input of currentTarget.querySelectorAll('input')) input.setCustomValidity('');
   };
-  const input = (/** @type {string} */ title, /** @type {string} */ value, /** @type {string} */ placeholder) =>
+  const input = (title: string, value: string, placeholder: string) =>
     h('label', title, h('input', { ...verbatim, value, placeholder }));
   const known = to === (from && 'now') && Object.hasOwn(usual, from) ? usual[from] : undefined;
   // Shorten the times, but keep their UTC offsets if those differ.
-  const short = (/** @type {string} */ text) =>
+  const short = (text: string) =>
     from.slice(-6) !== to.slice(-6) && zone.name !== 'UTC'
       ? text
       : text.replace(/(:\d\d)(:00)?(Z|[-+]\d\d:\d\d)$/, '$1');

@@ -1,32 +1,42 @@
 // Draws the histogram of rows over time. Dragging in it selects a time range.
+
 import { keyText } from '../../base/api.ts';
-import { valueLabel } from '../cards/cards.ts';
 import { button, count, h, part, rowCount, show, svg } from '../../base/dom.ts';
+import { dayMs, isTimeField, type Zone } from '../../base/time.ts';
+import { valueLabel } from '../cards/cards.ts';
+import type { KeysPage } from '../keys.ts';
 import { timeFieldOf } from '../query.ts';
-import { dayMs, isTimeField } from '../../base/time.ts';
-import { edgesOf, leftOutNote, stepFor } from './time-counts.ts';
-import { rangePicker, showSpan, spanText, zoomOut } from './time-picker.ts';
-import { isOutdated, loadTimeline } from './timeline.ts';
 import { offerValue } from '../value-menu.ts';
+import { type Bar, edgesOf, leftOutNote, type Step, stepFor } from './time-counts.ts';
+import { rangePicker, showSpan, spanText, zoomOut } from './time-picker.ts';
+import { type Chart, isOutdated, loadTimeline } from './timeline.ts';
 
-/** @typedef {import('../keys.ts').KeysPage} KeysPage @typedef {import('./timeline.ts').Chart} Chart @typedef {import('./time-counts.ts').Bar} Bar */
-
-/** @type {Record<string, string>} */
-const unitNames = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week', mo: 'month', y: 'year' };
+const unitNames: Record<string, string> = {
+  s: 'second',
+  m: 'minute',
+  h: 'hour',
+  d: 'day',
+  w: 'week',
+  mo: 'month',
+  y: 'year',
+};
 const dayFormat = new Intl.DateTimeFormat('en-US', { timeZone: 'UTC', month: 'short', day: 'numeric' });
 
-/** @param {KeysPage} page */
-export function timelineView(page) {
+export function timelineView(page: KeysPage) {
   const { place, host, timeline } = page;
   const table = host.table();
   const field = timeFieldOf(place, table);
   if (field === undefined) return undefined;
   const { chart, extent, problem } = timeline;
   const isBusy = isOutdated(page);
-  /** @param {string} title @param {'time' | 'split' | 'every'} name @param {string[]} all @param {(value: string) => string} textOf */
-  const select = (title, name, all, textOf) => {
+  const select = (
+    title: string,
+    name: 'time' | 'split' | 'every',
+    all: string[],
+    textOf: (value: string) => string,
+  ) => {
     const current = name === 'time' ? field : keyText(place[name]);
-    const onchange = (/** @type {{ target: HTMLSelectElement }} */ { target }) =>
+    const onchange = ({ target }: { target: HTMLSelectElement }) =>
       location.assign(page.address({ [name]: encodeURIComponent(target.value), after: '' }));
     const options = [...new Set([...all, current])].map((value) =>
       h('option', { value, selected: value === current }, textOf(value)),
@@ -72,28 +82,26 @@ export function timelineView(page) {
   );
 }
 
-/** @param {string} step such as 15m */
-function perText(step) {
+/** @param step such as 15m */
+function perText(step: string) {
   const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(step) ?? [];
   if (amount === undefined) return step;
   return amount === '1' ? `per ${unitNames[unit]}` : `per ${amount} ${unitNames[unit]}s`;
 }
 
-/** Splits a bar's row count by color. @param {Chart} chart @param {Pick<Bar, 'rows' | 'parts'>} bar */
-function partsOf({ series }, { rows, parts }) {
+/** Splits a bar's row count by color. */
+function partsOf({ series }: Chart, { rows, parts }: Pick<Bar, 'rows' | 'parts'>) {
   const named = series.map(({ json, color }, at) => ({ json, color, rows: Number(parts[at]) }));
   const other = Math.max(0, rows - named.reduce((sum, each) => sum + each.rows, 0));
   return [...named, { json: undefined, color: series.length > 0 ? 'other' : 'all', rows: other }];
 }
 
-/** @param {Chart} chart @param {Bar[]} bars */
-function sumOf({ series }, bars) {
-  const sum = (/** @type {(bar: Bar) => number} */ of) => bars.reduce((total, bar) => total + of(bar), 0);
+function sumOf({ series }: Chart, bars: Bar[]) {
+  const sum = (of: (bar: Bar) => number) => bars.reduce((total, bar) => total + of(bar), 0);
   return { rows: sum(({ rows }) => rows), parts: series.map((_, at) => sum(({ parts }) => Number(parts[at]))) };
 }
 
-/** @param {Chart} chart @param {ReturnType<typeof partsOf>[number]} series */
-function entry({ series: all }, { json, color, rows }) {
+function entry({ series: all }: Chart, { json, color, rows }: ReturnType<typeof partsOf>[number]) {
   const isMixed = all.some((each) => /^[-\dtf]/.test(each.json));
   const label = json === undefined ? h('i', 'other') : valueLabel(json, isMixed);
   return [
@@ -104,25 +112,23 @@ function entry({ series: all }, { json, color, rows }) {
   ];
 }
 
-/** @param {KeysPage} page @param {Chart} chart */
-function legend(page, chart) {
+function legend(page: KeysPage, chart: Chart) {
   const field = keyText(page.place.split);
   const items = partsOf(chart, sumOf(chart, chart.bars)).map((series) => {
     const { json, rows } = series;
     if (json === undefined) return rows > 0 && h('li', h('span', entry(chart, series)));
-    const onclick = (/** @type {{ currentTarget: HTMLElement }} */ { currentTarget }) =>
+    const onclick = ({ currentTarget }: { currentTarget: HTMLElement }) =>
       offerValue(page, { field, json, opener: currentTarget });
     return h('li', h('button', { type: 'button', onclick, 'aria-haspopup': 'dialog' }, entry(chart, series)));
   });
   return h('ul.legend', { 'aria-label': `Legend of ${field}`, inert: isOutdated(page) }, items);
 }
 
-/** @param {KeysPage} page @param {string} field @param {Chart} chart */
-function plot(page, field, chart) {
+function plot(page: KeysPage, field: string, chart: Chart) {
   const { timeline: own } = page;
   const { bars, range, zone } = chart;
   const span = spanOf(bars);
-  const share = (/** @type {number} */ ms) => (100 * (ms - span.from)) / (span.to - span.from);
+  const share = (ms: number) => (100 * (ms - span.from)) / (span.to - span.from);
   const heights = bars.map((bar) => partsOf(chart, bar).reduce((sum, { rows }) => sum + rows, 0));
   const most = Math.max(1, ...heights);
   const power = 10 ** Math.floor(Math.log10(most));
@@ -148,7 +154,7 @@ function plot(page, field, chart) {
     const ends = [own.cursor, own.anchor ?? own.cursor].map(Number);
     return bars.filter(({ from, to }) => to > Math.min(...ends) && from <= Math.max(...ends));
   };
-  const countedSpan = (/** @type {Bar[]} */ all) => {
+  const countedSpan = (all: Bar[]) => {
     const { from, to } = spanOf(all);
     return { from: Math.max(from, range.from), to: Math.min(to, range.to) };
   };
@@ -179,8 +185,8 @@ function plot(page, field, chart) {
     ];
   };
   const indexOf = () => bars.findIndex(({ from }) => from === own.cursor);
-  /** Redraws only the selection, because redrawing the rows is too slow. @param {number | undefined} cursor @param {number} [anchor] */
-  const point = (cursor, anchor) => {
+  /** Redraws only the selection, because redrawing the rows is too slow. */
+  const point = (cursor: number | undefined, anchor?: number) => {
     if (cursor === own.cursor && anchor === own.anchor) return;
     [own.cursor, own.anchor] = [cursor, anchor];
     // Draw later, because blur also fires while the page removes the plot.
@@ -196,11 +202,11 @@ function plot(page, field, chart) {
     point(undefined);
     if (all.length > 0 && !isOutdated(page)) showSpan(page, field, countedSpan(all));
   };
-  const under = (/** @type {PointerEvent} */ { clientX }) => {
+  const under = ({ clientX }: PointerEvent) => {
     const { left, width } = part('plot').getBoundingClientRect();
     return (bars.find(({ to }) => share(to) > (100 * (clientX - left)) / width) ?? bars.at(-1))?.from;
   };
-  const onkeydown = (/** @type {KeyboardEvent} */ event) => {
+  const onkeydown = (event: KeyboardEvent) => {
     const at = indexOf();
     const next = { ArrowLeft: at < 0 ? Infinity : at - 1, ArrowRight: at + 1, Home: 0, End: Infinity }[event.key];
     if (event.altKey || event.metaKey) return;
@@ -248,13 +254,11 @@ function plot(page, field, chart) {
   );
 }
 
-/** @param {Bar[]} bars */
-function spanOf(bars) {
+function spanOf(bars: Bar[]) {
   return { from: Number(bars[0]?.from), to: Number(bars.at(-1)?.to) };
 }
 
-/** @param {number} ms @param {import('./time-counts.ts').Step} step @param {import('../../base/time.ts').Zone} zone */
-export function tickText(ms, { unit, ms: stepMs }, zone) {
+export function tickText(ms: number, { unit, ms: stepMs }: Step, zone: Zone) {
   const [date = '', time = ''] = zone.parts(ms);
   if (unit === 'y' || unit === 'mo') return date.slice(0, unit === 'y' ? 4 : 7);
   if (stepMs >= dayMs || time === '00:00:00') return dayFormat.format(zone.wall(ms));

@@ -1,14 +1,20 @@
 // The state of the histogram, which timeline-view.ts draws. It loads separately, so the rows never wait for it.
-import { ApiError, keyText } from '../../base/api.ts';
-import { readGroups, timeFieldOf } from '../query.ts';
-import { readValues } from '../cards/summary.ts';
-import { readBars, readExtent } from './time-counts.ts';
 
-/**
- * @typedef {import('./time-counts.ts').Span} Span @typedef {import('./time-counts.ts').Extent} Extent
- * @typedef {{ json: string, rows: number, color: string }} Series
- * @typedef {Awaited<ReturnType<typeof readBars>> & { series: Series[], note: string | undefined, range: Span }} Chart The first and the last bar may reach beyond `range`, but count no rows there.
- */
+import type { Place } from '../../base/address.ts';
+import { ApiError, keyText } from '../../base/api.ts';
+import { readValues } from '../cards/summary.ts';
+import type { KeysPage } from '../keys.ts';
+import { type Options, type Page, readGroups, timeFieldOf } from '../query.ts';
+import { type Extent, readBars, readExtent, type Span } from './time-counts.ts';
+
+interface Series {
+  json: string;
+  rows: number;
+  color: string;
+}
+
+/** The first and the last bar may reach beyond `range`, but count no rows there. */
+export type Chart = Awaited<ReturnType<typeof readBars>> & { series: Series[]; note: string | undefined; range: Span };
 
 const seriesMax = 6;
 const errorWords =
@@ -23,32 +29,24 @@ const marginMs = 20_000;
 export class Timeline {
   /** The URL parameters for which the chart was loaded, as JSON. */
   question = '';
-  /** @type {Extent | undefined} */
-  extent;
-  /** @type {Chart | undefined} */
-  chart;
-  /** @type {Error | undefined} */
-  problem;
-  /** @type {NonNullable<import('../query.ts').Page['hints']>} */
-  hints = [];
-  /**
-   * Keeps each value's color while the bars are split by the same field.
-   * @type {{ split: string, owners: Map<string, string> }}
-   */
-  colors = { split: '', owners: new Map() };
+  extent: Extent | undefined;
+  chart: Chart | undefined;
+  problem: Error | undefined;
+  hints: NonNullable<Page['hints']> = [];
+  /** Keeps each value's color while the bars are split by the same field. */
+  colors: { split: string; owners: Map<string, string> } = { split: '', owners: new Map() };
 
   isBusy = false;
   isResting = false;
   isStale = false;
   loading = new AbortController();
-  /** The start of the bar that the user points at. @type {number | undefined} */
-  cursor;
-  /** The start of the bar at which a selection began. @type {number | undefined} */
-  anchor;
+  /** The start of the bar that the user points at. */
+  cursor: number | undefined;
+  /** The start of the bar at which a selection began. */
+  anchor: number | undefined;
 }
 
-/** @param {import('../keys.ts').KeysPage} page */
-function questionOf({ place, host }) {
+function questionOf({ place, host }: KeysPage) {
   const { prefix, search, filter, from, to, split, every } = place;
   return JSON.stringify([
     timeFieldOf(place, host.table()),
@@ -63,13 +61,12 @@ function questionOf({ place, host }) {
   ]);
 }
 
-/** Whether the chart has not yet loaded for the page's current query. @param {import('../keys.ts').KeysPage} page */
-export function isOutdated(page) {
+/** Whether the chart has not yet loaded for the page's current query. */
+export function isOutdated(page: KeysPage) {
   return page.timeline.isBusy || page.timeline.question !== questionOf(page);
 }
 
-/** @param {import('../keys.ts').KeysPage} page */
-export async function loadTimeline(page) {
+export async function loadTimeline(page: KeysPage) {
   const { timeline: own, place, host } = page;
   const field = timeFieldOf(place, host.table());
   if (field === undefined || !page.showsRows) return;
@@ -94,7 +91,7 @@ export async function loadTimeline(page) {
     };
     const extent = known || (await readExtent({ ...place, from: '', to: '' }, field, { ...options, onHints }));
     const nowMs = Date.now();
-    const end = (/** @type {'from' | 'to'} */ name) =>
+    const end = (name: 'from' | 'to') =>
       place[name] === '' ? Number(extent.span?.[name]) : zone.moment(keyText(place[name]), nowMs);
     const span = { from: end('from'), to: end('to') };
     if (from + to === '' && span.to - span.from < marginMs)
@@ -105,7 +102,7 @@ export async function loadTimeline(page) {
     [own.extent, own.chart, own.problem] = [extent, chart, undefined];
   } catch (error) {
     if (signal.aborted) return;
-    [own.extent, own.chart, own.problem] = [undefined, undefined, /** @type {Error} */ (error)];
+    [own.extent, own.chart, own.problem] = [undefined, undefined, error as Error];
   }
   own.isBusy = false;
   host.render();
@@ -117,8 +114,11 @@ export async function loadTimeline(page) {
   }, restMs);
 }
 
-/** @param {import('../../base/address.ts').Place} place @param {{ field: string, span: Span, zone: Extent['zone'], owners: Map<string, string> }} axis @param {import('../query.ts').Options} options @returns {Promise<Chart>} */
-async function readChart(place, { field, span, zone, owners }, options) {
+async function readChart(
+  place: Place,
+  { field, span, zone, owners }: { field: string; span: Span; zone: Extent['zone']; owners: Map<string, string> },
+  options: Options,
+): Promise<Chart> {
   const split = keyText(place.split);
   const found =
     split === '' || split === field
@@ -139,13 +139,13 @@ async function readChart(place, { field, span, zone, owners }, options) {
 
 /**
  * Picks and colors the values that split the bars. Values such as "error" are picked even if rare, and drawn next to the axis.
- * @param {{ json: string, rows: number }[]} top @param {Map<string, string>} owners the value that last had each color
+ * @param owners the value that last had each color
  */
-export function seriesOf(top, owners) {
+export function seriesOf(top: { json: string; rows: number }[], owners: Map<string, string>) {
   const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, errorColors.length);
   const shown = [...new Set([...errors, ...top])].slice(0, seriesMax);
   const all = [...errorColors, ...warningColors, ...hues];
-  const free = (/** @type {string[]} */ colors) =>
+  const free = (colors: string[]) =>
     colors.find((color) => !owners.has(color)) ??
     colors.find((color) => !shown.some(({ json }) => json === owners.get(color)));
   const series = shown.map(({ json, rows }) => {
