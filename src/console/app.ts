@@ -1,22 +1,14 @@
 // Shows the page that the URL names, and polls the node's status.
 
 import { addressOf, changedAddress, readAddress } from './base/address.ts';
-import type { Login } from './base/api.ts';
-import {
-  ApiError,
-  json,
-  keyText,
-  login,
-  type Member,
-  nodeUrl,
-  request,
-  setLogin,
-  type Table,
-  type Trouble,
-} from './base/api.ts';
+import { ApiError, json, keyText, type Member, request, type Table, type Trouble } from './base/api.ts';
 import { button, h, part, show } from './base/dom.ts';
+import type { Host } from './base/host.ts';
+import { nodeUrl } from './base/node-url.ts';
 import { may, maySql, readablePrefix, showsRecords } from './base/rights.ts';
 import { viewButtons, zoneStorageName } from './base/share.ts';
+import type { Login } from './base/stored-login.ts';
+import { login, setLogin } from './base/stored-login.ts';
 import { utc, Zone } from './base/time.ts';
 import { ChangesPage, changesView } from './changes/changes.ts';
 import type { Explore } from './explore/explore.ts';
@@ -46,7 +38,7 @@ interface TableList {
 }
 
 /** The state of one login. */
-export class Session {
+class Session {
   /** `members` is empty for a JWT without the right `status`. */
   status: { tables: Table[]; members: Member[]; troubles: Trouble[] } | undefined;
   /** The name of the page in the URL. */
@@ -65,23 +57,20 @@ export class Session {
   sql: SqlPage | undefined;
 }
 
-/** The app's interface for its pages. It keeps the user's choices until the login changes. */
-export class Host {
-  isLive = true;
-  /** The time zone of the page. A link without a zone does not change it. */
-  zone = Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc;
-  soughtField = '';
-  /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. */
-  revealed: string | undefined;
-  prefixTimer: ReturnType<typeof setTimeout> | undefined;
-  render = () => render();
-  table = shownTable;
-  /** Parses the URL as it is now. A page's own `place` is outdated until `hashchange` fires. */
-  place = () => route().place;
-  explore = () => app.explore;
-  tables = (): Table[] => app.session.status?.tables ?? [];
-  context = () => ({ table: this.table(), zone: this.zone });
-  options = (signal: AbortSignal) => ({ ...this.context(), signal });
+function createHost(): Host {
+  const host: Host = {
+    isLive: true,
+    zone: Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc,
+    soughtField: '',
+    render: () => render(),
+    table: shownTable,
+    place: () => route().place,
+    explore: () => app.explore,
+    tables: () => app.session.status?.tables ?? [],
+    context: () => ({ table: host.table(), zone: host.zone }),
+    options: (signal) => ({ ...host.context(), signal }),
+  };
+  return host;
 }
 
 interface App {
@@ -96,7 +85,7 @@ interface App {
   pollSoon: () => void;
 }
 
-const app: App = { session: new Session(), host: new Host(), traffic: new Traffic(), pollSoon: () => {} };
+const app: App = { session: new Session(), host: createHost(), traffic: new Traffic(), pollSoon: () => {} };
 
 /** Returns the URL's page name and parameters, with defaults filled in. */
 function route() {
@@ -331,7 +320,7 @@ function begin(user?: Login) {
   app.session.sql?.cancel();
   clearTimeout(app.host.prefixTimer);
   app.session = new Session();
-  app.host = new Host();
+  app.host = createHost();
   void poll();
 }
 

@@ -1,11 +1,10 @@
-// Calls the HTTP API and keeps the login. It does not use the client library in src/web: see ADR 42.
+// Calls the HTTP API with the stored login. It does not use the client library in src/web: see ADR 42.
 
 import type { ErrorCode } from '../../web/error.ts';
 import type { Version } from '../../web/types.ts';
-import type { Grant } from '../login/provider.ts';
-import type { Relation } from '../rows/key/related.ts';
 import { pause } from './dom.ts';
-import type { Right } from './rights.ts';
+import { nodeUrl } from './node-url.ts';
+import { type Login, login } from './stored-login.ts';
 
 export interface Entry {
   key: string;
@@ -65,6 +64,17 @@ export interface Table {
   swap?: Swap;
   skipped?: { summary: string; advice: string };
   troubles?: Trouble[];
+}
+
+export type Right = 'read' | 'write' | 'history' | 'sql' | 'admin';
+
+/** A view tells only the names and fields of its relations. */
+export interface Relation {
+  table?: string;
+  key?: string | Record<string, string>;
+  on?: Record<string, string>;
+  where?: object;
+  sort?: string[];
 }
 
 export interface Trouble {
@@ -127,31 +137,6 @@ export class ApiError extends Error {
     this.code = code;
     this.detail = detail || title;
   }
-}
-
-const storageName = 'bitacora-login';
-
-/** Only a login at a provider has a `grant`. */
-export interface Login {
-  name: string;
-  token: string;
-  grant?: Grant;
-  renewAtMs?: number | undefined;
-}
-
-export function login(): Login | undefined {
-  const stored = sessionStorage.getItem(storageName);
-  return stored === null ? undefined : JSON.parse(stored);
-}
-
-export function setLogin(next?: Login) {
-  if (next === undefined) sessionStorage.removeItem(storageName);
-  else sessionStorage.setItem(storageName, JSON.stringify(next));
-}
-
-/** Returns a URL of the node, which a proxy may serve under a path. */
-export function nodeUrl(path: string) {
-  return location.origin + location.pathname.replace(/\/[^/]*$/, '') + path;
 }
 
 async function renew(user: Login) {

@@ -1,13 +1,7 @@
 // Splits a row into cells: its fields and nested fields, named as in a filter.
 
+import type { Cell } from './fields.ts';
 import { changedNames, type Fields, itemsOf, membersOf, type Row } from './fields.ts';
-
-/** `isParent` marks an object whose members have their own cells. */
-export interface Cell {
-  json: string;
-  path: string[];
-  isParent: boolean;
-}
 
 const depthMax = 4;
 /** An object with more members stays one cell, because it would push the other columns out. */

@@ -2,11 +2,17 @@
 
 import { parses } from '../rows/filter/where.ts';
 import type { Entry } from './api.ts';
-import type { Cell } from './cells.ts';
 import { compact } from './value.ts';
 
 /** the compact JSON of each field, by its name */
 export type Fields = Map<string, string>;
+
+/** `isParent` marks an object whose members have their own cells. */
+export interface Cell {
+  json: string;
+  path: string[];
+  isParent: boolean;
+}
 
 /** `cellsOf` fills in `cells` */
 export interface Row extends Entry {

@@ -1,8 +1,6 @@
 // Checks the token's rights, so that the page offers nothing that the node would refuse. The node enforces them.
 
-import type { Table } from './api.ts';
-
-export type Right = 'read' | 'write' | 'history' | 'sql' | 'admin';
+import type { Right, Table } from './api.ts';
 
 /** The prefixes to which the token has the right, percent-encoded. */
 export function prefixesOf(table: Table | undefined, right: Right) {

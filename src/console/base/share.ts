@@ -1,17 +1,17 @@
 // The buttons that choose the time zone and share a link to the page.
 
-import type { Host } from '../app.ts';
-import type { Explore } from '../explore/explore.ts';
 import { withFixedTimes } from '../rows/filter/where.ts';
 import { addressOf, changedAddress, readAddress } from './address.ts';
-import { keyText, nodeUrl } from './api.ts';
+import { keyText } from './api.ts';
 import { button, copyButton, h, openDialog, show, verbatim } from './dom.ts';
+import type { ExploreExtras, Host } from './host.ts';
+import { nodeUrl } from './node-url.ts';
 import { isoText, Zone } from './time.ts';
 
 /** The storage key of the last chosen time zone, for URLs that name none. */
 export const zoneStorageName = 'bitacora-zone';
 
-export function viewButtons({ zone }: Host, explore: Explore | undefined) {
+export function viewButtons({ zone }: Host, explore: ExploreExtras | undefined) {
   const label = `Time zone: ${zone.name}`;
   return [
     button(zone.name, () => chooseZone(zone), { id: 'zone', title: label, 'aria-label': label }),
@@ -59,7 +59,7 @@ function chooseZone(zone: Zone) {
   input.focus();
 }
 
-async function share(zone: Zone, explore: Explore | undefined) {
+async function share(zone: Zone, explore: ExploreExtras | undefined) {
   const { page, place } = readAddress(location.hash);
   place.zone = encodeURIComponent(zone.name);
   const nowMs = Date.now();

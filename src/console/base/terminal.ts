@@ -1,8 +1,9 @@
 // Requests as curl commands, with the user's login.
 
-import type { Host } from '../app.ts';
-import { login, nodeUrl } from './api.ts';
 import { button, h } from './dom.ts';
+import type { Host } from './host.ts';
+import { nodeUrl } from './node-url.ts';
+import { login } from './stored-login.ts';
 
 export function quoted(text: string) {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`;

@@ -1,4 +1,3 @@
-import type { Host } from '../app.ts';
 import { type Place, unfiltered } from '../base/address.ts';
 import type { WatchEvent } from '../base/api.ts';
 import { eventsMax, watch } from '../base/api.ts';
@@ -6,6 +5,7 @@ import { cellsOf, recordKey, recordTime } from '../base/cells.ts';
 import type { Child } from '../base/dom.ts';
 import { button, h } from '../base/dom.ts';
 import { changedNames, fieldsOf, type Row } from '../base/fields.ts';
+import type { Host } from '../base/host.ts';
 import { may, noRightNote } from '../base/rights.ts';
 import type { Context } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';

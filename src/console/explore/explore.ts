@@ -1,24 +1,30 @@
 // The console under `bitacora explore`. Only that mode loads this file and those that it imports.
 
-import type { Session } from '../app.ts';
-import { json, login, type Table } from '../base/api.ts';
+import { json, type Table } from '../base/api.ts';
 import { button, type Child, copyButton, h, part, show } from '../base/dom.ts';
+import type { ExploreExtras } from '../base/host.ts';
+import { login } from '../base/stored-login.ts';
 import { quoted } from '../base/terminal.ts';
-import type { Context, Zone } from '../base/time.ts';
+import type { Context } from '../base/time.ts';
 import { lacksKafka } from '../overview/overview.ts';
+import type { ExploreHost } from './host.ts';
 import { previewTable } from './preview.ts';
 import { followAddress, observeTopic, openTopic, topicPage, type Visit } from './topic.ts';
 import { loadTopics, TopicList, topicsPage } from './topic-list.ts';
 import { showYaml } from './yaml-dialog.ts';
 
-/** the functions that app.ts provides to these pages */
-export interface Host {
-  render: () => void;
-  /** shows what the address names */
-  open: () => void;
-  zone: () => Zone;
-  pollSoon: () => void;
-  begin: (user: { name: string; token: string }) => void;
+/** The parts of the app's session that these pages read. */
+interface Session {
+  status: object | undefined;
+  lastKeys: { table: string; hash: string };
+}
+
+/** The app's instructions for one redraw. */
+interface Frame {
+  message: string | undefined;
+  needsLogin: boolean;
+  withMain: boolean;
+  pageView: () => Child[] | undefined;
 }
 
 /** The `localStorage` key that shares the token with new tabs, since a login is per tab. The token is valid until `bitacora explore` exits. */
@@ -26,8 +32,8 @@ const tokenName = 'bitacora-explore-token';
 const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 
 /** The state that the pages of `bitacora explore` share. */
-export class Explore {
-  readonly host: Host;
+export class Explore implements ExploreExtras {
+  readonly host: ExploreHost;
   silence = '“bitacora explore” does not respond. If you have stopped it, start it again and open its new link.';
   page = '';
   /** The topic that was shown last. */
@@ -39,7 +45,7 @@ export class Explore {
   /** The token with which the pages were loaded. */
   token: string | undefined;
 
-  constructor(host: Host) {
+  constructor(host: ExploreHost) {
     this.host = host;
   }
 
@@ -129,15 +135,7 @@ export class Explore {
     return this.opened?.phase === 'reading';
   }
 
-  render(
-    { status, lastKeys }: Session,
-    {
-      message,
-      needsLogin,
-      withMain,
-      pageView,
-    }: { message: string | undefined; needsLogin: boolean; withMain: boolean; pageView: () => Child[] | undefined },
-  ) {
+  render({ status, lastKeys }: Session, { message, needsLogin, withMain, pageView }: Frame) {
     const isList = this.page === 'topics';
     const isSql = this.page === 'sql';
     document.title = status ? `${isList ? 'Topics' : isSql ? 'SQL' : this.topic} · bitacora` : 'bitacora';
@@ -152,7 +150,7 @@ export class Explore {
   }
 
   /** @param lastKeys the last address of the page with keys */
-  navigation(lastKeys: { table: string; hash: string }) {
+  navigation(lastKeys: Session['lastKeys']) {
     const { page, topic, tables } = this;
     const link = (name: string, text: string, href: string) =>
       h('a', { href, 'aria-current': name === page ? 'page' : undefined }, text);

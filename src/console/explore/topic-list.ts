@@ -3,7 +3,7 @@
 import { json, request, type Table } from '../base/api.ts';
 import { button, bytes, count, focus, h, opening, verbatim } from '../base/dom.ts';
 import { moveFocus } from '../rows/list.ts';
-import type { Host } from './explore.ts';
+import type { ExploreHost } from './host.ts';
 
 interface Topic {
   name: string;
@@ -84,7 +84,7 @@ function topicCount(topics: number, kind = '') {
 }
 
 /** @param tables the open tables */
-export function topicsPage(list: TopicList, tables: Table[], host: Host) {
+export function topicsPage(list: TopicList, tables: Table[], host: ExploreHost) {
   const { listed, problem, isBusy, showsInternal, shownMax } = list;
   const { render } = host;
   const all = listed?.topics ?? [];
@@ -166,7 +166,7 @@ function addressOf({ name }: Topic) {
   return `#/keys/${encodeURIComponent(name)}`;
 }
 
-function topicTable(list: TopicList, topics: Topic[], open: Map<string, Table>, host: Host) {
+function topicTable(list: TopicList, topics: Topic[], open: Map<string, Table>, host: ExploreHost) {
   const { listed, order } = list;
   // Kafka tells sizes only to a login that may describe the cluster.
   const hasSizes = listed?.topics.some((topic) => topic.bytes !== undefined);
@@ -204,7 +204,7 @@ function topicTable(list: TopicList, topics: Topic[], open: Map<string, Table>, 
   return h('div.scroll', { id: 'topic-list' }, table);
 }
 
-function openMark({ table, state }: Table, host: Host) {
+function openMark({ table, state }: Table, host: ExploreHost) {
   const [text, color] =
     state === 'refused' ? ['Cannot be shown', 'bad'] : state.endsWith('-up') ? ['Reading', 'warn'] : ['Open', 'good'];
   const close = async () => {

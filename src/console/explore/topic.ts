@@ -1,34 +1,19 @@
 // One topic under `bitacora explore`: opens it as a table, and shows its settings and the progress of loading.
 
 import { changedAddress, readAddress, settingNames } from '../base/address.ts';
-import { ApiError, type Entry, keyText, readEntries, type Table } from '../base/api.ts';
+import { ApiError, keyText, readEntries, type Table } from '../base/api.ts';
 import { button, type Child, count, duration, h } from '../base/dom.ts';
 import { fieldsOf, membersOf } from '../base/fields.ts';
 import { parses } from '../rows/filter/where.ts';
-import type { Host } from './explore.ts';
+import type { ExploreHost } from './host.ts';
+import type { Opening, Settings } from './opening.ts';
 import { previewTable } from './preview.ts';
 import { typesButton } from './types-dialog.ts';
-
-interface Settings {
-  keyFormat?: string;
-  valueFormat?: string;
-  rows?: string;
-  since?: string;
-  types?: Record<string, string>;
-}
-
-export interface Opening {
-  settings: Settings;
-  guess: { keyKind: string; valueKind: string; sampled: number; notes: string[] };
-  formats: { keys: string[]; values: string[] };
-  preview: Entry[];
-  closed: string[];
-}
 
 export interface Visit {
   /** as the address has it */
   topic: string;
-  host: Host;
+  host: ExploreHost;
   phase: 'asking' | 'reading' | 'ready' | 'refused' | 'closed';
   /** a status requested before this time may describe the previous table */
   sinceMs: number;
@@ -100,7 +85,7 @@ export function followAddress(at: Visit) {
   else if (at.phase !== 'asking') writeAddress(at);
 }
 
-export function openTopic(topic: string, isOpen: boolean, host: Host) {
+export function openTopic(topic: string, isOpen: boolean, host: ExploreHost) {
   const wanted = addressedSettings();
   const addressed = JSON.stringify(wanted);
   const visit: Visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController(), addressed };

@@ -3,7 +3,7 @@
 import { columnsOf } from '../base/cells.ts';
 import { button, h, openDialog } from '../base/dom.ts';
 import { fieldsOf } from '../base/fields.ts';
-import type { Opening } from './topic.ts';
+import type { Opening } from './opening.ts';
 
 const typeNames = {
   '': 'As stored',

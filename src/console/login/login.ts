@@ -1,9 +1,10 @@
 // The login page. The console loads it only when somebody has to log in or out.
 
-import { type Login, login, nodeUrl } from '../base/api.ts';
 import type { EventAt } from '../base/dom.ts';
 import { button, h } from '../base/dom.ts';
-import type { Client, Grant } from './provider.ts';
+import { nodeUrl } from '../base/node-url.ts';
+import type { Client, Grant, Login } from '../base/stored-login.ts';
+import { login } from '../base/stored-login.ts';
 
 type Provider = typeof import('./provider.ts');
 

@@ -1,22 +1,9 @@
 // Logs in at an identity provider by authorization code with PKCE. The tokens stay in this tab, and the node keeps no session.
 
 import * as oauth from 'oauth4webapi';
-import { type Login, login, nodeUrl, setLogin } from '../base/api.ts';
-
-/** The node lists one for each issuer. */
-export interface Client extends oauth.Client {
-  name: string;
-  issuer: string;
-  client_id: string;
-  parameters?: Record<string, string>;
-}
-
-export interface Grant {
-  client: Client;
-  idToken?: string | undefined;
-  refreshToken?: string | undefined;
-  expiresAtMs?: number | undefined;
-}
+import { nodeUrl } from '../base/node-url.ts';
+import type { Client, Grant, Login } from '../base/stored-login.ts';
+import { login, setLogin } from '../base/stored-login.ts';
 
 /** The storage key for the OAuth state, the PKCE verifier and the page to return to, while the user is at the provider. */
 const attemptName = 'bitacora-login-attempt';

@@ -1,8 +1,8 @@
 // Notes about a table: its indexes and columns, what the last query cost, and what a write does to its topic.
 
-import type { Host } from '../app.ts';
 import type { Table } from '../base/api.ts';
 import { bytes, count, factList, h, rowCount } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
 import { curlView } from '../base/terminal.ts';
 import type { Zone } from '../base/time.ts';
 import type { Page } from './query.ts';

@@ -1,9 +1,9 @@
 // Decides which columns are shown, and draws the panel that chooses them.
 
-import type { Host } from '../app.ts';
 import { keyText } from '../base/api.ts';
 import { recordKey } from '../base/cells.ts';
 import { button, count, h } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
 import { quotedName } from './filter/conditions.ts';
 import { splitFields } from './filter/where.ts';
 

@@ -11,13 +11,6 @@ const limits = { rows: 100_000, characters: 50_000_000 };
 /** With more fields than this, the field names are probably data, so the CSV has whole values in one column, `_value`. */
 const columnsMax = 200;
 
-/** `stop` is set while the download runs. */
-export interface Download {
-  stop?: AbortController;
-  text?: string;
-  problem?: string;
-}
-
 export async function download(page: KeysPage, table: Table) {
   if (page.download.stop) return;
   const { place, host } = page;

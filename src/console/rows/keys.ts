@@ -1,17 +1,16 @@
 // The state of the Keys page, which follows the URL and the table's changes. keys-view.ts draws it.
 
-import type { Host } from '../app.ts';
 import { addressOf, type Place, unfiltered } from '../base/address.ts';
 import { ApiError, keyText, type Table, watch } from '../base/api.ts';
 import { changedCells, columnsOf, recordTime } from '../base/cells.ts';
 import { pause } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
 import { noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
 import { isTimeField } from '../base/time.ts';
 import { type Card, loadCards } from './cards/cards.ts';
 import { closeCellEditor } from './cell-editor.ts';
 import { type Lead, shownColumns } from './chooser.ts';
 import { learnTypes, type QuotedNumbers, typeOf } from './column-types.ts';
-import type { Download } from './download.ts';
 import { Completion, learnNames } from './filter/filter.ts';
 import { type Box, showSearch } from './filter/search.ts';
 import { KeyPanel, load as loadKey, showTab } from './key/key.ts';
@@ -34,6 +33,13 @@ interface Live {
   query: string;
   stop: AbortController;
   problem?: Error | undefined;
+}
+
+/** `stop` is set while the download runs. */
+interface Download {
+  stop?: AbortController;
+  text?: string;
+  problem?: string;
 }
 
 const pageKeys = 100;

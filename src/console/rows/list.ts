@@ -1,10 +1,10 @@
 // The toolbar and list that the pages with keys and changes share.
 
-import type { Host } from '../app.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { type Entry, keyText } from '../base/api.ts';
 import type { EventAt } from '../base/dom.ts';
 import { type Child, h, verbatim } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
 import { beginsWith, prefixesOf } from '../base/rights.ts';
 import { type Context, shortTime } from '../base/time.ts';
 import { preview } from '../base/value.ts';

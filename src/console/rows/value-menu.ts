@@ -1,16 +1,27 @@
 // The menu of a clicked value. It is not a child of the row, because rows may move.
 
+import type { Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
 import { button, h } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
 import { cellTime, hasZonedDates, timeOf } from '../base/time.ts';
 import { narrowed, valueCondition } from './filter/conditions.ts';
-import type { KeysPage } from './keys.ts';
 
-/** @param value `href` opens its record */
-export function offerValue(
-  page: KeysPage,
-  { field, json, opener, href }: { field: string; json: string; opener: HTMLElement; href?: string },
-) {
+/** The parts of the Keys page that the menu uses. */
+interface PageWithMenu {
+  host: Host;
+  address: (change: Partial<Place>) => string;
+}
+
+interface ClickedValue {
+  field: string;
+  json: string;
+  opener: HTMLElement;
+  /** Opens the value's record. */
+  href?: string;
+}
+
+export function offerValue(page: PageWithMenu, { field, json, opener, href }: ClickedValue) {
   const { host } = page;
   const table = host.table();
   const time = cellTime(json, field, table) ?? (hasZonedDates(table, field) && timeOf(json));

@@ -1,9 +1,9 @@
 // The SQL page. The console loads the files of this folder only when this page is opened.
 
-import type { Host } from '../app.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { ApiError, keyText } from '../base/api.ts';
 import { button, count, duration, h, rowCount, saveFile, verbatim } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
 import { timeOf, type Zone } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
 import { cell, guarded, line } from '../rows/download.ts';

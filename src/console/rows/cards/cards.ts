@@ -4,10 +4,10 @@ import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
 import { button, count, factList, h, rowCount, svg } from '../../base/dom.ts';
 import type { Row } from '../../base/fields.ts';
+import type { Host } from '../../base/host.ts';
 import { fieldView } from '../../base/value.ts';
 import { isAbout, narrowed, quotedName, rangeConditions, valueCondition, widened } from '../filter/conditions.ts';
 import { splitFields, termsOf } from '../filter/where.ts';
-import type { KeysPage } from '../keys.ts';
 import { buildingNote, type Options } from '../query.ts';
 import { type Histogram, readSummary, type Summary } from './summary.ts';
 
@@ -26,6 +26,13 @@ interface Actions {
   reload: () => void;
 }
 
+/** The parts of the Keys page that the cards use. */
+interface PageWithCards {
+  host: Host;
+  place: Place;
+  cards: Map<string, Card>;
+}
+
 const cardsMax = 6;
 
 export function chosenFields({ columns }: Place) {
@@ -40,7 +47,7 @@ export function toggledColumns(place: Place, field: string) {
 }
 
 export async function loadCards(
-  { place, cards, host }: KeysPage,
+  { place, cards, host }: PageWithCards,
   { isUpdate, shown }: { isUpdate: boolean; shown: Row[] },
   options: Options,
 ) {
@@ -70,7 +77,7 @@ export function cardId(field: string) {
   return `card-${encodeURIComponent(quotedName(field))}`;
 }
 
-export function cardList({ place, cards }: KeysPage, actions: Actions) {
+export function cardList({ place, cards }: PageWithCards, actions: Actions) {
   return h(
     'div',
     { id: 'cards' },

@@ -3,10 +3,10 @@
 import { ApiError, type Entry, fromBase64, readEntries, request, versionOf } from '../../base/api.ts';
 import { button, count, h } from '../../base/dom.ts';
 import { changedNames, fieldsOf } from '../../base/fields.ts';
+import type { Host } from '../../base/host.ts';
 import type { Zone } from '../../base/time.ts';
 import { preview } from '../../base/value.ts';
 import { oldRecordsWarning } from '../about.ts';
-import type { KeyPanel } from './key.ts';
 
 interface Version extends Entry {
   deleted?: true;
@@ -27,8 +27,17 @@ interface Page {
   topic?: string;
 }
 
+/** The parts of the open key's state that its history uses. */
+interface PanelWithHistory {
+  host: Host;
+  page: { showWritten: (key: string) => void };
+  key: string;
+  history: KeyHistory | undefined;
+  path: () => string;
+}
+
 export interface KeyHistory {
-  panel: KeyPanel;
+  panel: PanelWithHistory;
   /** the last page, with the versions of all pages */
   page: Page;
   isLoading: boolean;
@@ -43,13 +52,13 @@ const pagesAtOnce = 5;
 const versionsAtOnce = 20;
 const changesMax = 50;
 
-export function openHistory(panel: KeyPanel, news?: Pick<KeyHistory, 'problem' | 'message'>) {
+export function openHistory(panel: PanelWithHistory, news?: Pick<KeyHistory, 'problem' | 'message'>) {
   panel.history = { panel, page: { versions: [] }, isLoading: true, ...news };
   return search(panel.history);
 }
 
 /** Reloads the history, unless the user is confirming a restore. The restore is conditional on the version that the user saw, which a reload would replace. */
-export function refreshHistory(panel: KeyPanel) {
+export function refreshHistory(panel: PanelWithHistory) {
   const { history } = panel;
   if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });
 }

@@ -1,11 +1,12 @@
 // One key: its state, and how to read, change and delete it. key-view.ts draws it.
 
-import type { Host } from '../../app.ts';
+import type { Place } from '../../base/address.ts';
 import { ApiError, type Entry, encode, json, parseEntries, request, watch } from '../../base/api.ts';
 import { focus, pause } from '../../base/dom.ts';
+import type { Host } from '../../base/host.ts';
 import { may } from '../../base/rights.ts';
 import { type Forms, formsOf } from '../../base/value.ts';
-import type { KeysPage } from '../keys.ts';
+import type { Page } from '../query.ts';
 import { type KeyHistory, openHistory, refreshHistory } from './history.ts';
 import { misfitRequest, readMisfit } from './misfit-key.ts';
 import { followRelated, type Related } from './related.ts';
@@ -43,11 +44,24 @@ export interface Task {
   conflict?: { theirs: Found | undefined };
 }
 
+/** The parts of the Keys page that the open key uses. */
+interface PageWithKey {
+  host: Host;
+  place: Place;
+  list: Page | undefined;
+  done: { key: string; text: string };
+  isRecords: boolean;
+  isView: boolean;
+  showsRows: boolean;
+  address: (change: Partial<Place>) => string;
+  showWritten: (key: string) => void;
+}
+
 const viewRowEveryMs = 3_000;
 
 /** The state of the open key. It follows every later version of the key. */
 export class KeyPanel {
-  readonly page: KeysPage;
+  readonly page: PageWithKey;
   readonly host: Host;
   readonly table: string;
   readonly key: string;
@@ -71,7 +85,7 @@ export class KeyPanel {
   extras = new AbortController();
 
   /** @param key empty if no key is open */
-  constructor(page: KeysPage, key: string) {
+  constructor(page: PageWithKey, key: string) {
     this.page = page;
     this.host = page.host;
     this.key = key;

@@ -1,9 +1,9 @@
 // Reads keys whose bytes do not fit the table's key format. Only a batch request takes raw bytes: a key in a URL is converted with that format.
 
-import type { Host } from '../../app.ts';
 import type { Problem } from '../../base/api.ts';
 import { base64, type Entry, keyParameter, readEntries, type Table } from '../../base/api.ts';
 import { h } from '../../base/dom.ts';
+import type { Host } from '../../base/host.ts';
 import { curlView } from '../../base/terminal.ts';
 import { preview } from '../../base/value.ts';
 

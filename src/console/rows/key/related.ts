@@ -1,21 +1,12 @@
 // Shows the rows of other tables that the setting `relations` links to the selected key.
 
-import type { Entry } from '../../base/api.ts';
+import type { Entry, Relation } from '../../base/api.ts';
 import { parseEntries, request, type Table } from '../../base/api.ts';
 import { count, h, pause, rowCount } from '../../base/dom.ts';
 import { fieldsOf, itemsOf, membersOf } from '../../base/fields.ts';
+import type { Host } from '../../base/host.ts';
 import { type Context, cellView, type Zone } from '../../base/time.ts';
 import { compact, fieldView } from '../../base/value.ts';
-import type { KeyPanel } from './key.ts';
-
-/** A view tells only the names and fields of its relations. */
-export interface Relation {
-  table?: string;
-  key?: string | Record<string, string>;
-  on?: Record<string, string>;
-  where?: object;
-  sort?: string[];
-}
 
 /** `rows`, `where` and the parent's `values` are JSON */
 export interface Related {
@@ -29,13 +20,20 @@ export interface Related {
   problem?: string;
 }
 
+/** The parts of the open key's state that reading its related rows needs. */
+interface PanelWithRelated {
+  host: Host;
+  related: Related[];
+  path: () => string;
+}
+
 const rowsMax = 10;
 const columnsMax = 12;
 /** Related rows are polled, because the key's watch does not cover other tables. */
 const refreshEveryMs = 3_000;
 
 /** Reads the related rows now, and again from time to time. */
-export async function followRelated(panel: KeyPanel, signal: AbortSignal) {
+export async function followRelated(panel: PanelWithRelated, signal: AbortSignal) {
   const path = panel.path();
   while (!signal.aborted) {
     const startMs = performance.now();

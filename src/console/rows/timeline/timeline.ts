@@ -2,8 +2,8 @@
 
 import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
+import type { Host } from '../../base/host.ts';
 import { readValues } from '../cards/summary.ts';
-import type { KeysPage } from '../keys.ts';
 import { type Options, type Page, readGroups, timeFieldOf } from '../query.ts';
 import { type Extent, readBars, readExtent, type Span } from './time-counts.ts';
 
@@ -15,6 +15,14 @@ interface Series {
 
 /** The first and the last bar may reach beyond `range`, but count no rows there. */
 export type Chart = Awaited<ReturnType<typeof readBars>> & { series: Series[]; note: string | undefined; range: Span };
+
+/** The parts of the Keys page that loading the histogram needs. */
+interface PageWithTimeline {
+  host: Host;
+  place: Place;
+  timeline: Timeline;
+  showsRows: boolean;
+}
 
 const seriesMax = 6;
 const errorWords =
@@ -46,7 +54,7 @@ export class Timeline {
   anchor: number | undefined;
 }
 
-function questionOf({ place, host }: KeysPage) {
+function questionOf({ place, host }: PageWithTimeline) {
   const { prefix, search, filter, from, to, split, every } = place;
   return JSON.stringify([
     timeFieldOf(place, host.table()),
@@ -62,11 +70,11 @@ function questionOf({ place, host }: KeysPage) {
 }
 
 /** Whether the chart has not yet loaded for the page's current query. */
-export function isOutdated(page: KeysPage) {
+export function isOutdated(page: PageWithTimeline) {
   return page.timeline.isBusy || page.timeline.question !== questionOf(page);
 }
 
-export async function loadTimeline(page: KeysPage) {
+export async function loadTimeline(page: PageWithTimeline) {
   const { timeline: own, place, host } = page;
   const field = timeFieldOf(place, host.table());
   if (field === undefined || !page.showsRows) return;

@@ -1,0 +1,11 @@
+import type { Zone } from '../base/time.ts';
+
+/** The functions that app.ts provides to the pages of `bitacora explore`. */
+export interface ExploreHost {
+  render: () => void;
+  /** shows what the address names */
+  open: () => void;
+  zone: () => Zone;
+  pollSoon: () => void;
+  begin: (user: { name: string; token: string }) => void;
+}
