@@ -93,7 +93,8 @@ function route() {
   const { page: name, place } = readAddress(location.hash);
   const { table } = place;
   const readable = status?.tables.filter((each) => may(each, 'read')) ?? [];
-  const first = (readable[0]?.keys === 0 && readable.find(({ view }) => view)) || readable[0] || status?.tables[0];
+  const firstView = readable[0]?.keys === 0 ? readable.find(({ view }) => view) : undefined;
+  const first = firstView ?? readable[0] ?? status?.tables[0];
   const known = app.explore || name === 'sql' || seen.has(table) ? table : (first?.table ?? '');
   const isList = app.explore && name !== 'sql' && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);
@@ -324,6 +325,14 @@ function begin(user?: Login) {
   void poll();
 }
 
+/** Loads the page that asks for a login. */
+async function prepareLogin(signal: AbortSignal) {
+  // After a 401, test for `bitacora explore`, which alone redirects /explore/enter to the console. Omit credentials to avoid a password prompt.
+  const response = await fetch(nodeUrl('/explore/enter'), { signal, credentials: 'omit' }).catch(() => undefined);
+  if (response?.url === nodeUrl('/')) await enterMode('explore');
+  else await (await loadLoginPage()).readClients();
+}
+
 async function poll() {
   // Responses for an earlier session are ignored.
   const { session } = app;
@@ -340,7 +349,8 @@ async function poll() {
     ]);
     await enterMode(mode);
     if (session !== app.session) return;
-    const [sourceBefore, tableBefore] = [shownSource(), shownTable()];
+    const sourceBefore = shownSource();
+    const tableBefore = shownTable();
     session.status = { tables, members, troubles };
     for (const each of session.status.tables)
       each.troubles = session.status.troubles.filter(({ table }) => table === each.table);
@@ -352,19 +362,13 @@ async function poll() {
     }
     if (tableBefore && session.page instanceof KeysPage) session.page.observe(tableBefore);
     app.problem = undefined;
-    if (metrics !== undefined) addSample(app.traffic, metrics);
-    if (metrics !== undefined) await refreshQueries(session.queries, metrics, options);
+    if (metrics !== undefined) {
+      addSample(app.traffic, metrics);
+      await refreshQueries(session.queries, metrics, options);
+    }
   } catch (error) {
     const silence = new Error(app.explore?.silence ?? 'The node does not respond. Trying again every two seconds.');
-    // After a 401, test for `bitacora explore`, which alone redirects /explore/enter to the console. Omit credentials to avoid a password prompt.
-    if (error instanceof ApiError && error.status === 401)
-      await fetch(nodeUrl('/explore/enter'), { ...options, credentials: 'omit' })
-        .then(
-          ({ url }) => url === nodeUrl('/'),
-          () => false,
-        )
-        .then(async (isExplore) => (isExplore ? enterMode('explore') : (await loadLoginPage()).readClients()))
-        .catch(() => {});
+    if (error instanceof ApiError && error.status === 401) await prepareLogin(options.signal).catch(() => {});
     if (session !== app.session) return;
     app.problem = error instanceof ApiError ? error : silence;
     if (needsLogin()) session.status = undefined;

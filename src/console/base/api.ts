@@ -296,7 +296,9 @@ export async function watch(query: string, { signal, onEvents, onProblem, onOpen
   while (!signal.aborted) {
     // A hidden page gives up its connection, because all tabs share six connections to a node.
     const hidden = new AbortController();
-    const hide = () => document.hidden && hidden.abort();
+    const hide = () => {
+      if (document.hidden) hidden.abort();
+    };
     document.addEventListener('visibilitychange', hide);
     hide();
     try {
@@ -325,7 +327,10 @@ export async function watch(query: string, { signal, onEvents, onProblem, onOpen
       if (error instanceof ApiError) {
         // Start over if the position is invalid or the table was closed: it may reopen with another topic.
         const isLost = error.code === 'table_unknown' || (id !== '' && [409, 410].includes(error.status));
-        if (isLost) [id, hasMissed] = ['', true];
+        if (isLost) {
+          id = '';
+          hasMissed = true;
+        }
         if (!isLost || error.code === 'table_unknown') onProblem(error);
         if (![429, 503].includes(error.status) && !isLost) return;
       } else if (!hidden.signal.aborted) {

@@ -48,7 +48,8 @@ export function membersOf(json: string): Fields {
 /** Splits a compact array or object into its items. */
 export function itemsOf(json: string) {
   const items = [];
-  let [depth, start] = [0, 1];
+  let depth = 0;
+  let start = 1;
   for (const { 0: token, index } of json.matchAll(/".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs)) {
     if (token === '{' || token === '[') depth += 1;
     else if (token === '}' || token === ']') depth -= 1;

@@ -67,12 +67,14 @@ async function share(zone: Zone, explore: ExploreExtras | undefined) {
     const ms = zone.moment(text, nowMs);
     return text.startsWith('now') && !Number.isNaN(ms) ? isoText(ms) : text;
   };
-  const texts = [fix(keyText(place.from)), fix(keyText(place.to)), withFixedTimes(keyText(place.filter), fix)];
-  const [from = '', to = '', filter = ''] = texts.map(encodeURIComponent);
+  const from = encodeURIComponent(fix(keyText(place.from)));
+  const to = encodeURIComponent(fix(keyText(place.to)));
+  const filter = encodeURIComponent(withFixedTimes(keyText(place.filter), fix));
   // Escape the characters that would break the link in a chat or a shell.
-  const [relative = '', fixed = ''] = [place, { ...place, from, to, filter }].map((each) =>
-    addressOf(page, each).replace(/[!'()*\\]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`),
-  );
+  const escaped = (address: string) =>
+    address.replace(/[!'()*\\]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
+  const relative = escaped(addressOf(page, place));
+  const fixed = escaped(addressOf(page, { ...place, from, to, filter }));
   const commandView = await explore?.commandView();
   const body = h('div');
   const draw = (address: string) =>

@@ -31,6 +31,7 @@ export function curlView(
     ...Object.entries(headers).map((header) => `-H ${quoted(header.join(': '))}`),
     body && `-d ${quoted(body)}`,
   ];
+  const whereTokenGoes = grant ? 'TOKEN is your token. ' : 'curl asks for your token as the password. ';
   const toggle = () => {
     host.revealed = isShown ? undefined : token;
     host.render();
@@ -41,11 +42,7 @@ export function curlView(
     name !== undefined &&
       h(
         'p.hint',
-        isShown
-          ? 'This line has your token. '
-          : grant
-            ? 'TOKEN is your token. '
-            : 'curl asks for your token as the password. ',
+        isShown ? 'This line has your token. ' : whereTokenGoes,
         token !== undefined && button(isShown ? 'Hide the token' : 'Put it in the line', toggle, { class: 'link' }),
       ),
   );

@@ -10,9 +10,9 @@ const firstMs = -6.2e13;
 const lastMs = 2.534e14;
 export const dayMs = 86_400_000;
 export const unitMs: Record<string, number> = {
-  s: 1e3,
-  m: 6e4,
-  h: 36e5,
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
   d: dayMs,
   w: 7 * dayMs,
   mo: 30 * dayMs,
@@ -52,7 +52,8 @@ export class Zone {
 
   /** Converts wall time to an instant. A repeated hour gives its first instant, and a skipped time uses the earlier offset. */
   instant(wall: number) {
-    const [before, after] = [wall - this.offsetMs(wall - dayMs), wall - this.offsetMs(wall + dayMs)];
+    const before = wall - this.offsetMs(wall - dayMs);
+    const after = wall - this.offsetMs(wall + dayMs);
     return this.wall(before) !== wall && this.wall(after) === wall ? after : before;
   }
 
@@ -97,7 +98,7 @@ export const utc = new Zone('UTC');
 /** @param text such as +01:00 */
 function offsetOf(text = '') {
   const [, sign, hours = 0, minutes = 0] = /^([-+])(\d\d):?(\d\d)?/.exec(text) ?? [];
-  return (sign === '-' ? -6e4 : 6e4) * (Number(hours) * 60 + Number(minutes));
+  return (sign === '-' ? -60_000 : 60_000) * (Number(hours) * 60 + Number(minutes));
 }
 
 /** Adds time. Months and years follow the calendar, and stop at the last day of a shorter month. */
@@ -133,7 +134,8 @@ export function timeOf(json: string, type = '') {
   const [, whole, decimals = ''] = /^(-?\d{1,20})(?:\.(\d{1,9}))?$/.exec(text) ?? [];
   if (digits === undefined || whole === undefined) return utc.read(text);
   const length = digits + decimals.length;
-  const [units, second] = [BigInt(whole + decimals), 10n ** BigInt(length)];
+  const units = BigInt(whole + decimals);
+  const second = 10n ** BigInt(length);
   const rest = ((units % second) + second) % second;
   const ms = Number((units - rest) / second) * 1000;
   const fraction = length === 0 ? '' : `.${String(rest).padStart(length, '0')}`;

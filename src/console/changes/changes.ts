@@ -75,7 +75,9 @@ function follow(page: ChangesPage) {
       }
       if (events.length === 0 || (page.isPaused && events[0]?.event !== 'reset')) return;
       if (events[0]?.event === 'reset') {
-        [page.changes, page.wasReset, page.knownCharacters] = [[], true, 0];
+        page.changes = [];
+        page.wasReset = true;
+        page.knownCharacters = 0;
         page.known.clear();
       } else page.changes = [...events.reverse(), ...page.changes].slice(0, eventsMax);
       // Batch redraws, because a table may change a thousand times a second.

@@ -64,7 +64,8 @@ export async function loadTopics(list: TopicList, render: () => void) {
 function sortTopics({ order, listed }: TopicList) {
   const { column, sign } = order;
   listed?.topics.sort((a, b) => {
-    const [first = -1, second = -1] = [a[column], b[column]];
+    const first = a[column] ?? -1;
+    const second = b[column] ?? -1;
     const difference = isNumber(column) ? Number(first) - Number(second) : byName.compare(`${first}`, `${second}`);
     return sign * difference || byName.compare(a.name, b.name);
   });
@@ -144,13 +145,17 @@ export function topicsPage(list: TopicList, tables: Table[], host: ExploreHost) 
 /** @param first the topic that Enter opens */
 function searchField(list: TopicList, first: Topic | undefined, render: () => void) {
   return h('input', {
-    ...{ type: 'search', value: list.search, placeholder: 'Search topics', 'aria-label': 'Search topics' },
+    type: 'search',
+    value: list.search,
+    placeholder: 'Search topics',
+    'aria-label': 'Search topics',
     ...verbatim,
     maxlength: 500,
     // Do not focus on a phone, where the keyboard would cover the list.
     autofocus: matchMedia('(pointer: fine)').matches,
     oninput: ({ target }) => {
-      [list.search, list.shownMax] = [target.value, pageTopics];
+      list.search = target.value;
+      list.shownMax = pageTopics;
       render();
     },
     onkeydown: (event) => {
@@ -204,9 +209,13 @@ function topicTable(list: TopicList, topics: Topic[], open: Map<string, Table>, 
   return h('div.scroll', { id: 'topic-list' }, table);
 }
 
+function markOf(state: string) {
+  if (state === 'refused') return { text: 'Cannot be shown', color: 'bad' };
+  return state.endsWith('-up') ? { text: 'Reading', color: 'warn' } : { text: 'Open', color: 'good' };
+}
+
 function openMark({ table, state }: Table, host: ExploreHost) {
-  const [text, color] =
-    state === 'refused' ? ['Cannot be shown', 'bad'] : state.endsWith('-up') ? ['Reading', 'warn'] : ['Open', 'good'];
+  const { text, color } = markOf(state);
   const close = async () => {
     await request(`/explore/table?topic=${encodeURIComponent(table)}`, { method: 'DELETE' }).catch(() => {
       // If closing the table fails, the next poll shows it as still open.

@@ -89,7 +89,8 @@ export function openTopic(topic: string, isOpen: boolean, host: ExploreHost) {
   const wanted = addressedSettings();
   const addressed = JSON.stringify(wanted);
   const visit: Visit = { topic, host, phase: 'asking', sinceMs: 0, leave: new AbortController(), addressed };
-  void ask(visit, isOpen ? undefined : addressed === '{}' ? choicesOf(topic) : wanted);
+  if (isOpen) void ask(visit);
+  else void ask(visit, addressed === '{}' ? choicesOf(topic) : wanted);
   return visit;
 }
 
@@ -98,7 +99,10 @@ async function ask(at: Visit, choices?: Settings): Promise<void> {
   at.leave.abort();
   at.leave = new AbortController();
   const { signal } = at.leave;
-  [at.phase, at.problem, at.table, at.pending] = ['asking', undefined, undefined, choices];
+  at.phase = 'asking';
+  at.problem = undefined;
+  at.table = undefined;
+  at.pending = choices;
   const put = choices && {
     method: 'PUT',
     headers: { 'Content-Type': 'application/json' },
@@ -121,7 +125,9 @@ async function ask(at: Visit, choices?: Settings): Promise<void> {
     at.problem = error as Error;
   }
   // If the node refused new settings, `at.opening` still describes the open table, so keep showing it.
-  [at.phase, at.sinceMs, at.pending] = [at.opening ? 'reading' : 'refused', performance.now(), undefined];
+  at.phase = at.opening ? 'reading' : 'refused';
+  at.sinceMs = performance.now();
+  at.pending = undefined;
   writeAddress(at);
   at.host.pollSoon();
   at.host.render();

@@ -17,7 +17,8 @@ const renewalShare = 0.75;
 /** Redirects the browser to the provider's login page. */
 export async function beginLogin(client: Client) {
   const { server } = await discover(client);
-  const [state, verifier] = [oauth.generateRandomState(), oauth.generateRandomCodeVerifier()];
+  const state = oauth.generateRandomState();
+  const verifier = oauth.generateRandomCodeVerifier();
   const address = withParameters(server.authorization_endpoint, {
     scope: 'openid profile',
     ...client.parameters,

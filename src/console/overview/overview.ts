@@ -112,17 +112,16 @@ export function overview(
         state.self ? [id, h('span.muted', ` this node, ${bytes(nodeBytes)} of memory`)] : nodeLink(id, url),
         [stateOf(state), shard !== undefined && h('span.muted', ` keeps ${shard}`)],
         lagMs === undefined || !isLagKnown(state) ? '–' : lag(partitions ?? [], lagMs),
-        state.self
-          ? state.state === 'outdated'
-            ? '–'
-            : 'now'
-          : lastSeen === undefined
-            ? 'never'
-            : `${duration(Math.max(0, Number(self?.lastSeen) - lastSeen))} ago`,
+        lastResponse(state, lastSeen, Number(self?.lastSeen)),
       ]),
     ),
     members.length === 1 && h('p.hint', 'This is the only node. To start another one on this machine: ', command),
   ];
+}
+
+function lastResponse({ self, state }: Pick<Member, 'self' | 'state'>, lastSeen: number | undefined, nowMs: number) {
+  if (self) return state === 'outdated' ? '–' : 'now';
+  return lastSeen === undefined ? 'never' : `${duration(Math.max(0, nowMs - lastSeen))} ago`;
 }
 
 function troubleNotice({ code, severity, table, problem, advice }: Trouble) {

@@ -55,7 +55,8 @@ export async function refreshQueries(queries: Queries, metrics: string, options:
     queries.slowest = (await json<{ queries: SlowQuery[] }>('/queries/slow', options)).queries;
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 403) throw error;
-    [queries.slowest, queries.isRefused] = [[], true];
+    queries.slowest = [];
+    queries.isRefused = true;
   }
 }
 

@@ -46,9 +46,11 @@ export function editCell(
   const seen = cellAt(row, path).json;
   const isEmpty = seen === undefined || seen === 'null';
   const isQuoted = !isEmpty && seen.startsWith('"');
-  const before = isEmpty ? '' : isQuoted ? JSON.parse(seen) : seen;
+  let before = isEmpty ? '' : seen;
+  if (isQuoted) before = JSON.parse(seen);
   const isNumber = type === 'number' || numberPattern.test(seen ?? '');
-  const kind = isNumber ? 'number' : isQuoted || (isEmpty && !/^(boolean|list)$/.test(type)) ? 'text' : 'json';
+  const isText = isQuoted || (isEmpty && type !== 'boolean' && type !== 'list');
+  const kind = isNumber ? 'number' : isText ? 'text' : 'json';
   let based = row;
   let problem = '';
   let isSaving = false;
@@ -57,7 +59,9 @@ export function editCell(
 
   const save = async (json: string) => {
     if (isSaving) return;
-    [isSaving, hasTried, problem] = [true, true, ''];
+    isSaving = true;
+    hasTried = true;
+    problem = '';
     draw();
     try {
       const theirs = await patchCell(table, { row: based, path, json });
@@ -80,7 +84,8 @@ export function editCell(
     event.preventDefault();
     if (!isPatchable(based, path)) return;
     const data = new FormData(event.currentTarget);
-    const [typed, chosen] = [String(data.get('value')).replaceAll('\r\n', '\n'), String(data.get('kind'))];
+    const typed = String(data.get('value')).replaceAll('\r\n', '\n');
+    const chosen = String(data.get('kind'));
     // Close without saving if the user has not edited the text. A text area turns CRLF into LF, so a save could alter the value.
     if (!hasTried && !isEmpty && chosen === kind && typed === before.replace(/\r\n?/g, '\n')) return dialog.close();
     try {
@@ -101,7 +106,8 @@ export function editCell(
   const options = Object.entries(kinds).map(([value, title]) =>
     h('option', { value, selected: value === kind }, title),
   );
-  const [notes, actions] = [h('div'), h('div.actions')];
+  const notes = h('div');
+  const actions = h('div.actions');
   const input = h('textarea', {
     name: 'value',
     rows,
@@ -150,7 +156,9 @@ export function editCell(
     dialog.style.top = fitsBelow ? `${bottom + 4}px` : 'auto';
     dialog.style.bottom = fitsBelow ? 'auto' : `${Math.max(8, innerHeight - top + 4)}px`;
   }
-  dialog.onclose = () => dialog.open || dialog.remove();
+  dialog.onclose = () => {
+    if (!dialog.open) dialog.remove();
+  };
   draw();
   open();
   input.select();

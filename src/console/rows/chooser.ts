@@ -33,7 +33,8 @@ function choices(all: string[], lead: Lead) {
   const rank = (name: string) => {
     if (name !== '' && name === lead.split) return 0;
     if (name === recordKey) return 1;
-    return /^\$record\.(partition|offset|header)/.test(name) ? 4 : name.startsWith('$record.') ? 3 : 2;
+    if (!name.startsWith('$record.')) return 2;
+    return /^\$record\.(partition|offset|header)/.test(name) ? 4 : 3;
   };
   return all.filter((name) => name !== lead.time).sort((a, b) => rank(a) - rank(b));
 }

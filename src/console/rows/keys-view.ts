@@ -27,8 +27,10 @@ function applyFilter(page: KeysPage, text: string) {
 /** Puts the search into the URL. Back undoes the whole search, not each letter. */
 function applySearch(page: KeysPage, search: string) {
   const place = page.host.place();
-  if (search !== place.search)
-    location[place.search === '' ? 'assign' : 'replace'](page.address({ search, after: '' }));
+  if (search === place.search) return;
+  const address = page.address({ search, after: '' });
+  if (place.search === '') location.assign(address);
+  else location.replace(address);
 }
 
 /** Opens or closes the card of a column. The focus goes to the card, or back to the column. */

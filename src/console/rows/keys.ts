@@ -163,7 +163,8 @@ export class KeysPage {
     }
     if (!isSameList) {
       this.download.stop?.abort();
-      [this.trail, this.download] = [[''], {}];
+      this.trail = [''];
+      this.download = {};
     }
     if (!this.trail.includes(next.after)) this.trail.push(next.after);
     this.isBusy ||= !isSamePage;
@@ -200,7 +201,10 @@ export class KeysPage {
   observe(before: Table) {
     const table = this.host.table();
     const timesOf = ({ timeFields, dateFields }: Table) => `${timeFields};${dateFields}`;
-    if (table && timesOf(table) !== timesOf(before)) return void load(this, true);
+    if (table && timesOf(table) !== timesOf(before)) {
+      void load(this, true);
+      return;
+    }
     if (table === undefined || this.live !== undefined || !this.host.isLive) return;
     const hasFirstRows = before.keys === 0 && Boolean(table.keys);
     if (hasFirstRows || (before.hiddenOffsets && !table.hiddenOffsets)) void load(this, true);
@@ -241,11 +245,14 @@ export async function load(page: KeysPage, isUpdate = false) {
     return follow(page);
   }
   let startMs = performance.now();
-  [page.isStale, page.isResting, page.isBuilding] = [false, true, false];
+  page.isStale = false;
+  page.isResting = true;
+  page.isBuilding = false;
   // Called while the node builds columns. Restarts `startMs`, so that this one-time wait does not lengthen the pause between loads.
   const waitForColumns = (isForRows: boolean) => {
     if (signal.aborted) return;
-    [startMs, page.isBuilding] = [performance.now(), isForRows];
+    startMs = performance.now();
+    page.isBuilding = isForRows;
     host.render();
   };
   const options = { ...host.options(signal), onBuilding: () => waitForColumns(true) };
@@ -254,12 +261,14 @@ export async function load(page: KeysPage, isUpdate = false) {
     learnNames(completion, found.rows);
     const before = new Map(isUpdate ? page.list?.rows.map((row) => [row.key, row]) : []);
     page.changed = new Map(found.rows.map((row) => [row.key, changedCells(before.get(row.key), row)]));
-    [page.list, page.isBusy] = [found, false];
+    page.list = found;
+    page.isBusy = false;
     // Keep the sort field's column even if these rows lack it, so that the user can change the order.
     const sortedBy = /^-?([^,]+)$/.exec(keyText(place.sort))?.[1];
-    if (found.rows.length > 0) page.columns = columnsOf(found.rows, page.columns, sortedBy);
-    if (found.rows.length > 0)
+    if (found.rows.length > 0) {
+      page.columns = columnsOf(found.rows, page.columns, sortedBy);
       page.hasObjects = found.rows.filter(({ fields }) => fields).length > found.rows.length / 2;
+    }
     page.problem = undefined;
     if (isUpdate && page.isView && page.panel.key !== '') void loadKey(page.panel);
     void loadTypes(page);
@@ -289,10 +298,13 @@ export async function load(page: KeysPage, isUpdate = false) {
     if (signal.aborted) return;
   } catch (error) {
     if (signal.aborted) return;
-    [page.problem, page.isBuilding] = [error as Error, false];
+    page.problem = error as Error;
+    page.isBuilding = false;
     // The node is still reading the topic, or the user is over a limit.
     if (error instanceof ApiError && [429, 503].includes(error.status))
-      setTimeout(() => signal.aborted || load(page), 2_000);
+      setTimeout(() => {
+        if (!signal.aborted) void load(page);
+      }, 2_000);
   }
   // Pause nine times as long as the load took, so that this page takes at most a tenth of the node's time.
   const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
@@ -303,9 +315,9 @@ export async function load(page: KeysPage, isUpdate = false) {
   }, restMs);
   // Poll if a time filter is relative, such as "last hour". Also poll a view with several pages, since its live query covers only one.
   if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined)))
-    void pause(Math.max(restMs, clockEveryMs), signal).then(() =>
-      signal.aborted ? undefined : page.live && load(page, true),
-    );
+    void pause(Math.max(restMs, clockEveryMs), signal).then(() => {
+      if (!signal.aborted && page.live) void load(page, true);
+    });
   follow(page);
   host.render();
 }
@@ -331,9 +343,13 @@ export function follow(page: KeysPage) {
   };
   void watch(query, {
     signal: own.stop.signal,
-    onEvents: (events) => events.length > 0 && update(),
+    onEvents: (events) => {
+      if (events.length > 0) update();
+    },
     // Reload, because a row may have changed between the load and the start of the watch. A view need not: its live query sends a first result.
-    onOpen: () => page.isView || update(),
+    onOpen: () => {
+      if (!page.isView) update();
+    },
     onProblem: (error) => {
       own.problem = error;
       host.render();

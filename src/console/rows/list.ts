@@ -15,7 +15,8 @@ export function toolbar(page: string, host: Host, place: Place, ...more: Child[]
   const { table, prefix } = place;
   const within = (keys: string) => addressOf(page, { ...host.place(), prefix: keys, after: '', key: '', tab: '' });
   const narrow = (text: string) => location.replace(within(encodeURIComponent(text)));
-  const [tables, shown] = [host.tables(), host.table()];
+  const tables = host.tables();
+  const shown = host.table();
   const isRecords = shown?.rows === 'records';
   const own = prefixesOf(shown, 'read').filter((each) => each !== '');
   const parts = own.map((each) =>
@@ -34,7 +35,10 @@ export function toolbar(page: string, host: Host, place: Place, ...more: Child[]
     options.length > 1 && h('select', { 'aria-label': 'Table', onchange: choose }, options),
     !isRecords &&
       h('input', {
-        ...{ type: 'search', placeholder: 'Prefix of keys', 'aria-label': 'Prefix of keys', value: keyText(prefix) },
+        type: 'search',
+        placeholder: 'Prefix of keys',
+        'aria-label': 'Prefix of keys',
+        value: keyText(prefix),
         ...verbatim,
         oninput: ({ target }) => {
           clearTimeout(host.prefixTimer);

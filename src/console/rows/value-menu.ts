@@ -48,7 +48,9 @@ export function offerValue(page: PageWithMenu, { field, json, opener, href }: Cl
     navigator.clipboard && item('Copy', '❐', () => navigator.clipboard.writeText(text).catch(() => {})),
     href !== undefined && item('Open the row', '→', () => location.assign(href)),
   );
-  menu.ontoggle = () => menu.matches(':popover-open') || menu.remove();
+  menu.ontoggle = () => {
+    if (!menu.matches(':popover-open')) menu.remove();
+  };
   menu.onkeydown = (event) => {
     const items = [...menu.querySelectorAll('button')];
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];

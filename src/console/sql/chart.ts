@@ -84,10 +84,12 @@ function linesView(title: string, all: Point[], zone: Zone) {
   const labels = [...peaks.keys()].sort((a, b) => Number(peaks.get(b)) - Number(peaks.get(a))).slice(0, linesMax);
   const points = known.filter(({ label }) => labels.includes(label));
   if (points.length === 0) return [h('p.hint', 'No row has a time and a number.')];
-  const [first, last] = [Number(points[0]?.ms), Number(points.at(-1)?.ms)];
+  const first = Number(points[0]?.ms);
+  const last = Number(points.at(-1)?.ms);
   const span = first === last ? { from: first - 1000, to: last + 1000 } : { from: first, to: last };
   const { low, high } = rangeOf(points);
-  const [bottom, top] = [low < 0 ? -roundUp(-low) : 0, high > 0 || low === 0 ? roundUp(high) : 0];
+  const bottom = low < 0 ? -roundUp(-low) : 0;
+  const top = high > 0 || low === 0 ? roundUp(high) : 0;
   const x = (ms: number) => (100 * (ms - span.from)) / (span.to - span.from);
   const y = (value: number) => (100 * (top - value)) / (top - bottom);
   const step = stepFor(span, 5);

@@ -67,14 +67,18 @@ export class SqlPage {
       this.tables = tables;
       this.host.render();
     });
-    if (place.sql === '') return void (place.table === '' ? this.remember() : this.translate(place));
-    if (keyText(place.sql) !== this.text) this.begin(keyText(place.sql));
+    if (place.sql !== '') {
+      if (keyText(place.sql) !== this.text) this.begin(keyText(place.sql));
+    } else if (place.table === '') this.remember();
+    else void this.translate(place);
   }
 
   begin(text: string) {
     this.cancel();
     this.setText(text);
-    [this.last, this.offers, this.note] = [undefined, [], ''];
+    this.last = undefined;
+    this.offers = [];
+    this.note = '';
   }
 
   /** Translates the Keys page's query to SQL, and puts it into the editor. */
@@ -114,8 +118,9 @@ export class SqlPage {
   /** Puts the statement into the URL, where "Share" and a reload find it. */
   remember() {
     if (!location.hash.startsWith('#/sql')) return;
-    const [sql, zone] = [this.text.replace(/\p{Surrogate}/gu, '\ufffd'), this.host.zone.name].map(encodeURIComponent);
-    history.replaceState(null, '', addressOf('sql', { table: '', sql: sql ?? '', zone: zone ?? '' }));
+    const sql = encodeURIComponent(this.text.replace(/\p{Surrogate}/gu, '\ufffd'));
+    const zone = encodeURIComponent(this.host.zone.name);
+    history.replaceState(null, '', addressOf('sql', { table: '', sql, zone }));
   }
 
   async unfold(name: string) {
@@ -130,7 +135,8 @@ export class SqlPage {
   async ask({ sql, zone }: Statement, limits: typeof shownLimits) {
     this.cancel();
     const own = { stop: new AbortController(), startMs: Date.now() };
-    [this.running, this.note] = [own, ''];
+    this.running = own;
+    this.note = '';
     const timer = setInterval(this.host.render, progressEveryMs);
     this.host.render();
     const outcome = await orProblem(readResult({ sql, zone: zone.name }, limits, own.stop.signal));
@@ -143,11 +149,13 @@ export class SqlPage {
   async run() {
     if (this.text.trim() === '') return editor()?.focus();
     this.remember();
-    const [last, startMs] = [{ sql: this.text, zone: this.host.zone }, Date.now()];
+    const last = { sql: this.text, zone: this.host.zone };
+    const startMs = Date.now();
     this.last = last;
     const outcome = await this.ask(last, shownLimits);
     if (outcome === undefined) return;
-    this.last = { ...last, tookMs: Date.now() - startMs, [outcome instanceof Error ? 'problem' : 'result']: outcome };
+    const tookMs = Date.now() - startMs;
+    this.last = outcome instanceof Error ? { ...last, tookMs, problem: outcome } : { ...last, tookMs, result: outcome };
     this.host.render();
     const place = placeOf(this.last);
     if (place === undefined || this.text !== last.sql) return;
@@ -176,7 +184,8 @@ export class SqlPage {
   cancel() {
     if (this.running === undefined) return;
     this.running.stop.abort();
-    [this.running, this.note] = [undefined, 'Cancelled.'];
+    this.running = undefined;
+    this.note = 'Cancelled.';
   }
 
   view() {

@@ -36,8 +36,14 @@ const unitNames: Record<string, string> = {
 };
 /** The SQL column for each member of `$record`. */
 const recordColumns: Record<string, string> = {
-  ...{ time: '_timestamp', partition: '_partition', offset: '_offset', key: '_record_key', value: '_value' },
-  ...{ headers: '_headers', headerValues: '_header_values', type: '_type' },
+  time: '_timestamp',
+  partition: '_partition',
+  offset: '_offset',
+  key: '_record_key',
+  value: '_value',
+  headers: '_headers',
+  headerValues: '_header_values',
+  type: '_type',
 };
 const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
 
@@ -95,12 +101,14 @@ class Writer {
   source(field: string): Source {
     const [first = '', ...rest] = field.split('.');
     const isOfRecord = this.isRecords && first === '$record';
-    const [name, path] = isOfRecord ? [recordColumns[rest[0] ?? ''], rest.slice(1)] : [first, rest];
+    const name = isOfRecord ? recordColumns[rest[0] ?? ''] : first;
+    const path = isOfRecord ? rest.slice(1) : rest;
     // A value's field named like a built-in SQL column, such as `_key`, must not resolve to that column. Only `$record` fields may.
     const taken = isOfRecord ? [] : [...ownColumns, ...(this.isRecords ? Object.values(recordColumns) : [])];
     const find = (sought: string | undefined) =>
       this.columns.find((column) => column.name === sought && !taken.includes(sought));
-    const [outer, dotted] = [find(name), path.length > 0 ? find(field) : undefined];
+    const outer = find(name);
+    const dotted = path.length > 0 ? find(field) : undefined;
     if (dotted && outer?.type !== 'json') return { ...dotted, field, sql: sqlName(field), path: [] };
     if (dotted) throw new NotInSql(`“${field}” is both a column and a member of one`);
     if (outer === undefined) throw new NotInSql(`the table has no column for “${field}”`);

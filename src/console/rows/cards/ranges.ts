@@ -11,7 +11,8 @@ function decimalOf(json: string) {
 
 /** Scales two numbers to integers in a common unit, and returns its `power` of ten. Two spare digits allow narrow ranges. */
 function aligned(first: string, second: string) {
-  const [a, b] = [decimalOf(first), decimalOf(second)];
+  const a = decimalOf(first);
+  const b = decimalOf(second);
   if (a === undefined || b === undefined) return undefined;
   const power = Math.min(a.power, b.power) - 2;
   return { low: a.units * 10n ** BigInt(a.power - power), high: b.units * 10n ** BigInt(b.power - power), power };

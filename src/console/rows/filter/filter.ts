@@ -39,7 +39,10 @@ export function filterBar(completion: Completion, filter: string, apply: (filter
     'form',
     { id: 'filter', onsubmit: submit },
     h('input', {
-      ...{ type: 'search', name: 'filter', value: filter, 'aria-label': 'Filter' },
+      type: 'search',
+      name: 'filter',
+      value: filter,
+      'aria-label': 'Filter',
       placeholder: 'Filter: city=Porto price<500',
       ...verbatim,
       ...completing(completion, (text) => text === '' && apply('')),
@@ -147,8 +150,9 @@ function completing(state: Completion, onText: (text: string) => void) {
     onkeydown: (event: KeyboardEvent & { target: HTMLInputElement }) => {
       const { key, target, shiftKey } = event;
       const { offers, active } = state;
-      const chosen =
-        key === 'Tab' && !shiftKey ? offers[Math.max(0, active)] : key === 'Enter' ? offers[active] : undefined;
+      let chosen: string | undefined;
+      if (key === 'Tab' && !shiftKey) chosen = offers[Math.max(0, active)];
+      else if (key === 'Enter') chosen = offers[active];
       const isOpen = offers.length > 0;
       if (chosen !== undefined) accept(state, target, chosen);
       else if (key === 'ArrowDown') {

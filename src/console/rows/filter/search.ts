@@ -39,7 +39,10 @@ export function searchBox(box: Box, search: string, apply: (search: string) => v
       svg('path', { d: 'M9 9a4.3 4.3 0 1 0-.1.1L13 13' }),
     ),
     h('input', {
-      ...{ type: 'search', value: keyText(search), placeholder: 'Search anything', 'aria-label': 'Search text' },
+      type: 'search',
+      value: keyText(search),
+      placeholder: 'Search anything',
+      'aria-label': 'Search text',
       ...verbatim,
       maxlength: 500,
       oninput: ({ target }) => {

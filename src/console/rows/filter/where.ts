@@ -56,7 +56,7 @@ export function splitFields(text: string): string[] {
  * The filter as JSON in which numbers keep their digits. All conditions must hold.
  * @param refusal makes the error to throw
  */
-export function filterOf(conditions: readonly string[], refusal: (condition: string, why: string) => Error) {
+export function filterOf(conditions: readonly string[], refusal: Refusal) {
   const filters = conditions.map((each) => conditionOf(each.trim(), (why) => refusal(each.trim().slice(0, 80), why)));
   return joined('$and', filters);
 }
@@ -67,16 +67,21 @@ function joined(name: string, filters: string[]) {
 
 /** Splits an expression into conditions, filters in JSON, parentheses, `and` and `or`. */
 function tokensOf(text: string) {
-  const tokens = [];
-  for (let rest = text.trim(); rest !== ''; rest = rest.slice(tokens.at(-1)?.length).trimStart())
-    tokens.push(rest.startsWith('{') ? leadingObject(rest) : (token.exec(rest)?.[0] ?? rest));
+  const tokens: string[] = [];
+  let rest = text.trim();
+  while (rest !== '') {
+    const next = rest.startsWith('{') ? leadingObject(rest) : (token.exec(rest)?.[0] ?? rest);
+    tokens.push(next);
+    rest = rest.slice(next.length).trimStart();
+  }
   return tokens;
 }
 
 function leadingObject(text: string) {
   let depth = 0;
   for (const { 0: found, index } of text.matchAll(new RegExp(`${quoted}|[{}]`, 'gs'))) {
-    depth += found === '{' ? 1 : found === '}' ? -1 : 0;
+    if (found === '{') depth += 1;
+    if (found === '}') depth -= 1;
     if (depth === 0) return text.slice(0, index + 1);
   }
   return text;
@@ -114,13 +119,16 @@ export function expressionOf(text: string, refusal: Refusal, adjust: Adjust = (_
 /** Splits an expression into the terms that must all hold. A top-level `or` makes it one term. */
 export function termsOf(text: string) {
   const terms: string[] = [];
-  let [depth, start, end] = [0, 0, 0];
+  let depth = 0;
+  let start = 0;
+  let end = 0;
   for (const each of tokensOf(text)) {
     const at = text.indexOf(each, end);
     if (depth === 0) start = at;
     if (depth === 0 && /^or$/i.test(each)) return [`(${text.trim()})`];
     end = at + each.length;
-    depth += each === '(' ? 1 : each === ')' ? -1 : 0;
+    if (each === '(') depth += 1;
+    if (each === ')') depth -= 1;
     if (depth === 0 && !/^and$/i.test(each)) terms.push(text.slice(start, end));
   }
   return depth === 0 ? terms : [text];
@@ -131,7 +139,8 @@ export function termsOf(text: string) {
  * @param fix returns the time for `now-1h`
  */
 export function withFixedTimes(text: string, fix: (relative: string) => string) {
-  let [fixed, end] = ['', 0];
+  let fixed = '';
+  let end = 0;
   for (const each of tokensOf(text)) {
     const at = text.indexOf(each, end);
     fixed += text.slice(end, at);

@@ -165,12 +165,14 @@ function heading(version: Version, zone: Zone) {
 /** The fields that differ from the version before. */
 function changes(version: Version, older: Version | undefined, format: string) {
   if (version.deleted) return h('p.muted', 'Deleted.');
-  const [before, after] = [older && !older.deleted ? fieldsOf(older, format) : undefined, fieldsOf(version, format)];
+  const before = older && !older.deleted ? fieldsOf(older, format) : undefined;
+  const after = fieldsOf(version, format);
   if (after === undefined) return h('p', h('code', preview(version)));
   const names = changedNames(before ?? new Map(), after);
   if (names.length === 0) return h('p.muted', 'No field has changed.');
   const rows = names.slice(0, changesMax).map((name) => {
-    const [was, is] = [before?.get(name), after.get(name)];
+    const was = before?.get(name);
+    const is = after.get(name);
     const now = is === undefined ? h('i.muted', 'removed') : h(before ? 'ins' : 'span', cut(is));
     return h('div', h('dt', name), h('dd', was === undefined ? [] : [h('del', cut(was)), ' → '], now));
   });

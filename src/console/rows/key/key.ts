@@ -112,7 +112,11 @@ export class KeyPanel {
 /** Polls a view's row. A view has no watches, and its live query may not include this row. */
 async function loadRepeatedly(panel: KeyPanel) {
   const { signal } = panel.leave;
-  for (await pause(viewRowEveryMs, signal); !signal.aborted; await pause(viewRowEveryMs, signal)) await load(panel);
+  await pause(viewRowEveryMs, signal);
+  while (!signal.aborted) {
+    await load(panel);
+    await pause(viewRowEveryMs, signal);
+  }
 }
 
 /** Opens or closes the history, as the URL says. */
@@ -145,7 +149,9 @@ export async function load(panel: KeyPanel) {
     const misfit = batch && (await readMisfit(batch));
     const found = batch ? undefined : ((await read(panel.path(), page.isView)) ?? null);
     if (leave.signal.aborted) return;
-    [panel.found, panel.misfit, panel.problem] = [found, misfit, undefined];
+    panel.found = found;
+    panel.misfit = misfit;
+    panel.problem = undefined;
     panel.extras.abort();
     panel.extras = new AbortController();
     if (found) {

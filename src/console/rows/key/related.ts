@@ -74,11 +74,13 @@ async function read(path: string, table: Table | undefined, name: string, relati
 
 /** Returns the JSON text at a path. */
 function at(outer: string | undefined, ...path: string[]) {
-  return path.reduce(
-    (text, part) =>
-      text?.[0] === '{' ? membersOf(text).get(part) : text?.[0] === '[' ? itemsOf(text)[+part] : undefined,
-    outer,
-  );
+  let text = outer;
+  for (const part of path) {
+    if (text?.startsWith('{')) text = membersOf(text).get(part);
+    else if (text?.startsWith('[')) text = itemsOf(text)[Number(part)];
+    else return undefined;
+  }
+  return text;
 }
 
 /** Fetches a relation's filter as JSON text, so that no number is rounded. */

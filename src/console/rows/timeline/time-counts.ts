@@ -32,8 +32,32 @@ export interface Extent {
   zone: Zone;
 }
 
-const steps = '1s 5s 15s 30s 1m 5m 15m 30m 1h 3h 6h 12h 1d 1w 1mo 3mo 1y 5y 25y 100y 1000y'.split(' ').map((text) => {
-  const [amount, unit] = [Number.parseInt(text, 10), text.replace(/\d+/, '')];
+const stepTexts = [
+  '1s',
+  '5s',
+  '15s',
+  '30s',
+  '1m',
+  '5m',
+  '15m',
+  '30m',
+  '1h',
+  '3h',
+  '6h',
+  '12h',
+  '1d',
+  '1w',
+  '1mo',
+  '3mo',
+  '1y',
+  '5y',
+  '25y',
+  '100y',
+  '1000y',
+];
+const steps = stepTexts.map((text) => {
+  const amount = Number.parseInt(text, 10);
+  const unit = text.replace(/\d+/, '');
   return { amount, unit, text, ms: amount * Number(unitMs[unit]) };
 });
 const groupsMax = 10_000;
@@ -70,7 +94,9 @@ export function edgesOf({ from, to }: Span, { amount, unit, ms }: Step, zone: Zo
   const month = first.getUTCFullYear() * 12 + first.getUTCMonth();
   const months = month - rest(month, unit === 'y' ? 12 * amount : amount) - 1970 * 12;
   // Weeks begin on Monday, and 1970 began on a Thursday.
-  let wall = /mo|y/.test(unit) ? shifted(0, months, 'mo') : +first - rest(+first + (unit === 'w' ? 3 * dayMs : 0));
+  const sinceMondayMs = unit === 'w' ? 3 * dayMs : 0;
+  const firstMs = first.getTime();
+  let wall = unit === 'mo' || unit === 'y' ? shifted(0, months, 'mo') : firstMs - rest(firstMs + sinceMondayMs);
   const edges = [isShort ? floor(from) : zone.instant(wall)];
   for (let last = Number(edges[0]); last < to; ) {
     wall = shifted(wall, amount, unit);
@@ -110,7 +136,9 @@ async function readCounts(
   if (hasMore) throw new Error('These rows have too many different values to draw. Narrow them with a filter.');
   return groups.map((group) => {
     const ms = (name: string) => Number(timeOf(group.get(name) ?? '', options.table?.types?.[field])?.ms);
-    const [from, min, max] = [ms(field), ms(`${mark}min`), ms(`${mark}max`)];
+    const from = ms(field);
+    const min = ms(`${mark}min`);
+    const max = ms(`${mark}max`);
     // `min` and `max` are NaN if a row has a list of times. Then assume that the rows span a month, the longest interval.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
     const hasDates = isDate(group.get(`${mark}min`) ?? '');
@@ -135,14 +163,19 @@ export async function readExtent(search: Place, field: string, options: Options)
   for (const { span, rows } of timed) {
     const last = clusters.at(-1);
     if (last === undefined || span.from - last.to > outliers.gapMs) clusters.push({ ...span, rows });
-    else [last.to, last.rows] = [span.to, last.rows + rows];
+    else {
+      last.to = span.to;
+      last.rows = last.rows + rows;
+    }
   }
   const few = Math.max(1, outliers.share * sum(timed));
   const kept = [...clusters];
   // Leave small clusters of rows at either end out of the span, as outliers, unless all are small.
   if (clusters.some(({ rows }) => rows > few)) {
-    for (let left = few - Number(kept[0]?.rows); left >= 0; left -= Number(kept[0]?.rows)) kept.shift();
-    for (let left = few - Number(kept.at(-1)?.rows); left >= 0; left -= Number(kept.at(-1)?.rows)) kept.pop();
+    let left = few;
+    while (kept[0]!.rows <= left) left -= kept.shift()!.rows;
+    left = few;
+    while (kept.at(-1)!.rows <= left) left -= kept.pop()!.rows;
   }
   const span = kept[0] && { from: kept[0].from, to: Number(kept.at(-1)?.to) };
   // For date-only fields, the node always groups in UTC.
@@ -183,7 +216,8 @@ export async function readBars(
     if (bar) bar.rows += rows;
   }
   for (const { from, rows, json } of parts) {
-    const [bar, at] = [barAt(from), values.indexOf(json)];
+    const bar = barAt(from);
+    const at = values.indexOf(json);
     if (bar && at >= 0) bar.parts[at] = Number(bar.parts[at]) + rows;
   }
   return { bars, step, choices, zone };

@@ -19,9 +19,15 @@ const usual: Record<string, string> = {
 };
 
 /** Puts the time range into the address. The field is included, because another node may choose another default field. */
-function showRange(page: KeysPage, field: string, ends: string[]) {
-  const [from = '', to = '', time = ''] = [...ends, field].map(encodeURIComponent);
-  location.assign(page.address({ from, to, time, after: '' }));
+function showRange(page: KeysPage, field: string, [from = '', to = '']: string[]) {
+  location.assign(
+    page.address({
+      from: encodeURIComponent(from),
+      to: encodeURIComponent(to),
+      time: encodeURIComponent(field),
+      after: '',
+    }),
+  );
 }
 
 export function showSpan(page: KeysPage, field: string, { from, to }: Span) {
@@ -72,7 +78,8 @@ export function rangePicker(page: KeysPage, field: string) {
   };
   const input = (title: string, value: string, placeholder: string) =>
     h('label', title, h('input', { ...verbatim, value, placeholder }));
-  const known = to === (from && 'now') && Object.hasOwn(usual, from) ? usual[from] : undefined;
+  const endsAsUsual = to === (from === '' ? '' : 'now');
+  const known = endsAsUsual && Object.hasOwn(usual, from) ? usual[from] : undefined;
   // Shorten the times, but keep their UTC offsets if those differ.
   const short = (text: string) =>
     from.slice(-6) !== to.slice(-6) && zone.name !== 'UTC'

@@ -1,6 +1,7 @@
 // Draws the histogram of rows over time. Dragging in it selects a time range.
 
 import { keyText } from '../../base/api.ts';
+import type { Child } from '../../base/dom.ts';
 import { button, count, h, part, rowCount, show, svg } from '../../base/dom.ts';
 import { dayMs, isTimeField, type Zone } from '../../base/time.ts';
 import { valueLabel } from '../cards/cards.ts';
@@ -58,13 +59,11 @@ export function timelineView(page: KeysPage) {
     timeline.question = '';
     void loadTimeline(page);
   };
-  const absence = problem
-    ? [`The histogram is missing. ${problem.message} `, button('Try again', retry, { class: 'link' })]
-    : extent && !isBusy
-      ? extent.timeless > 0
-        ? 'No row has a time to draw.'
-        : 'There are no rows to draw.'
-      : 'Counting …';
+  let absence: Child | Child[] = 'Counting …';
+  if (problem)
+    absence = [`The histogram is missing. ${problem.message} `, button('Try again', retry, { class: 'link' })];
+  else if (extent && !isBusy)
+    absence = extent.timeless > 0 ? 'No row has a time to draw.' : 'There are no rows to draw.';
   return h(
     'section',
     { id: 'timeline', 'aria-label': 'Rows over time', 'aria-busy': isBusy && 'true' },
@@ -188,7 +187,8 @@ function plot(page: KeysPage, field: string, chart: Chart) {
   /** Redraws only the selection, because redrawing the rows is too slow. */
   const point = (cursor: number | undefined, anchor?: number) => {
     if (cursor === own.cursor && anchor === own.anchor) return;
-    [own.cursor, own.anchor] = [cursor, anchor];
+    own.cursor = cursor;
+    own.anchor = anchor;
     // Draw later, because blur also fires while the page removes the plot.
     queueMicrotask(() => {
       if (part('plot') === null) return;
@@ -221,8 +221,13 @@ function plot(page: KeysPage, field: string, chart: Chart) {
   return h(
     'div',
     {
-      ...{ id: 'plot', tabindex: 0, role: 'slider', 'aria-valuemin': 0, 'aria-valuemax': bars.length },
-      ...{ 'aria-valuenow': indexOf() + 1, 'aria-valuetext': describe() },
+      id: 'plot',
+      tabindex: 0,
+      role: 'slider',
+      'aria-valuemin': 0,
+      'aria-valuemax': bars.length,
+      'aria-valuenow': indexOf() + 1,
+      'aria-valuetext': describe(),
       'aria-label': 'Histogram. Arrow keys choose a bar, Shift adds more, and Enter narrows the time to them.',
       onkeydown,
       onpointerdown: (event) => {

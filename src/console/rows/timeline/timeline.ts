@@ -86,7 +86,9 @@ export async function loadTimeline(page: PageWithTimeline) {
   if (own.isStale || (isUpdate && own.problem instanceof ApiError && own.problem.code === 'query_too_slow')) return;
   own.loading.abort();
   own.loading = new AbortController();
-  [own.question, own.isResting, own.isBusy] = [question, true, !isUpdate];
+  own.question = question;
+  own.isResting = true;
+  own.isBusy = !isUpdate;
   if (!isUpdate) own.hints = [];
   if (split !== own.colors.split) own.colors = { split, owners: new Map() };
   const options = host.options(own.loading.signal);
@@ -102,15 +104,21 @@ export async function loadTimeline(page: PageWithTimeline) {
     const end = (name: 'from' | 'to') =>
       place[name] === '' ? Number(extent.span?.[name]) : zone.moment(keyText(place[name]), nowMs);
     const span = { from: end('from'), to: end('to') };
-    if (from + to === '' && span.to - span.from < marginMs)
-      [span.from, span.to] = [span.from - marginMs, span.to + marginMs];
+    if (from + to === '' && span.to - span.from < marginMs) {
+      span.from = span.from - marginMs;
+      span.to = span.to + marginMs;
+    }
     const axis = { field, span, zone: extent.zone, owners: own.colors.owners };
     const chart = span.from < span.to ? await readChart(place, axis, options) : undefined;
     if (signal.aborted) return;
-    [own.extent, own.chart, own.problem] = [extent, chart, undefined];
+    own.extent = extent;
+    own.chart = chart;
+    own.problem = undefined;
   } catch (error) {
     if (signal.aborted) return;
-    [own.extent, own.chart, own.problem] = [undefined, undefined, error as Error];
+    own.extent = undefined;
+    own.chart = undefined;
+    own.problem = error as Error;
   }
   own.isBusy = false;
   host.render();
