@@ -1,5 +1,6 @@
 // Calls the HTTP API with the stored login. It does not use the client library in src/web: see ADR 42.
 
+import { closingQuote, valueEnd } from '../../formats/json/text.ts';
 import type { ErrorCode } from '../../web/error.ts';
 import type { Version } from '../../web/types.ts';
 import { pause } from './dom.ts';
@@ -192,23 +193,23 @@ export function versionOf({ partition, offset, topic }: Version) {
 
 /** Parses a response with entries. A non-string `value` stays text in `valueJson`, because the browser would round its numbers. */
 export function parseEntries<Body>(text: string): Body {
-  // Finds each `"value":` that is not followed by a string. `.*?` skips strings, because a greedy pattern can overflow the stack.
-  const opening = /"value":\s*(?=[^"\s])|".*?(?<!\\)(?:\\\\)*"/gs;
-  const tokens = /".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs;
+  // Matches a `"value":` that is not followed by a string.
+  const opening = /"value":\s*(?=[^"\s])/y;
   let changed = '';
   let copied = 0;
-  for (let found = opening.exec(text); found !== null; found = opening.exec(text)) {
-    if (found[0].endsWith('"')) continue;
-    const start = opening.lastIndex;
-    tokens.lastIndex = start;
-    let token = tokens.exec(text);
-    for (let depth = 0; token !== null && (depth > 0 || !',}'.includes(token[0])); token = tokens.exec(text)) {
-      if (token[0] === '{' || token[0] === '[') depth += 1;
-      if (token[0] === '}' || token[0] === ']') depth -= 1;
+  for (let at = text.indexOf('"'); at >= 0; at = text.indexOf('"', at)) {
+    opening.lastIndex = at;
+    if (!opening.test(text)) {
+      at = closingQuote(text, at) + 1;
+      continue;
     }
-    const end = token?.index ?? text.length;
-    changed += `${text.slice(copied, found.index)}"valueJson":${JSON.stringify(text.slice(start, end))}`;
-    copied = opening.lastIndex = end;
+    const start = opening.lastIndex;
+    let end = valueEnd(text, start);
+    // Space after a value was stored with it.
+    while (/\s/.test(text.charAt(end))) end += 1;
+    changed += `${text.slice(copied, at)}"valueJson":${JSON.stringify(text.slice(start, end))}`;
+    copied = end;
+    at = end;
   }
   return JSON.parse(changed + text.slice(copied));
 }

@@ -1,7 +1,8 @@
 // Splits a row into cells: its fields and nested fields, named as in a filter.
 
+import { itemsOf } from '../../formats/json/text.ts';
 import type { Cell } from './fields.ts';
-import { changedNames, type Fields, itemsOf, membersOf, type Row } from './fields.ts';
+import { changedNames, type Fields, membersOf, type Row } from './fields.ts';
 
 const depthMax = 4;
 /** An object with more members stays one cell, because it would push the other columns out. */

@@ -1,8 +1,8 @@
 // The fields of values that are JSON objects. They stay JSON text, because the browser would round their numbers.
 
+import { membersOf as memberListOf, withoutSpace } from '../../formats/json/text.ts';
 import { parses } from '../rows/filter/where.ts';
 import type { Entry } from './api.ts';
-import { compact } from './value.ts';
 
 /** the compact JSON of each field, by its name */
 export type Fields = Map<string, string>;
@@ -31,34 +31,13 @@ export function fieldsOf(
   // The formats `auto` and `string` return stored JSON as a string.
   const isJsonText =
     (format === 'auto' || format === 'string') && !schema && !encoding && /^\s*\{/.test(value) && parses(value);
-  const json = compact(valueJson ?? (isJsonText ? value : ''));
+  const json = withoutSpace(valueJson ?? (isJsonText ? value : ''));
   return json.startsWith('{"') ? membersOf(json) : undefined;
 }
 
-/** @param json a compact object */
+/** Returns the members of a compact object by name. If a name occurs twice, its last value counts. */
 export function membersOf(json: string): Fields {
-  return new Map(
-    itemsOf(json).map((member) => {
-      const [name = ''] = /^".*?(?<!\\)(?:\\\\)*"/s.exec(member) ?? [];
-      return [JSON.parse(name), member.slice(name.length + 1)];
-    }),
-  );
-}
-
-/** Splits a compact array or object into its items. */
-export function itemsOf(json: string) {
-  const items = [];
-  let depth = 0;
-  let start = 1;
-  for (const { 0: token, index } of json.matchAll(/".*?(?<!\\)(?:\\\\)*"|[[\]{},]/gs)) {
-    if (token === '{' || token === '[') depth += 1;
-    else if (token === '}' || token === ']') depth -= 1;
-    if ((depth === 1 && token === ',') || (depth === 0 && index > start)) {
-      items.push(json.slice(start, index));
-      start = index + 1;
-    }
-  }
-  return items;
+  return new Map(memberListOf(json));
 }
 
 export function namesOf(rows: Row[]) {

@@ -1,5 +1,6 @@
 // Shows and parses times in the page's zone. A shown time has its UTC offset, so it means the same wherever it is pasted.
 
+import { Zone as ZoneOffsets } from '../../formats/times/zone.ts';
 import { relativeTime } from '../rows/filter/where.ts';
 import type { Table } from './api.ts';
 import { h } from './dom.ts';
@@ -23,12 +24,14 @@ const timePattern = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d)(?::(\d\d)(?::(\d\d)(\.\d+)?
 
 export class Zone {
   readonly name: string;
-  readonly format: Intl.DateTimeFormat;
+  readonly #offsets: ZoneOffsets;
 
   /** Throws a `RangeError` if the browser knows no such zone. */
   constructor(name: string) {
+    const offsets = ZoneOffsets.named(name);
+    if (offsets === undefined) throw new RangeError(`No time zone is named ${name}.`);
     this.name = name;
-    this.format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
+    this.#offsets = offsets;
   }
 
   /** Returns undefined if the browser knows no such zone. */
@@ -42,7 +45,8 @@ export class Zone {
 
   /** Returns the UTC offset in ms. It is whole minutes, as filters require. */
   offsetMs(ms: number) {
-    return this.name === 'UTC' ? 0 : offsetOf(this.format.format(ms).split('GMT')[1]);
+    const offsetMs = this.#offsets.offsetAt(ms);
+    return offsetMs - (offsetMs % 60_000);
   }
 
   /** The time that clocks in the zone show, as if it were UTC. */
@@ -96,7 +100,7 @@ export class Zone {
 export const utc = new Zone('UTC');
 
 /** @param text such as +01:00 */
-function offsetOf(text = '') {
+function offsetOf(text: string) {
   const [, sign, hours = 0, minutes = 0] = /^([-+])(\d\d):?(\d\d)?/.exec(text) ?? [];
   return (sign === '-' ? -60_000 : 60_000) * (Number(hours) * 60 + Number(minutes));
 }

@@ -1,5 +1,6 @@
 // Shows a value as JSON, text or bytes.
 
+import { tokenEnd, withoutSpace } from '../../formats/json/text.ts';
 import { parses } from '../rows/filter/where.ts';
 import { type Entry, fromBase64, hex } from './api.ts';
 import { type Child, count, h } from './dom.ts';
@@ -65,16 +66,23 @@ function tokensOf(json: string) {
   let last = '';
   const tokens: { text: string; kind: string }[] = [];
   const newLine = () => `\n${'  '.repeat(depth)}`;
-  for (const [token, string, colon] of json.matchAll(/(".*?(?<!\\)(?:\\\\)*")(\s*:)?|[{}[\],]|[^\s{}[\],:"]+/gs)) {
+  for (let at = 0, end = 0; at < json.length; at = end) {
+    end = tokenEnd(json, at);
+    const token = json.slice(at, end);
+    if (token.trim() === '') continue;
+    if (token === ':') {
+      tokens.at(-1)!.kind = 'name';
+      tokens.push({ text: ': ', kind: '' });
+      continue;
+    }
     const isEnd = token === '}' || token === ']';
     if (isEnd) depth -= 1;
     const isInside = last === '{' || last === '[';
     const space = isEnd ? (isInside ? '' : newLine()) : isInside || last === ',' ? newLine() : '';
     if (token === '{' || token === '[') depth += 1;
     if (space !== '') tokens.push({ text: space, kind: '' });
-    const kind = colon ? 'name' : string ? 'string' : /^[{}[\],]/.test(token) ? '' : 'literal';
-    tokens.push({ text: string ?? token, kind });
-    if (colon) tokens.push({ text: ': ', kind: '' });
+    const kind = token.startsWith('"') ? 'string' : /^[{}[\],]/.test(token) ? '' : 'literal';
+    tokens.push({ text: token, kind });
     last = token;
   }
   return tokens;
@@ -90,10 +98,6 @@ export function indent(json: string) {
     .join('');
 }
 
-export function compact(json: string) {
-  return json.replace(/(".*?(?<!\\)(?:\\\\)*")|\s+/gs, '$1');
-}
-
 function hexLines(bytes: Uint8Array) {
   const lines = [];
   for (let at = 0; at < bytes.length; at += 8) {
@@ -106,7 +110,7 @@ function hexLines(bytes: Uint8Array) {
 
 export function preview({ value = '', valueJson, encoding, decodeError }: Entry, lengthMax = 200) {
   if (encoding === 'base64') return h('span.muted', hex(fromBase64(value.slice(0, 64))).join(' '));
-  const text = valueJson === undefined ? value : compact(valueJson);
+  const text = valueJson === undefined ? value : withoutSpace(valueJson);
   return [decodeError !== undefined && h('span.bad', 'not decoded '), text.slice(0, lengthMax).replace(/\s+/g, ' ')];
 }
 

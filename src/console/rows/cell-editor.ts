@@ -1,11 +1,11 @@
 // The dialog that edits one cell. It is not a child of the row, because the rows may move meanwhile.
 
+import { withoutSpace } from '../../formats/json/text.ts';
 import type { Entry } from '../base/api.ts';
 import { ApiError, keyParameter, keyText, readEntries, request, type Table, versionOf } from '../base/api.ts';
 import type { EventAt } from '../base/dom.ts';
 import { button, h, show } from '../base/dom.ts';
 import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
-import { compact } from '../base/value.ts';
 import { oldRecordsWarning } from './about.ts';
 import { numberPattern } from './column-types.ts';
 import { parses } from './filter/where.ts';
@@ -20,7 +20,7 @@ function jsonOf(text: string, kind: string) {
   if (kind === 'number' && !numberPattern.test(typed)) throw new Error('Write a number such as 12.50, or choose Text.');
   if (!parses(typed)) throw new Error('Write JSON, such as true or ["a","b"], or choose Text.');
   if (/^[{n]/.test(typed)) throw new Error('To store an object or null, open the row and edit its whole value.');
-  return compact(typed);
+  return withoutSpace(typed);
 }
 
 function explanation(error: Error) {

@@ -1,5 +1,6 @@
 // Saves all pages of a result as a file for spreadsheets.
 
+import { csvLine, guarded } from '../../formats/csv.ts';
 import { keyParameter, keyText, type Table } from '../base/api.ts';
 import { cellsOf, columnsOf, recordKey, recordTime } from '../base/cells.ts';
 import { count, rowCount, saveFile } from '../base/dom.ts';
@@ -49,23 +50,13 @@ export function csvOf(rows: Row[], chosen?: string[]) {
   const lines = rows.map((row) => {
     const cells = names.map((name) => cell(chosen ? cellsOf(row).get(name)?.json : row.fields?.get(name)));
     if (hasWhole) cells.push(isWhole(row) ? cell(row.valueJson ?? JSON.stringify(row.value)) : '');
-    return line([guarded(row.keyEncoding ? keyText(keyParameter(row.key, row.keyEncoding)) : row.key), ...cells]);
+    return csvLine([guarded(row.keyEncoding ? keyText(keyParameter(row.key, row.keyEncoding)) : row.key), ...cells]);
   });
-  const text = line(['_key', ...names.map(guarded), ...(hasWhole ? ['_value'] : [])]) + lines.join('');
+  const text = csvLine(['_key', ...names.map(guarded), ...(hasWhole ? ['_value'] : [])]) + lines.join('');
   // Without a BOM, Excel does not read the file as UTF-8.
   return /[^\0-~]/.test(text) ? `\ufeff${text}` : text;
 }
 
 export function cell(json = 'null') {
   return json === 'null' ? '' : json.startsWith('"') ? guarded(JSON.parse(json)) : json;
-}
-
-/** Puts an apostrophe before text that a spreadsheet might run as a formula, as `bitacora dump` does. */
-export function guarded(text: string) {
-  return /^(?:[=+\-@'\s]|$)/.test(text) ? `'${text}` : text;
-}
-
-/** Returns a line of CSV. Cells with semicolons or tabs are quoted too, because a spreadsheet may split there. */
-export function line(cells: string[]) {
-  return `${cells.map((each) => (/[",;\t\r\n]/.test(each) ? `"${each.replaceAll('"', '""')}"` : each)).join()}\n`;
 }

@@ -1,14 +1,14 @@
 // Shows keys so that they can be told apart in a narrow column.
 
+import { withoutSpace } from '../../formats/json/text.ts';
 import { h } from '../base/dom.ts';
 import { membersOf } from '../base/fields.ts';
-import { compact } from '../base/value.ts';
 import { parses } from './filter/where.ts';
 
 const keyLengthMax = 120;
 
 function partsOf(key: string) {
-  return key.startsWith('{"') && parses(key) ? membersOf(compact(key)) : undefined;
+  return key.startsWith('{"') && parses(key) ? membersOf(withoutSpace(key)) : undefined;
 }
 
 /** Returns the keys' field names if all keys are objects with the same fields, and otherwise ''. */

@@ -1,10 +1,10 @@
 // Asks the node for the rows that the page's URL selects.
 
+import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
 import type { Place } from '../base/address.ts';
 import { ApiError, keyParameter, keyText, parseEntries, request } from '../base/api.ts';
-import { fieldsOf, itemsOf, membersOf, type Row } from '../base/fields.ts';
+import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
 import { type Context, dayMs, hasZonedDates, isoText, isTimeField, utc } from '../base/time.ts';
-import { compact } from '../base/value.ts';
 import { jsonOf } from './filter/conditions.ts';
 import { relativeTime, withFixedTimes } from './filter/where.ts';
 
@@ -162,7 +162,7 @@ export async function readAll(search: Place, limits: { rows: number; characters:
 
 /** @param also a further filter */
 export async function readGroups(search: Place, members: object, also: string | undefined, options: Options) {
-  const response = membersOf(compact((await query(search, members, options, also)).text));
+  const response = membersOf(withoutSpace((await query(search, members, options, also)).text));
   const hints = JSON.parse(response.get('hints') ?? '[]');
   options.onHints?.(hints);
   const note = undecodedNote(hints);

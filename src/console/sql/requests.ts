@@ -1,8 +1,7 @@
 // Asks the node for the results of statements and for the columns of tables, and quotes names and strings for SQL.
 
+import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
 import { ApiError, json, lines, request } from '../base/api.ts';
-import { itemsOf } from '../base/fields.ts';
-import { compact } from '../base/value.ts';
 
 export interface Column {
   name: string;
@@ -85,7 +84,7 @@ export async function readResult(
           const isFull = rows.length >= limits.rows || rows.length * columns.length >= limits.cells;
           if (isFull || characters >= limits.characters) return result;
           characters += line.length;
-          rows.push(itemsOf(compact(line.replace(/^,|,$/g, ''))));
+          rows.push(itemsOf(withoutSpace(line.replace(/^,|,$/g, ''))));
         }
       }
     }

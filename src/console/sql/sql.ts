@@ -1,12 +1,13 @@
 // The SQL page. The console loads the files of this folder only when this page is opened.
 
+import { guarded, resultLine } from '../../formats/csv.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { ApiError, keyText } from '../base/api.ts';
 import { button, count, duration, h, rowCount, saveFile, verbatim } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { timeOf, type Zone } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
-import { cell, guarded, line } from '../rows/download.ts';
+import { cell } from '../rows/download.ts';
 import { chartView } from './chart.ts';
 import {
   type Column,
@@ -171,8 +172,9 @@ export class SqlPage {
     else {
       const { columns, rows, isWhole } = result;
       const texts = [columns.map(({ name }) => guarded(name)), ...rows.map((row) => row.map(cell))];
-      // Write an empty line as "", or CSV readers would skip it. The BOM below makes Excel read UTF-8.
-      const text = texts.map((cells) => line(cells).replace(/^\n/, '""\n')).join('');
+      // A row without columns becomes an empty cell, because CSV readers skip an empty line.
+      const text = texts.map((cells) => resultLine(cells.length === 0 ? [''] : cells)).join('');
+      // The BOM makes Excel read UTF-8.
       saveFile('result.csv', /[^\0-~]/.test(text) ? `\ufeff${text}` : text, 'text/csv');
       this.note = isWhole
         ? `Downloaded ${rowCount(rows.length)}.`

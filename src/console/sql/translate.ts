@@ -1,10 +1,10 @@
 // "Open in SQL": translates the Keys page's query to SQL. Notes report what differs or is left out.
 
+import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
 import type { Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
-import { itemsOf, membersOf } from '../base/fields.ts';
+import { membersOf } from '../base/fields.ts';
 import { type Context, isTimeField, timeOf, utc } from '../base/time.ts';
-import { compact } from '../base/value.ts';
 import { chosenFields } from '../rows/cards/cards.ts';
 import { numberPattern } from '../rows/column-types.ts';
 import { splitFields } from '../rows/filter/where.ts';
@@ -123,7 +123,7 @@ class Writer {
   }
 
   where(place: Place) {
-    const parts = filtersOf(place, this.context).flatMap((json) => partsOf(compact(json)));
+    const parts = filtersOf(place, this.context).flatMap((json) => partsOf(withoutSpace(json)));
     const conditions = parts.flatMap((json) => this.attempt(`the condition ${json}`, () => this.filter(json)));
     const prefix = keyText(place.prefix);
     const keys = () => {

@@ -1,5 +1,6 @@
 // Draws one key: its value, its editor, and a conflict with somebody else's write.
 
+import { withoutSpace } from '../../../formats/json/text.ts';
 import { fromBase64, hex, keyText, versionOf } from '../../base/api.ts';
 import { hasNullValue } from '../../base/cells.ts';
 import type { EventAt } from '../../base/dom.ts';
@@ -7,7 +8,7 @@ import { button, bytes, duration, factList, h, type Props, verbatim } from '../.
 import { fieldsOf } from '../../base/fields.ts';
 import { may } from '../../base/rights.ts';
 import { curlView } from '../../base/terminal.ts';
-import { compact, comparison, editable, formNames, indent, valueView } from '../../base/value.ts';
+import { comparison, editable, formNames, indent, valueView } from '../../base/value.ts';
 import { keepNote, oldRecordsWarning } from '../about.ts';
 import { parses } from '../filter/where.ts';
 import { historyView } from './history.ts';
@@ -154,7 +155,7 @@ function editor(panel: KeyPanel, current: Task) {
     // Guess the content type. A format such as Avro needs JSON to encode the value.
     const guess = isJson && format !== 'string' ? 'application/json' : isPlain ? '' : 'text/plain';
     const key = based === undefined ? encodeURIComponent(given('key')) : panel.key;
-    const text = isJson && wasCompact ? compact(written) : written;
+    const text = isJson && wasCompact ? withoutSpace(written) : written;
     const type = given('type') || (isPlain && based !== undefined ? '' : guess);
     void write(panel, { ...current, mine: { key, text, type, seconds: given('seconds') } }, based);
   };

@@ -1,12 +1,13 @@
 // Shows the rows of other tables that the setting `relations` links to the selected key.
 
+import { itemsOf, withoutSpace } from '../../../formats/json/text.ts';
 import type { Entry, Relation } from '../../base/api.ts';
 import { parseEntries, request, type Table } from '../../base/api.ts';
 import { count, h, pause, rowCount } from '../../base/dom.ts';
-import { fieldsOf, itemsOf, membersOf } from '../../base/fields.ts';
+import { fieldsOf, membersOf } from '../../base/fields.ts';
 import type { Host } from '../../base/host.ts';
 import { type Context, cellView, type Zone } from '../../base/time.ts';
-import { compact, fieldView } from '../../base/value.ts';
+import { fieldView } from '../../base/value.ts';
 
 /** `rows`, `where` and the parent's `values` are JSON */
 export interface Related {
@@ -57,7 +58,7 @@ export async function followRelated(panel: PanelWithRelated, signal: AbortSignal
 }
 
 async function read(path: string, table: Table | undefined, name: string, relation: Relation, signal: AbortSignal) {
-  const text = compact(await (await request(`${path}&include=${encodeURIComponent(name)}`, { signal })).text());
+  const text = withoutSpace(await (await request(`${path}&include=${encodeURIComponent(name)}`, { signal })).text());
   const entry = parseEntries<Entry & { cut?: string[] }>(text);
   const found = at(text, 'included', name) ?? 'null';
   const rows = found.startsWith('[') ? itemsOf(found) : found === 'null' ? [] : [found];
@@ -85,7 +86,7 @@ function at(outer: string | undefined, ...path: string[]) {
 
 /** Fetches a relation's filter as JSON text, so that no number is rounded. */
 async function whereOf(table: string | undefined, name: string, signal: AbortSignal) {
-  const tables = itemsOf(at(compact(await (await request('/tables', { signal })).text()), 'tables') ?? '[]');
+  const tables = itemsOf(at(withoutSpace(await (await request('/tables', { signal })).text()), 'tables') ?? '[]');
   return at(
     tables.find((each) => at(each, 'table') === JSON.stringify(table)),
     'relations',
