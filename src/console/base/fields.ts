@@ -4,7 +4,7 @@ import { membersOf as memberListOf, withoutSpace } from '../../formats/json/text
 import { parses } from '../rows/filter/where.ts';
 import type { Entry } from './api.ts';
 
-/** the compact JSON of each field, by its name */
+/** The compact JSON of each field, by its name. */
 export type Fields = Map<string, string>;
 
 /** `isParent` marks an object whose members have their own cells. */
@@ -14,7 +14,7 @@ export interface Cell {
   isParent: boolean;
 }
 
-/** `cellsOf` fills in `cells` */
+/** `cellsOf` fills in `cells`. */
 export interface Row extends Entry {
   fields?: Fields | undefined;
   cells?: Map<string, Cell>;

@@ -3,7 +3,7 @@ import type { Zone } from '../base/time.ts';
 /** The functions that app.ts provides to the pages of `bitacora explore`. */
 export interface ExploreHost {
   render: () => void;
-  /** shows what the address names */
+  /** Shows what the address names. */
   open: () => void;
   zone: () => Zone;
   pollSoon: () => void;

@@ -11,23 +11,23 @@ import { previewTable } from './preview.ts';
 import { typesButton } from './types-dialog.ts';
 
 export interface Visit {
-  /** as the address has it */
+  /** The topic's name as the address has it. */
   topic: string;
   host: ExploreHost;
   phase: 'asking' | 'reading' | 'ready' | 'refused' | 'closed';
-  /** a status requested before this time may describe the previous table */
+  /** A status requested before this time may describe the previous table. */
   sinceMs: number;
   leave: AbortController;
-  /** the settings that the address had last, as JSON */
+  /** The settings that the address had last, as JSON. */
   addressed: string;
-  /** whether the settings are unfolded on a narrow screen */
+  /** Whether the settings are unfolded on a narrow screen. */
   showsSettings?: boolean;
   opening?: Opening;
   hasGuessedAgain?: boolean;
-  /** the user's choices that the node has not confirmed */
+  /** The user's choices that the node has not confirmed. */
   pending?: Settings | undefined;
   table?: Table | undefined;
-  /** why the last request was refused */
+  /** Why the last request was refused. */
   problem?: Error | undefined;
 }
 

@@ -5,7 +5,7 @@ import { cellsOf } from '../base/cells.ts';
 import type { Row } from '../base/fields.ts';
 import { isMisfit } from './key/misfit-key.ts';
 
-/** whether a field's texts are numbers by their schema, as decimals and longs are */
+/** Whether a field's texts are numbers by their schema, as decimals and longs are. */
 export type QuotedNumbers = Map<string, boolean>;
 
 export const numberPattern = /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;

@@ -21,13 +21,13 @@ export interface Page {
   sent: Sent;
 }
 
-/** a request */
+/** A request. */
 interface Sent {
   path: string;
   body?: string;
 }
 
-/** `onBuilding` runs before a query is tried again */
+/** `onBuilding` runs before a query is tried again. */
 export interface Options extends Context {
   signal: AbortSignal;
   onBuilding?: () => void;

@@ -15,7 +15,7 @@ import { type KeysPage, load } from './keys.ts';
 import { newestFirst } from './query.ts';
 import { offerValue } from './value-menu.ts';
 
-/** `toggle` opens or closes a card */
+/** `toggle` opens or closes a card. */
 interface RowTableOptions {
   table: Table;
   toggle: (field: string) => void;

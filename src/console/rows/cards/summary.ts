@@ -23,7 +23,7 @@ export interface Histogram {
   average?: number;
 }
 
-/** with a histogram, `values` has the non-numbers */
+/** With a histogram, `values` has the non-numbers. */
 export interface Summary {
   values: Values;
   histogram?: Histogram;

@@ -3,7 +3,7 @@ import { h, svg, verbatim } from '../../base/dom.ts';
 
 const pauseMs = 150;
 
-/** `sent` is the last text that the box has put into the address */
+/** `sent` is the last text that the box has put into the address. */
 export interface Box {
   timer?: ReturnType<typeof setTimeout>;
   sent?: string | undefined;

@@ -34,10 +34,10 @@ const token = new RegExp(
   'i',
 );
 
-/** makes the error to throw */
+/** Makes the error to throw. */
 type Refusal = (condition: string, why: string) => Error;
 
-/** may change the constant of a comparison */
+/** May change the constant of a comparison. */
 type Adjust = (field: string, json: string) => string;
 
 /** Splits a filter from an older console's URL into conditions. */

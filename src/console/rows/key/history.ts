@@ -38,12 +38,12 @@ interface PanelWithHistory {
 
 export interface KeyHistory {
   panel: PanelWithHistory;
-  /** the last page, with the versions of all pages */
+  /** The last page, with the versions of all pages. */
   page: Page;
   isLoading: boolean;
   problem?: string;
   message?: string;
-  /** the version to restore */
+  /** The version to restore. */
   chosen?: Version | undefined;
 }
 

@@ -31,13 +31,13 @@ interface Draft {
   seconds: string;
 }
 
-/** what the user is doing with the key */
+/** The user's current task with the key. */
 export interface Task {
   kind: 'new' | 'edit' | 'delete';
   id: number;
-  /** the version that the user has seen */
+  /** The version that the user has seen. */
   based: Found | undefined;
-  /** until that version expires */
+  /** The seconds until that version expires. */
   seconds: string;
   mine?: Draft;
   problem?: string;

@@ -9,7 +9,7 @@ import type { Host } from '../../base/host.ts';
 import { type Context, cellView, type Zone } from '../../base/time.ts';
 import { fieldView } from '../../base/value.ts';
 
-/** `rows`, `where` and the parent's `values` are JSON */
+/** `rows`, `where` and the parent's `values` are JSON. */
 export interface Related {
   name: string;
   relation: Relation;

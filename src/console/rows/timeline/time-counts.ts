@@ -12,19 +12,19 @@ export interface Step {
   text: string;
 }
 
-/** in milliseconds, `to` excluded */
+/** A span in milliseconds, `to` excluded. */
 export interface Span {
   from: number;
   to: number;
 }
 
-/** `parts` has the rows of each value of the split */
+/** `parts` has the rows of each value of the split. */
 export interface Bar extends Span {
   rows: number;
   parts: number[];
 }
 
-/** `distant` counts the outliers outside of `span`. Bars begin at round times in `zone` */
+/** `distant` counts the outliers outside of `span`. Bars begin at round times in `zone`. */
 export interface Extent {
   span: Span | undefined;
   timeless: number;
