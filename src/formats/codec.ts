@@ -191,10 +191,6 @@ function isLongInteger(value: unknown): boolean {
   return isUnsafeInteger(value) && value.length <= '-9223372036854775808'.length;
 }
 
-export function isJson(text: string): boolean {
-  return /^\s*[-\d"[{tfn]/.test(text) && attempt(() => JSON.parse(text) as unknown) !== undefined;
-}
-
 /** Returns the result of `work`, or undefined if `work` throws. */
 export function attempt<T>(work: () => T): T | undefined {
   try {

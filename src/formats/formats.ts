@@ -1,17 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { toUtf8 } from '../runtime/text-file.ts';
 import { MalformedError } from './avro/bounds.ts';
-import {
-  attempt,
-  integerJson,
-  integerOf,
-  isJson,
-  jsonText,
-  MismatchError,
-  type Part,
-  parseJson,
-  utf8Of,
-} from './codec.ts';
+import { attempt, integerJson, integerOf, jsonText, MismatchError, type Part, parseJson, utf8Of } from './codec.ts';
 import { ConnectFormat } from './connect/connect-format.ts';
 import { type TypeList, withTypes } from './documents/types/types.ts';
 import { editWith } from './edit.ts';
@@ -32,6 +22,7 @@ import {
   misfit as shownAsBytes,
   type TableFormat,
 } from './format.ts';
+import { isJson } from './json/text.ts';
 import { jsonSpelling } from './json-spelling.ts';
 import type { Keep } from './kept/kept-fields.ts';
 import { keepingRows } from './kept/row-keeper.ts';

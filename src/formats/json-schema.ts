@@ -1,9 +1,10 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
-import { attempt, type Codec, isJson, type JsonForm, jsonText, MismatchError } from './codec.ts';
+import { attempt, type Codec, type JsonForm, jsonText, MismatchError } from './codec.ts';
 import { type Convert, type Converter, converterOf, typeOfConverter } from './connect/in-json-schema.ts';
 import { conversionOf, type JsonType } from './connect/typed-fields.ts';
 import type { Field, FieldReader } from './fields/field.ts';
 import { jsonReader } from './fields/json-fields.ts';
+import { isJson } from './json/text.ts';
 import { declaring } from './schema-fields.ts';
 import { type ConvertTime, type Resolve, typeWithTimes, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';

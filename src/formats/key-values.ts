@@ -1,9 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
-import { attempt, isJson } from './codec.ts';
+import { attempt } from './codec.ts';
 import { doubleIdOf, idTextsOf } from './connect/mongodb.ts';
 import { ExampleCache } from './example-cache.ts';
-import { compact, membersOf, nestsTooDeep, replaceTokens } from './json/text.ts';
+import { compact, isJson, membersOf, nestsTooDeep, replaceTokens } from './json/text.ts';
 import { jsonSpelling } from './json-spelling.ts';
 import { FieldOrders, isStringText, keySortText, type SortedValue, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';

@@ -1,8 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
-import { attempt, type Codec, isJson, MismatchError, type Part, type WriteAs } from './codec.ts';
+import { attempt, type Codec, MismatchError, type Part, type WriteAs } from './codec.ts';
 import { asUtf8, type Encoded, type Form, refusal } from './format.ts';
 import type { IdHeaders } from './id-headers.ts';
+import { isJson } from './json/text.ts';
 
 /** A schema to try for a write, with the framing that identifies the schema in the written bytes. */
 export interface Target extends WriteAs {

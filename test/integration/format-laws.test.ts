@@ -2,9 +2,8 @@
 // read.
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
-import { isJson } from '../../src/formats/codec.ts';
 import { type FormatName, tableFormat } from '../../src/formats/formats.ts';
-import { membersOf } from '../../src/formats/json/text.ts';
+import { isJson, membersOf } from '../../src/formats/json/text.ts';
 import { SchemaRegistry } from '../../src/formats/registry.ts';
 import type { Appended, AppendRecord } from '../../src/kafka/log.ts';
 import { partitioners } from '../../src/kafka/partitioner.ts';

@@ -1,7 +1,6 @@
 // The fields of values that are JSON objects. They stay JSON text, because the browser would round their numbers.
 
-import { membersOf as memberListOf, withoutSpace } from '../../formats/json/text.ts';
-import { parses } from '../rows/filter/where.ts';
+import { isJson, membersOf as memberListOf, withoutSpace } from '../../formats/json/text.ts';
 import type { Entry } from './api.ts';
 
 /** The compact JSON of each field, by its name. */
@@ -30,7 +29,7 @@ export function fieldsOf(
 ) {
   // The formats `auto` and `string` return stored JSON as a string.
   const isJsonText =
-    (format === 'auto' || format === 'string') && !schema && !encoding && /^\s*\{/.test(value) && parses(value);
+    (format === 'auto' || format === 'string') && !schema && !encoding && /^\s*\{/.test(value) && isJson(value);
   const json = withoutSpace(valueJson ?? (isJsonText ? value : ''));
   return json.startsWith('{"') ? membersOf(json) : undefined;
 }

@@ -1,7 +1,7 @@
 // Shows and parses times in the page's zone. A shown time has its UTC offset, so it means the same wherever it is pasted.
 
 import { Zone as ZoneOffsets } from '../../formats/times/zone.ts';
-import { relativeTime } from '../rows/filter/where.ts';
+import { relativeTime } from '../../query/where.ts';
 import type { Table } from './api.ts';
 import { h } from './dom.ts';
 import { fieldView } from './value.ts';

@@ -1,7 +1,6 @@
 // Shows a value as JSON, text or bytes.
 
-import { tokenEnd, withoutSpace } from '../../formats/json/text.ts';
-import { parses } from '../rows/filter/where.ts';
+import { isJson, tokenEnd, withoutSpace } from '../../formats/json/text.ts';
 import { type Entry, fromBase64, hex } from './api.ts';
 import { type Child, count, h } from './dom.ts';
 
@@ -21,8 +20,8 @@ export interface Forms {
 export function formsOf({ value, valueJson, schema }: Entry, bytes: Uint8Array): Forms {
   const text = textOf(bytes);
   // The stored text counts as the value's JSON unless the node decoded it to something else, as for a change event.
-  const isJson = text !== undefined && parses(text) && (valueJson ?? text).trim() === text.trim();
-  return { bytes, text, json: isJson ? text : (valueJson ?? (schema ? JSON.stringify(value) : undefined)) };
+  const holdsJson = text !== undefined && isJson(text) && (valueJson ?? text).trim() === text.trim();
+  return { bytes, text, json: holdsJson ? text : (valueJson ?? (schema ? JSON.stringify(value) : undefined)) };
 }
 
 function textOf(bytes: Uint8Array) {

@@ -1,10 +1,10 @@
 // One topic under `bitacora explore`: opens it as a table, and shows its settings and the progress of loading.
 
+import { isJson } from '../../formats/json/text.ts';
 import { changedAddress, readAddress, settingNames } from '../base/address.ts';
 import { ApiError, keyText, readEntries, type Table } from '../base/api.ts';
 import { button, type Child, count, duration, h } from '../base/dom.ts';
 import { fieldsOf, membersOf } from '../base/fields.ts';
-import { parses } from '../rows/filter/where.ts';
 import type { ExploreHost } from './host.ts';
 import type { Opening, Settings } from './opening.ts';
 import { previewTable } from './preview.ts';
@@ -52,7 +52,7 @@ function addressedSettings(): Settings {
   const { place } = readAddress(location.hash);
   const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
   return Object.fromEntries(
-    given.map(([name, text = '']) => [name, name === 'types' && parses(text) ? JSON.parse(text) : text]),
+    given.map(([name, text = '']) => [name, name === 'types' && isJson(text) ? JSON.parse(text) : text]),
   );
 }
 

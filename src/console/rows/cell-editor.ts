@@ -1,6 +1,6 @@
 // The dialog that edits one cell. It is not a child of the row, because the rows may move meanwhile.
 
-import { withoutSpace } from '../../formats/json/text.ts';
+import { isJson, withoutSpace } from '../../formats/json/text.ts';
 import type { Entry } from '../base/api.ts';
 import { ApiError, keyParameter, keyText, readEntries, request, type Table, versionOf } from '../base/api.ts';
 import type { EventAt } from '../base/dom.ts';
@@ -8,7 +8,6 @@ import { button, h, show } from '../base/dom.ts';
 import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
 import { oldRecordsWarning } from './about.ts';
 import { numberPattern } from './column-types.ts';
-import { parses } from './filter/where.ts';
 
 const attemptsMax = 5;
 const kinds = { text: 'Text', number: 'Number', json: 'JSON' };
@@ -18,7 +17,7 @@ function jsonOf(text: string, kind: string) {
   if (kind === 'text') return JSON.stringify(text);
   const typed = text.trim();
   if (kind === 'number' && !numberPattern.test(typed)) throw new Error('Write a number such as 12.50, or choose Text.');
-  if (!parses(typed)) throw new Error('Write JSON, such as true or ["a","b"], or choose Text.');
+  if (!isJson(typed)) throw new Error('Write JSON, such as true or ["a","b"], or choose Text.');
   if (/^[{n]/.test(typed)) throw new Error('To store an object or null, open the row and edit its whole value.');
   return withoutSpace(typed);
 }

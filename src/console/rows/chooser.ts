@@ -1,11 +1,11 @@
 // Decides which columns are shown, and draws the panel that chooses them.
 
+import { splitFields } from '../../query/where.ts';
 import { keyText } from '../base/api.ts';
 import { recordKey } from '../base/cells.ts';
 import { button, count, h } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { quotedName } from './filter/conditions.ts';
-import { splitFields } from './filter/where.ts';
 
 /** The first two columns of a table of records: the histogram's time field and its split field. */
 export type Lead = { time: string; split: string } | undefined;

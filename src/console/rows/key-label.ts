@@ -1,14 +1,13 @@
 // Shows keys so that they can be told apart in a narrow column.
 
-import { withoutSpace } from '../../formats/json/text.ts';
+import { isJson, withoutSpace } from '../../formats/json/text.ts';
 import { h } from '../base/dom.ts';
 import { membersOf } from '../base/fields.ts';
-import { parses } from './filter/where.ts';
 
 const keyLengthMax = 120;
 
 function partsOf(key: string) {
-  return key.startsWith('{"') && parses(key) ? membersOf(withoutSpace(key)) : undefined;
+  return key.startsWith('{"') && isJson(key) ? membersOf(withoutSpace(key)) : undefined;
 }
 
 /** Returns the keys' field names if all keys are objects with the same fields, and otherwise ''. */
@@ -24,7 +23,7 @@ export function keyLabel(key: string, isNamed: boolean) {
   return [...parts.values()].flatMap((json, at) => {
     const text = json.startsWith('"') ? JSON.parse(json) : json;
     // Quotes tell the text "1" from the number.
-    const needsQuotes = parses(text) || /^$|^\s|\s$|·/.test(text);
+    const needsQuotes = isJson(text) || /^$|^\s|\s$|·/.test(text);
     return [at > 0 && h('span.muted', ' · '), h('span.part', shortened(needsQuotes ? json : text))];
   });
 }

@@ -1,12 +1,12 @@
 // Asks the node for the rows that the page's URL selects.
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
+import { relativeTime, withFixedTimes } from '../../query/where.ts';
 import type { Place } from '../base/address.ts';
 import { ApiError, keyParameter, keyText, parseEntries, request } from '../base/api.ts';
 import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
 import { type Context, dayMs, hasZonedDates, isoText, isTimeField, utc } from '../base/time.ts';
 import { jsonOf } from './filter/conditions.ts';
-import { relativeTime, withFixedTimes } from './filter/where.ts';
 
 export interface Page {
   rows: Row[];

@@ -1,13 +1,13 @@
 // "Open in SQL": translates the Keys page's query to SQL. Notes report what differs or is left out.
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
+import { splitFields } from '../../query/where.ts';
 import type { Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
 import { membersOf } from '../base/fields.ts';
 import { type Context, isTimeField, timeOf, utc } from '../base/time.ts';
 import { chosenFields } from '../rows/cards/cards.ts';
 import { numberPattern } from '../rows/column-types.ts';
-import { splitFields } from '../rows/filter/where.ts';
 import { filtersOf, isQuery, timeFieldOf } from '../rows/query.ts';
 import { type Column, hasZone, isNumber, isTime, sqlName, sqlText } from './requests.ts';
 

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { attempt, isJson, type JsonForm, jsonText, MismatchError, type Part } from '../codec.ts';
+import { attempt, type JsonForm, jsonText, MismatchError, type Part } from '../codec.ts';
 import type { DeclaredFields } from '../declared.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
 import type { Field, FieldReader } from '../fields/field.ts';
@@ -16,7 +16,7 @@ import {
   type RecordKind,
   refusal,
 } from '../format.ts';
-import { compact, oneInteger } from '../json/text.ts';
+import { compact, isJson, oneInteger } from '../json/text.ts';
 import { jsonSpelling } from '../json-spelling.ts';
 import { jsonColumnsOf } from '../kept/json-columns.ts';
 import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';

@@ -1,9 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { MalformedError } from '../avro/bounds.ts';
-import { attempt, isJson, type JsonForm, jsonText, MismatchError, type Part } from '../codec.ts';
+import { attempt, type JsonForm, jsonText, MismatchError, type Part } from '../codec.ts';
 import { editWith } from '../edit.ts';
 import { asUtf8, type Form, type Format, jsonMember, type Misfit, refusal } from '../format.ts';
+import { isJson } from '../json/text.ts';
 import { jsonSpelling } from '../json-spelling.ts';
 import type { Spelling, Spellings } from '../spelling.ts';
 import { type Encoding, encodedBytesMax } from './encoding.ts';

@@ -164,3 +164,15 @@ export function parseNumbersAsText(json: string, isText: (number: string) => boo
   const quoted = replaceTokens(json, (token) => (/^[-\d]/.test(token) && isText(token) ? `"${token}"` : token));
   return quoted.length === json.length ? value : JSON.parse(quoted);
 }
+
+export function isJson(text: string): boolean {
+  if (!/^\s*[-\d"[{tfn]/.test(text)) {
+    return false;
+  }
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}

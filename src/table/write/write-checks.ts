@@ -1,4 +1,4 @@
-import { isJson } from '../../formats/codec.ts';
+import { isJson } from '../../formats/json/text.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { checkKey, type KeyRules } from '../key-limits.ts';

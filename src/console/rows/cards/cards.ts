@@ -1,5 +1,6 @@
 // A card for each column that the user has chosen, with bars that filter on a click.
 
+import { splitFields, termsOf } from '../../../query/where.ts';
 import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
 import { button, count, factList, h, rowCount, svg } from '../../base/dom.ts';
@@ -7,7 +8,6 @@ import type { Row } from '../../base/fields.ts';
 import type { Host } from '../../base/host.ts';
 import { fieldView } from '../../base/value.ts';
 import { isAbout, narrowed, quotedName, rangeConditions, valueCondition, widened } from '../filter/conditions.ts';
-import { splitFields, termsOf } from '../filter/where.ts';
 import { buildingNote, type Options } from '../query.ts';
 import { type Histogram, readSummary, type Summary } from './summary.ts';
 

@@ -1,7 +1,7 @@
 // Writes the conditions that a click on a value or a bar adds to the filter bar.
 
+import { expressionOf, termsOf } from '../../../query/where.ts';
 import { isAtMost } from '../cards/ranges.ts';
-import { expressionOf, termsOf } from './where.ts';
 
 /** Quotes a field's name if the filter syntax needs that. */
 export function quotedName(field: string) {

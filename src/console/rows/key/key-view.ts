@@ -1,6 +1,6 @@
 // Draws one key: its value, its editor, and a conflict with somebody else's write.
 
-import { withoutSpace } from '../../../formats/json/text.ts';
+import { isJson, withoutSpace } from '../../../formats/json/text.ts';
 import { fromBase64, hex, keyText, versionOf } from '../../base/api.ts';
 import { hasNullValue } from '../../base/cells.ts';
 import type { EventAt } from '../../base/dom.ts';
@@ -10,7 +10,6 @@ import { may } from '../../base/rights.ts';
 import { curlView } from '../../base/terminal.ts';
 import { comparison, editable, formNames, indent, valueView } from '../../base/value.ts';
 import { keepNote, oldRecordsWarning } from '../about.ts';
-import { parses } from '../filter/where.ts';
 import { historyView } from './history.ts';
 import type { Found, Header, KeyPanel, Task } from './key.ts';
 import { begin, cancel, hasHistory, load, write } from './key.ts';
@@ -150,12 +149,12 @@ function editor(panel: KeyPanel, current: Task) {
     // An HTML form submits line ends as CRLF. Undo that, unless the old value had CRLF.
     const hasCrlf = based?.forms.text?.includes('\r\n');
     const written = hasCrlf ? given('value') : given('value').replaceAll('\r\n', '\n');
-    const isJson = parses(written);
+    const holdsJson = isJson(written);
     const wasCompact = based?.forms.json !== undefined && !based.forms.json.includes('\n');
     // Guess the content type. A format such as Avro needs JSON to encode the value.
-    const guess = isJson && format !== 'string' ? 'application/json' : isPlain ? '' : 'text/plain';
+    const guess = holdsJson && format !== 'string' ? 'application/json' : isPlain ? '' : 'text/plain';
     const key = based === undefined ? encodeURIComponent(given('key')) : panel.key;
-    const text = isJson && wasCompact ? withoutSpace(written) : written;
+    const text = holdsJson && wasCompact ? withoutSpace(written) : written;
     const type = given('type') || (isPlain && based !== undefined ? '' : guess);
     void write(panel, { ...current, mine: { key, text, type, seconds: given('seconds') } }, based);
   };
@@ -213,7 +212,7 @@ function conflictView(panel: KeyPanel, current: Task, { theirs }: { theirs: Foun
   const { kind, based, mine } = current;
   const key = mine?.key ?? panel.key;
   const stored = theirs ? (editable(theirs.forms) ?? `${bytes(theirs.forms.bytes.length)} that are not text`) : '';
-  const own = mine && (parses(mine.text) ? indent(mine.text) : mine.text);
+  const own = mine && (isJson(mine.text) ? indent(mine.text) : mine.text);
   const keep = () => {
     panel.task = undefined;
     panel.page.showWritten(key);

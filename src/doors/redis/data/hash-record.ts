@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer';
-import { isJson } from '../../../formats/codec.ts';
 import { documentOf, isValid } from '../../../formats/json/bytes.ts';
-import { closingQuote, itemsOf } from '../../../formats/json/text.ts';
+import { closingQuote, isJson, itemsOf } from '../../../formats/json/text.ts';
 import type { ValueView } from '../../../table/table.ts';
 import { hashType } from '../../../table/write/write-checks.ts';
 import { ErrorReply } from '../resp.ts';

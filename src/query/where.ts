@@ -1,4 +1,6 @@
-// The short filter syntax, such as `price<500`. The CLI imports this file too, so it uses no browser or Node.js API.
+// The short filter syntax, such as `price<500`. The commands and the console import this file, so it uses no browser or Node.js API.
+
+import { isJson } from '../formats/json/text.ts';
 
 const textOperators: Record<string, string> = { '^=': '$prefix', '~=': '$contains' };
 const operators: Record<string, string> = {
@@ -179,7 +181,7 @@ export function translated(old: string) {
 /** Translates one condition to JSON. `adjust` may rewrite its value. Without `adjust`, the word "now" is text, not the current time. */
 function conditionOf(condition: string, refusal: (why: string) => Error, adjust?: Adjust) {
   if (condition.startsWith('{')) {
-    if (parses(condition)) return condition;
+    if (isJson(condition)) return condition;
     throw refusal('A filter that begins with { must be JSON, with names in double quotes.');
   }
   const { field, sign, name, given, json } = comparisonOf(condition, refusal);
@@ -205,23 +207,14 @@ function comparisonOf(condition: string, refusal: (why: string) => Error) {
   const given = rest.trimStart();
   // A code such as an EAN may be stored as a number or as text, and a table shows both alike.
   const value = sign in listOperators && literal.test(given) && given !== 'null' ? `[${given},"${given}"]` : given;
-  const isList = value.startsWith('[') && parses(value);
+  const isList = value.startsWith('[') && isJson(value);
   const name = (isList ? listOperators : operators)[sign];
   if (name === undefined) throw refusal('A list goes only with = or !=.');
   const isLiteral = !(sign in textOperators) && literal.test(value);
-  const isAsTyped = isList || isLiteral || (value.startsWith('"') && parses(value));
+  const isAsTyped = isList || isLiteral || (value.startsWith('"') && isJson(value));
   return { field: nameOf(field.trimEnd()), sign, name, given, json: isAsTyped ? value : JSON.stringify(value) };
 }
 
 function nameOf(text: string): string {
-  return text.startsWith('"') && parses(text) ? JSON.parse(text) : text;
-}
-
-export function parses(text: string) {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return text.startsWith('"') && isJson(text) ? JSON.parse(text) : text;
 }
