@@ -1,5 +1,7 @@
 import { readFile } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
+import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright-core';
 import { startBrowser } from '../support/clients/browser.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
@@ -27,6 +29,15 @@ const orders = Array.from({ length: 40 }, (_, i) => ({
     ship: i % 6 === 0 ? undefined : { city: ['Cádiz', 'Vigo', null][i % 3], boxes: [{ kg: i % 4 }, { kg: 2 }] },
   }),
 }));
+
+/** Returns a module with the functions behind "Open in SQL", which the console's own bundle does not export. */
+async function bundleParts(): Promise<string> {
+  const names = ['base/address', 'base/api', 'base/time', 'rows/query', 'sql/requests', 'sql/translate'];
+  const contents = names.map((name) => `export * from './${name}.ts';`).join('\n');
+  const resolveDir = fileURLToPath(new URL('../../src/console', import.meta.url));
+  const { outputFiles } = await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', write: false });
+  return outputFiles[0]!.text;
+}
 
 describe(`the console's SQL page, on ${kafkaName}`, function () {
   this.timeout(120_000);
@@ -102,11 +113,15 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
   /**
    * Returns the keys that the page with rows finds for an address, and the statements that "Open in SQL" makes of it.
    */
-  function translate(table: string, view: Record<string, string>) {
+  async function translate(table: string, view: Record<string, string>) {
+    await page.route(
+      '**/console/parts.js',
+      async (route) => route.fulfill({ contentType: 'text/javascript', body: await bundleParts() }),
+      { times: 1 },
+    );
     const query = Object.entries(view).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     return page.evaluate<{ keys: string[]; offers: { sql: string; notes: string[] }[] }>(`(async () => {
-      const names = ['address', 'api', 'query', 'time', 'sql-api', 'sql-filter'];
-      const all = Object.assign({}, ...(await Promise.all(names.map((name) => import('/console/' + name + '.js')))));
+      const all = await import('/console/parts.js');
       const { place } = all.readAddress(${JSON.stringify(`#/sql/${table}?${query.join('&')}`)});
       const table = (await all.json('/tables')).tables.find((each) => each.table === place.table);
       const context = { table, zone: new all.Zone(decodeURIComponent(place.zone) || 'UTC') };

@@ -1,5 +1,6 @@
 // Logs in at an identity provider by authorization code with PKCE. The tokens stay in this tab, and the node keeps no session.
 
+/*! This file includes oauth4webapi, under the MIT license in oauth4webapi-license.md beside it. */
 import * as oauth from 'oauth4webapi';
 import { nodeUrl } from '../base/node-url.ts';
 import type { Client, Grant, Login } from '../base/stored-login.ts';

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
-import { createRequire } from 'node:module';
 import { gzipSync } from 'node:zlib';
 import type { Request, Response } from 'express';
 import type { Issuer } from '../../runtime/logins/verify.ts';
@@ -11,12 +10,8 @@ import { packageVersion } from '../../runtime/version.ts';
 import { Query } from './parameters.ts';
 
 const express = packageOnDemand<typeof import('express')>('express');
-const consoleFolder = packageFile(import.meta.url.endsWith('.ts') ? 'src/console/' : 'dist/console/');
-/**
- * The file name under which the package oauth4webapi, a single module, is served. The console uses it to log in at an
- * identity provider.
- */
-const oauthFile = 'oauth4webapi.js';
+/** The build bundles src/console into this folder. */
+const consoleFolder = packageFile('dist/console/');
 
 /**
  * Returns the console's Content-Security-Policy. The console may load files only from this node, and send requests only
@@ -48,9 +43,7 @@ function showFile(name: string): (request: Request, response: Response) => void 
 }
 
 function readConsoleFile(name: string) {
-  const bytes = readFileSync(
-    name === oauthFile ? createRequire(consoleFolder).resolve('oauth4webapi') : new URL(name, consoleFolder),
-  );
+  const bytes = readFileSync(new URL(name, consoleFolder));
   const fields = {
     // The ETag is weak, because the compressed file has the same one.
     ETag: `W/"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"`,
@@ -63,9 +56,10 @@ function readConsoleFile(name: string) {
 }
 
 export const consolePath = '/console/';
-export const consoleFiles = [...readdirSync(consoleFolder), oauthFile].filter(
-  (name) => name !== 'index.html' && !name.endsWith('.ts'),
-);
+// A node that runs from its sources has no console before the first build.
+export const consoleFiles = existsSync(consoleFolder)
+  ? readdirSync(consoleFolder).filter((name) => name !== 'index.html')
+  : [];
 
 /** The response at `/` for clients that do not ask for HTML, such as curl. */
 const overview = `bitacora ${packageVersion()}. Open this address in a browser to see the console.

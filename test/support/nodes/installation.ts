@@ -103,7 +103,9 @@ export class Installation {
       });
       await runWell(program, [...args, 'set', 'city', 'Sevilla'], options);
       expect((await runWell(program, [...args, 'get', 'city'], options)).stdout).to.equal('Sevilla');
-      expect((await fetch(`${BITACORA_URL}/console/app.js`)).status).to.equal(200);
+      for (const name of ['app.js', 'app.css', 'oauth4webapi-license.md']) {
+        expect((await fetch(`${BITACORA_URL}/console/${name}`)).status, name).to.equal(200);
+      }
       // An installation lacks the optional packages, and a clone has them.
       const sql = await fetch(`${BITACORA_URL}/rpc/sql`, { method: 'POST', body: 'select 6 * 7' });
       expect(await sql.text()).to.match(/npm install (--global )?@duckdb|\n\[42\]\n/);

@@ -1,12 +1,18 @@
-import { createRequire } from 'node:module';
 import { expect } from 'chai';
+import { rangesOf } from '../../../src/console/rows/cards/ranges.ts';
+import {
+  isAbout,
+  jsonOf,
+  narrowed,
+  rangeConditions,
+  valueCondition,
+  widened,
+} from '../../../src/console/rows/filter/conditions.ts';
+import { searchFilters } from '../../../src/console/rows/query.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { Filter } from '../../../src/query/filter.ts';
 
-// The console's modules are JavaScript, so they have no types here.
-const load = (name: string) => createRequire(import.meta.url)(`../../../src/console/${name}.js`);
-const [{ rangesOf }, conditions, search] = ['ranges', 'conditions', 'query'].map(load);
-const matches = (filter: string, json: string) => Filter.parse(conditions.jsonOf(filter)).matches(documentOf(json));
+const matches = (filter: string, json: string) => Filter.parse(jsonOf(filter)).matches(documentOf(json));
 
 describe("the console's histograms", () => {
   for (const [min, max, first, last] of [
@@ -18,9 +24,9 @@ describe("the console's histograms", () => {
     ['1e-300', '1.5E+300', '0 1e299', '15e299 16e299'],
   ] as const) {
     it(`have round ranges from ${min} to ${max}, which a filter takes`, () => {
-      const ranges: { from: string; to: string }[] = rangesOf(min, max);
+      const ranges = rangesOf(min, max);
       expect([ranges[0]!, ranges.at(-1)!].map(({ from, to }) => `${from} ${to}`)).to.deep.equal([first, last]);
-      const filters = ranges.map((range) => conditions.rangeConditions('n', range).join(' '));
+      const filters = ranges.map((range) => rangeConditions('n', range).join(' '));
       const holders = (number: string) => filters.filter((filter) => matches(filter, `{"n":${number}}`));
       expect([holders(min), holders(max)]).to.deep.equal([[filters[0]], [filters.at(-1)]]);
     });
@@ -50,29 +56,29 @@ describe("a click on one of the console's bars", () => {
     ];
     for (const field of ['a', 'unit price', 'a<b', '{"', 'and', 'or', 'f(x', '$type']) {
       for (const value of values) {
-        const filter = conditions.narrowed('z=1', [conditions.valueCondition(field, value, true)]);
+        const filter = narrowed('z=1', [valueCondition(field, value, true)]);
         const found = values.filter((each) => matches(filter, `{"z":1,${JSON.stringify(field)}:${each}}`));
         expect(found, filter).to.deep.equal([value]);
-        const without = conditions.valueCondition(field, value, true, '!=');
+        const without = valueCondition(field, value, true, '!=');
         const left = values.filter((each) => !matches(without, `{${JSON.stringify(field)}:${each}}`));
         expect(left, without).to.deep.equal([value]);
-        expect(conditions.widened(filter, (each: string) => conditions.isAbout(each, field))).to.equal('z=1');
+        expect(widened(filter, (each) => isAbout(each, field))).to.equal('z=1');
       }
     }
   });
 
   it('replaces only the bounds that its range makes needless', () => {
-    expect(conditions.narrowed('n>=0 m<99 n<15', ['n>=10', 'n<20'])).to.equal('m<99 n<15 n>=10 n<20');
-    expect(conditions.narrowed('n>=15 n<99', ['n>=10', 'n<20'])).to.equal('n>=15 n>=10 n<20');
+    expect(narrowed('n>=0 m<99 n<15', ['n>=10', 'n<20'])).to.equal('m<99 n<15 n>=10 n<20');
+    expect(narrowed('n>=15 n<99', ['n>=10', 'n<20'])).to.equal('n>=15 n>=10 n<20');
   });
 
   it('narrows a filter in JSON', () => {
-    expect(conditions.narrowed('{"a":1}', ['b=x'])).to.equal('{"a":1} b=x');
+    expect(narrowed('{"a":1}', ['b=x'])).to.equal('{"a":1} b=x');
   });
 });
 
 describe("the console's search", () => {
   it('asks for each word, and for words in double quotes together', () => {
-    expect(search.searchFilters('10643 "a b" 10643')).to.deep.equal(['{"$search":"10643"}', '{"$search":"a b"}']);
+    expect(searchFilters('10643 "a b" 10643')).to.deep.equal(['{"$search":"10643"}', '{"$search":"a b"}']);
   });
 });

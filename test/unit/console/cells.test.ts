@@ -1,36 +1,34 @@
-import { createRequire } from 'node:module';
 import { expect } from 'chai';
+import { type Entry, parseEntries, type Table } from '../../../src/console/base/api.ts';
+import { cellsOf, columnsOf } from '../../../src/console/base/cells.ts';
+import { fieldsOf } from '../../../src/console/base/fields.ts';
+import { may, readablePrefix } from '../../../src/console/base/rights.ts';
+import { indent } from '../../../src/console/base/value.ts';
+import { isPatchable } from '../../../src/console/rows/cell-editor.ts';
+import { typedName } from '../../../src/console/rows/filter/filter.ts';
+import { plainTable, rowOf } from './samples.ts';
 
-// The console's modules are JavaScript, so they have no types here.
-const load = (name: string) => createRequire(import.meta.url)(`../../../src/console/${name}.js`);
-const [{ fieldsOf }, { cellsOf, columnsOf }, { isPatchable }, { typedName }, { readablePrefix, may }] = [
-  'fields',
-  'cells',
-  'cell-editor',
-  'filter',
-  'rights',
-].map(load);
-const row = (valueJson: string) => ({ fields: fieldsOf({ valueJson }, 'json') });
+const row = (valueJson: string) => rowOf({ key: 'k', valueJson }, 'json');
 
 describe("the console's cells", () => {
   it('keep siblings together, and maps and tagged values whole', () => {
     const map = JSON.stringify(Object.fromEntries(Array.from({ length: 25 }, (_, i) => [`k${i}`, i])));
     const rows = ['{"a":{"x":1},"_id":{"$oid":"f"}}', `{"a":null,"map":${map}}`, '{"a":{"y":2}}'].map(row);
-    expect([...columnsOf(rows, new Map()).keys()]).to.deep.equal(['a.x', 'a.y', '_id', 'map']);
+    expect([...columnsOf(rows, new Map(), undefined).keys()]).to.deep.equal(['a.x', 'a.y', '_id', 'map']);
   });
 
   it('are found in a value of many megabytes, whatever its texts have', () => {
     const file = JSON.stringify(`${'QUJD'.repeat(2_500_000)}${'\n'.repeat(6_000_000)}`);
     const odd = JSON.stringify('\\" ,\u2028}\\');
     const text = `{"entries":[{"key":"k","value":{"file": ${file}, "": "", ${odd}: ${odd}}}]}`;
-    const fields = fieldsOf(load('api').parseEntries(text).entries[0], 'json');
+    const fields = fieldsOf(parseEntries<{ entries: [Entry] }>(text).entries[0], 'json')!;
     expect([...fields.keys()]).to.deep.equal(['file', '', JSON.parse(odd)]);
     expect([fields.get('file') === file, fields.get(JSON.parse(odd))]).to.deep.equal([true, odd]);
-    expect(load('value').indent(`[${file}]`) === `[\n  ${file}\n]`).to.equal(true);
+    expect(indent(`[${file}]`) === `[\n  ${file}\n]`).to.equal(true);
   });
 
   it('know a dot in a name from a path', () => {
-    expect(cellsOf(row('{"a.b":1}')).get('a.b').path).to.deep.equal(['a.b']);
+    expect(cellsOf(row('{"a.b":1}')).get('a.b')?.path).to.deep.equal(['a.b']);
     expect(cellsOf(row('{"a":{"b":2},"a.b":1}')).get('a.b')).to.deep.include({ json: '2', path: ['a', 'b'] });
   });
 
@@ -51,7 +49,7 @@ describe("the console's completion", () => {
 });
 
 describe("the console's view of rights", () => {
-  const table = { format: { key: 'string' }, rights: { read: ['eu%3A', '%FF'], write: ['eu%3Ax'] } };
+  const table: Table = { ...plainTable, rights: { name: 'ana', read: ['eu%3A', '%FF'], write: ['eu%3Ax'] } };
 
   it('narrows the prefix to what the token reads', () => {
     const prefixOf = (prefix: string, key = '') => readablePrefix(table, { prefix, key });
@@ -67,8 +65,8 @@ describe("the console's view of rights", () => {
   it('leaves it to the node where the page does not know the bytes of a key', () => {
     const tables = [
       table,
-      { ...table, format: { key: 'long' } },
-      { ...table, format: { key: 'long' }, readOnly: true },
+      { ...table, format: { key: 'long', value: 'json' } },
+      { ...table, format: { key: 'long', value: 'json' }, readOnly: true },
     ];
     expect(tables.map((each) => may(each, 'write', '42'))).to.deep.equal([false, true, false]);
   });

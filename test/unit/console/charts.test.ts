@@ -1,9 +1,7 @@
-import { createRequire } from 'node:module';
 import { expect } from 'chai';
+import { readNames } from '../../../src/console/overview/charts.ts';
 import { ask } from '../../support/clients/http-client.ts';
 import { startReadyNode } from '../../support/nodes/http-node.ts';
-
-const { readNames } = createRequire(import.meta.url)('../../../src/console/charts.js') as { readNames: RegExp };
 
 describe("the console's chart of reads", () => {
   it('counts queries, and no write', async () => {

@@ -1,6 +1,11 @@
-import { createRequire } from 'node:module';
 import { expect } from 'chai';
 import { filterOf as filterOfFlags } from '../../../src/cli/data/where.ts';
+import { addressOf, readAddress } from '../../../src/console/base/address.ts';
+import { narrowed } from '../../../src/console/rows/filter/conditions.ts';
+import { followsClock } from '../../../src/console/rows/query.ts';
+import { attempt } from '../../../src/formats/codec.ts';
+import { documentOf } from '../../../src/formats/json/bytes.ts';
+import { Filter } from '../../../src/query/filter.ts';
 import {
   expressionOf,
   filterOf,
@@ -8,15 +13,9 @@ import {
   termsOf,
   translated,
   withFixedTimes,
-} from '../../../src/console/where.js';
-import { attempt } from '../../../src/formats/codec.ts';
-import { documentOf } from '../../../src/formats/json/bytes.ts';
-import { Filter } from '../../../src/query/filter.ts';
+} from '../../../src/query/where.ts';
 import { fc } from '../../support/generators/fast-check.ts';
 
-// The console's modules are JavaScript, so they have no types here.
-const load = (name: string) => createRequire(import.meta.url)(`../../../src/console/${name}.js`);
-const [{ readAddress, addressOf }, { narrowed }, { followsClock }] = ['address', 'conditions', 'query'].map(load);
 const refusal = (condition: string, why: string) => new Error(`${condition}: ${why}`);
 const jsonOf = (text: string) => expressionOf(text, refusal);
 
@@ -78,7 +77,7 @@ describe('an expression in the filter bar or in --filter', () => {
   });
 
   it('makes the page follow the clock only if it has a relative time', () => {
-    const follows = (text: string) => followsClock({ from: '', to: '', filter: encodeURIComponent(text) });
+    const follows = (text: string) => followsClock({ ...readAddress('').place, filter: encodeURIComponent(text) });
     const filters = ['a=unknown', 'a=now', 't>now-1h', '{"t":{"$gt":{"$now":"0s"}}}'];
     expect(filters.filter(follows)).to.deep.equal(filters.slice(2));
   });

@@ -1,11 +1,9 @@
-import { createRequire } from 'node:module';
 import { expect } from 'chai';
-import { filterOf, splitConditions } from '../../../src/console/where.js';
+import { fieldsOf } from '../../../src/console/base/fields.ts';
+import { csvOf } from '../../../src/console/rows/download.ts';
 import { guarded } from '../../../src/formats/csv.ts';
-
-// The console's modules are JavaScript, so they have no types here.
-const load = (name: string) => createRequire(import.meta.url)(`../../../src/console/${name}.js`);
-const [{ fieldsOf }, { csvOf }] = ['fields', 'download'].map(load);
+import { filterOf, splitConditions } from '../../../src/query/where.ts';
+import { rowOf } from './samples.ts';
 
 describe('the filter in a link of an earlier release', () => {
   for (const [text, conditions] of Object.entries({
@@ -30,11 +28,11 @@ describe('the filter in a link of an earlier release', () => {
 });
 
 describe("the console's rows", () => {
-  const row = (key: string, value: string) => ({ key, value, fields: fieldsOf({ value }, 'auto') });
+  const row = (key: string, value: string) => rowOf({ key, value }, 'auto');
 
   it('have the fields of an object, with all digits', () => {
     const { fields } = row('k', ' { "n" : 1.10, "__proto__":{"a":[1,"},"]}, "\\"":"a, b", "":9007199254740993 }');
-    expect([...fields]).to.deep.equal([
+    expect([...fields!]).to.deep.equal([
       ['n', '1.10'],
       ['__proto__', '{"a":[1,"},"]}'],
       ['"', '"a, b"'],

@@ -1,9 +1,12 @@
-import { createRequire } from 'node:module';
 import { expect } from 'chai';
+import { readAddress } from '../../../src/console/base/address.ts';
+import type { Host } from '../../../src/console/base/host.ts';
+import { timeOf, utc, Zone } from '../../../src/console/base/time.ts';
+import { coverageNote } from '../../../src/console/rows/about.ts';
+import { edgesOf, stepFor } from '../../../src/console/rows/timeline/time-counts.ts';
+import { loadTimeline, seriesOf, Timeline } from '../../../src/console/rows/timeline/timeline.ts';
+import { plainTable } from './samples.ts';
 
-// The console's modules are JavaScript, so they have no types here.
-const load = (name: string) => createRequire(import.meta.url)(`../../../src/console/${name}.js`);
-const [{ Zone, utc, timeOf }, { edgesOf, stepFor }, { seriesOf }] = ['time', 'time-counts', 'timeline'].map(load);
 const madrid = new Zone('Europe/Madrid');
 const hourMs = 3_600_000;
 
@@ -12,18 +15,18 @@ describe("the console's times", () => {
     const twice = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map(Date.parse);
     expect(twice.map((ms) => madrid.text(ms))).to.eql(['2026-10-25 02:30:00+02:00', '2026-10-25 02:30:00+01:00']);
     for (const name of ['UTC', 'America/St_Johns', 'Asia/Kathmandu', 'Europe/Madrid']) {
-      for (const ms of [...twice, -3e12]) expect(madrid.read(new Zone(name).text(ms)).ms, name).to.equal(ms);
+      for (const ms of [...twice, -3e12]) expect(madrid.read(new Zone(name).text(ms))!.ms, name).to.equal(ms);
     }
   });
 
   it('are read in the zone if they have no offset, and refused if they do not exist', () => {
-    expect(madrid.read('2026-07-01 12:00').ms).to.equal(Date.parse('2026-07-01T10:00Z'));
+    expect(madrid.read('2026-07-01 12:00')!.ms).to.equal(Date.parse('2026-07-01T10:00Z'));
     expect([madrid.read('2026-02-30'), madrid.read('noon'), Zone.named('Mars/Olympus')].filter(Boolean)).to.eql([]);
     expect(utc.moment('now-1mo', Date.parse('2026-03-31T10:00Z'))).to.equal(Date.parse('2026-02-28T10:00Z'));
   });
 
   it('keep all digits of a number since 1970', () => {
-    const shown = (json: string, type: string) => utc.text(timeOf(json, type).ms, timeOf(json, type).fraction);
+    const shown = (json: string, type: string) => utc.text(timeOf(json, type)!.ms, timeOf(json, type)!.fraction);
     expect(shown('1700000000123456789', 'epoch_ns')).to.equal('2023-11-14 22:13:20.123456789Z');
     expect(shown('"1700000000.5"', 'epoch_s')).to.equal('2023-11-14 22:13:20.5Z');
     expect(shown('-1', 'epoch_ms')).to.equal('1969-12-31 23:59:59.999Z');
@@ -33,7 +36,7 @@ describe("the console's times", () => {
 
 describe("the console's note on the time that a table of records covers", () => {
   it('tells of older records that are left out, also while a transaction hides newer ones', () => {
-    const note = (since: string) => load('about').coverageNote({ hiddenOffsets: 2 }, since, utc);
+    const note = (since: string) => coverageNote({ ...plainTable, hiddenOffsets: 2 }, since, utc);
     expect(note('2026-03-01T10:00:00Z')).to.match(/transaction hides up to 2 records.*oldest records are left out/);
     expect(note('beginning'))
       .to.include('transaction hides')
@@ -55,15 +58,26 @@ describe("the console's histogram of times", () => {
   });
 
   it('begins weeks on Monday and quarters with their first month, in the zone', () => {
-    expect(madrid.text(edges('2026-01-01', '2026-02-01', 5)[0])).to.equal('2025-12-29 00:00:00+01:00');
-    expect(madrid.text(edges('2026-05-20', '2027-05-01', 5)[0])).to.equal('2026-04-01 00:00:00+02:00');
+    expect(madrid.text(edges('2026-01-01', '2026-02-01', 5)[0]!)).to.equal('2025-12-29 00:00:00+01:00');
+    expect(madrid.text(edges('2026-05-20', '2027-05-01', 5)[0]!)).to.equal('2026-04-01 00:00:00+02:00');
   });
 
   it('forgets the hints of an earlier filter, which would stand beside the new rows', async () => {
-    const { Timeline, loadTimeline } = load('timeline');
     const timeline = Object.assign(new Timeline(), { hints: [{ code: 'field_unknown', field: 'levle' }] });
-    const { place } = load('address').readAddress('#/keys/logs?q=level=error&time=ts');
-    const host = { table: () => undefined, zone: utc, options: () => ({ signal: AbortSignal.abort(), zone: utc }) };
+    const { place } = readAddress('#/keys/logs?q=level=error&time=ts');
+    const context = { table: undefined, zone: utc };
+    const host: Host = {
+      isLive: true,
+      zone: utc,
+      soughtField: '',
+      render: () => {},
+      table: () => undefined,
+      place: () => place,
+      explore: () => undefined,
+      tables: () => [],
+      context: () => context,
+      options: () => ({ ...context, signal: AbortSignal.abort() }),
+    };
     await loadTimeline({ timeline, place, host, showsRows: true });
     expect(timeline.hints).to.eql([]);
   });
@@ -78,7 +92,7 @@ describe("the console's histogram of times", () => {
     const owners = new Map();
     const colors = (...names: string[]) => {
       const top = names.map((name) => ({ json: name, rows: 1 }));
-      return Object.fromEntries(seriesOf(top, owners).map(({ json, color }: Record<string, string>) => [json, color]));
+      return Object.fromEntries(seriesOf(top, owners).map(({ json, color }) => [json, color]));
     };
     expect(colors('1', '2', '"delayed"', '"cancelled"')).to.eql({
       1: 'hue0',

@@ -10,7 +10,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   runtime: [],
   formats: [],
   store: [],
-  console: [],
+  console: ['query', 'formats', 'web'],
   web: [],
   kafka: [],
   query: ['formats'],
@@ -23,7 +23,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   node: ['sql', 'cluster', 'table', 'query', 'formats', 'kafka', 'store'],
   doors: ['node', 'sql', 'cluster', 'table', 'client', 'query', 'formats', 'kafka', 'store'],
   server: ['doors', 'node', 'sql', 'cluster', 'table', 'query', 'formats', 'kafka', 'store', 'broker'],
-  cli: ['server', 'node', 'broker', 'client', 'cluster', 'embed', 'kafka', 'store', 'query', 'formats', 'console'],
+  cli: ['server', 'node', 'broker', 'client', 'cluster', 'embed', 'kafka', 'store', 'query', 'formats'],
 };
 
 /**
@@ -140,8 +140,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
   ],
   sql: ['service.ts', 'limits.ts', 'sql-error.ts', 'statement.ts', 'binary-forms.ts'],
   embed: ['embed.ts', 'streams/saved-positions.ts'],
-  console: ['where.js'],
-  web: ['types.ts', 'own-writes.ts'],
+  web: ['types.ts', 'error.ts', 'own-writes.ts'],
   node: [''],
   doors: [''],
   server: [
@@ -225,7 +224,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   '@modelcontextprotocol/server': ['src/doors/mcp/', 'src/server/explore/mcp-stdio.ts'],
   cborg: ['src/formats/encodings/cbor.ts'],
   jose: ['src/runtime/logins/verify.ts'],
-  oauth4webapi: ['src/console/'],
+  oauth4webapi: ['src/console/login/provider.ts'],
   papaparse: ['src/cli/data/row-files/csv-parsers.ts'],
   pino: ['src/runtime/logger.ts'],
   'pino-pretty': ['src/runtime/logger.ts'],
@@ -282,8 +281,7 @@ const circlesOfTypes: Readonly<Record<string, number>> = {};
 /** Files beside the modules: what people run and import. */
 const entries = ['src/cli.ts'];
 
-/** A declaration stands for its JavaScript. */
-const files = sourceFiles('src').map((file) => ({ ...file, path: file.path.replace(/\.d\.ts$/, '.js') }));
+const files = sourceFiles('src');
 const roomOf = (path: string): string | undefined => /^src\/([^/]+)\//.exec(path)?.[1];
 
 describe('imports in src', () => {

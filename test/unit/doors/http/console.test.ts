@@ -8,8 +8,10 @@ import { TestIssuer } from '../../../support/fakes/issuer.ts';
 import { AccessFile } from '../../../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
 
-const folder = new URL('../../../../src/console/', import.meta.url);
+const folder = new URL('../../../../dist/console/', import.meta.url);
 const html = { Accept: 'text/html,application/xhtml+xml,*/*;q=0.8' };
+
+const namesIn = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map((match) => match[1]!);
 
 describe('the console', () => {
   let node: TestNode;
@@ -28,27 +30,36 @@ describe('the console', () => {
     }
   });
 
-  it('consists of small files that a browser loads again only when they have changed', async () => {
-    let bytes = 0;
-    let sqlBytes = 0;
-    for (const path of [
-      '/',
-      ...readdirSync(folder).flatMap((name) => (/\.(html|ts)$/.test(name) ? [] : `/console/${name}`)),
-    ]) {
+  it('consists of files that a browser loads again only when they have changed', async () => {
+    const names = readdirSync(folder).filter((name) => name !== 'index.html');
+    for (const path of ['/', ...names.map((name) => `/console/${name}`)]) {
       const packed = { ...html, 'Accept-Encoding': 'gzip' };
       const { status, headers, body } = await ask(node, 'GET', path, { headers: packed });
       expect([status, headers['cache-control']]).to.deep.equal([200, 'no-cache']);
-      // A node's console loads the files of the SQL page, the login and downloads when it needs them, and those of
-      // `explore` never.
-      if (path.startsWith('/console/sql')) sqlBytes += body.length;
-      else if (!/^\/console\/(explore|login|download)/.test(path)) bytes += body.length;
       expect(gunzipSync(body).equals((await ask(node, 'GET', path, { headers: html })).body)).to.equal(true);
       const again = { ...packed, 'If-None-Match': String(headers.etag) };
       const second = await ask(node, 'GET', path, { headers: again });
       expect([second.status, second.body.length]).to.deep.equal([304, 0]);
     }
-    expect(bytes).to.be.lessThan(119_000);
-    expect(sqlBytes).to.be.lessThan(20_000);
+  });
+
+  it('has a small first load, without the login, downloads, the SQL page and explore', async () => {
+    const page = await ask(node, 'GET', '/', { headers: html });
+    const names = new Set(namesIn(page.text, /"console\/(.+?)"/g));
+    const later: string[] = [];
+    let minifiedBytes = page.body.length;
+    // The set grows meanwhile.
+    for (const name of names) {
+      const { status, text, body } = await ask(node, 'GET', `/console/${name}`);
+      expect(status, name).to.equal(200);
+      minifiedBytes += body.length;
+      for (const imported of namesIn(text, /(?:from|import)"\.\/(.+?)"/g)) {
+        names.add(imported);
+      }
+      later.push(...namesIn(text, /import\("\.\/(\w+)-/g));
+    }
+    expect(later).to.include.members(['login', 'provider', 'download', 'sql', 'explore']);
+    expect(minifiedBytes).to.be.lessThan(200_000);
   });
 
   it('may load and ask only its own node, stands in no other page, and makes no HTML out of text', async () => {
