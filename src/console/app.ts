@@ -51,7 +51,9 @@ class Session {
   last = { table: '', prefix: '' };
   /** The last URL of the Keys page, to return to from other pages. */
   lastKeys = { table: '', prefix: '', hash: '' };
-  /** The tables seen so far. If one closes, the page must not switch to the default table, which may have the same keys. */
+  /**
+   * The tables seen so far. If one closes, the page must not switch to the default table, which may have the same keys.
+   */
   seen: Set<string> = new Set();
   queries = new Queries();
   sql: SqlPage | undefined;
@@ -128,8 +130,9 @@ function followZone() {
   const { page, place } = readAddress(location.hash);
   const name = keyText(place.zone);
   if (name !== '' && name !== host.zone.name) host.zone = Zone.named(name) ?? utc;
-  if (name === '' && host.zone.name !== 'UTC' && (page === 'keys' || page === 'changes'))
+  if (name === '' && host.zone.name !== 'UTC' && (page === 'keys' || page === 'changes')) {
     history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
+  }
 }
 
 function zoneNotice() {
@@ -142,8 +145,9 @@ function linkOf(name: string) {
   const { last, lastKeys, name: page } = app.session;
   const { table, prefix } = last;
   if ((name !== 'keys' && name !== 'changes') || table === '') return `#/${name}`;
-  if (name === 'keys' && page !== 'keys' && lastKeys.table === table && lastKeys.prefix === prefix)
+  if (name === 'keys' && page !== 'keys' && lastKeys.table === table && lastKeys.prefix === prefix) {
     return lastKeys.hash;
+  }
   return addressOf(name, { table, prefix });
 }
 
@@ -177,7 +181,8 @@ function open() {
   leaveClosedPage();
   followZone();
   const named = route();
-  // Under `bitacora explore`, `visit` opens the topic as a table, returns false until it is ready, and may edit the URL.
+  // Under `bitacora explore`, `visit` opens the topic as a table, returns false until it is ready, and may edit the
+  // URL.
   const hasTable = app.explore?.visit(named.name, named.place.table) !== false;
   const { name, place } = route();
   if (name !== session.name) scrollTo(0, 0);
@@ -246,12 +251,15 @@ function render(withMain = true) {
   const notice = message ?? (self !== undefined && lacksKafka(self) ? withoutKafka : tableNotice());
   show(part('notice'), notice !== undefined && !needsLogin() && h('p.problem', notice));
   if (!withMain) return;
-  if (needsLogin())
+  if (needsLogin()) {
     show(part('main'), app.loginPage?.view(problem) ?? h('p.problem', 'Load this page again to log in.'));
-  else if (status === undefined) show(part('main'), h('p.hint', 'Loading …'));
-  else if (!self && status.tables.length === 0)
+  } else if (status === undefined) {
+    show(part('main'), h('p.hint', 'Loading …'));
+  } else if (!self && status.tables.length === 0) {
     show(part('main'), h('h1.hidden', 'No tables'), h('p.empty', withoutRights));
-  else show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
+  } else {
+    show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
+  }
 }
 
 function pageView() {
@@ -266,8 +274,9 @@ function tableNotice() {
   const table = shownTable();
   if (table === undefined) return `This node no longer serves the table “${shown}”.`;
   if (table.swap === undefined) return undefined;
-  if (table.swap.state === 'failed')
+  if (table.swap.state === 'failed') {
     return `The table “${shown}” cannot switch to topic “${table.swap.topic}”. The overview says why.`;
+  }
   return `The table “${shown}” is switching to topic “${table.swap.topic}”. Writes are refused until all nodes have switched.`;
 }
 
@@ -327,7 +336,8 @@ function begin(user?: Login) {
 
 /** Loads the page that asks for a login. */
 async function prepareLogin(signal: AbortSignal) {
-  // After a 401, test for `bitacora explore`, which alone redirects /explore/enter to the console. Omit credentials to avoid a password prompt.
+  // After a 401, test for `bitacora explore`, which alone redirects /explore/enter to the console. Omit credentials to
+  // avoid a password prompt.
   const response = await fetch(nodeUrl('/explore/enter'), { signal, credentials: 'omit' }).catch(() => undefined);
   if (response?.url === nodeUrl('/')) await enterMode('explore');
   else await (await loadLoginPage()).readClients();
@@ -352,8 +362,9 @@ async function poll() {
     const sourceBefore = shownSource();
     const tableBefore = shownTable();
     session.status = { tables, members, troubles };
-    for (const each of session.status.tables)
+    for (const each of session.status.tables) {
       each.troubles = session.status.troubles.filter(({ table }) => table === each.table);
+    }
     for (const { table } of tables) session.seen.add(table);
     if (app.explore) app.explore.observe(tables, askedAtMs);
     else if (!isFirst && session.page instanceof KeysPage && shownSource() !== sourceBefore) {

@@ -1,4 +1,5 @@
-// The short filter syntax, such as `price<500`. The commands and the console import this file, so it uses no browser or Node.js API.
+// The short filter syntax, such as `price<500`. The commands and the console import this file, so it uses no browser or
+// Node.js API.
 
 import { isJson } from '../formats/json/text.ts';
 
@@ -89,7 +90,9 @@ function leadingObject(text: string) {
   return text;
 }
 
-/** Translates an expression of the filter bar or of `--filter` to JSON. `and`, or a space, binds more tightly than `or`. */
+/**
+ * Translates an expression of the filter bar or of `--filter` to JSON. `and`, or a space, binds more tightly than `or`.
+ */
 export function expressionOf(text: string, refusal: Refusal, adjust: Adjust = (_, json) => json) {
   const tokens = tokensOf(text);
   const refused = (why: string) => refusal(text.trim().slice(0, 80), why);
@@ -108,8 +111,9 @@ export function expressionOf(text: string, refusal: Refusal, adjust: Adjust = (_
       else if (/^[^"[{]*\([^)]*$/.test(next)) throw own(`Parentheses go around whole conditions. ${quoteAdvice}`);
       else if (!/^and$/i.test(next)) branches.at(-1)?.push(conditionOf(next, own, adjust));
     }
-    if ((depth > 0 || branches.length > 1) && branches.some((each) => each.length === 0))
+    if ((depth > 0 || branches.length > 1) && branches.some((each) => each.length === 0)) {
       throw refused('Write a condition on both sides of "or", and between parentheses.');
+    }
     return joined(
       '$or',
       branches.map((each) => joined('$and', each)),
@@ -148,12 +152,14 @@ export function withFixedTimes(text: string, fix: (relative: string) => string) 
     fixed += text.slice(end, at);
     end = at + each.length;
     const [, , sign = '', value = ''] = parts.exec(each) ?? [];
-    if (each.startsWith('{'))
+    if (each.startsWith('{')) {
       fixed += each.replace(
         /(?<="\$[gl]te?"\s*:\s*)\{\s*"\$now"\s*:\s*"(-?)\+?(\w+)"\s*\}/g,
         (_, minus, by) => `"${fix(`now${minus || '+'}${by}`)}"`,
       );
-    else fixed += /^[<>]/.test(sign) && relativeTime.test(value.trim()) ? each.replace(/now[-+\w]*$/, fix) : each;
+    } else {
+      fixed += /^[<>]/.test(sign) && relativeTime.test(value.trim()) ? each.replace(/now[-+\w]*$/, fix) : each;
+    }
   }
   return fixed;
 }
@@ -178,7 +184,10 @@ export function translated(old: string) {
   return spelled.join(' ');
 }
 
-/** Translates one condition to JSON. `adjust` may rewrite its value. Without `adjust`, the word "now" is text, not the current time. */
+/**
+ * Translates one condition to JSON. `adjust` may rewrite its value. Without `adjust`, the word "now" is text, not the
+ * current time.
+ */
 function conditionOf(condition: string, refusal: (why: string) => Error, adjust?: Adjust) {
   if (condition.startsWith('{')) {
     if (isJson(condition)) return condition;
@@ -187,8 +196,9 @@ function conditionOf(condition: string, refusal: (why: string) => Error, adjust?
   const { field, sign, name, given, json } = comparisonOf(condition, refusal);
   let constant = adjust && !(sign in textOperators) ? adjust(field, json) : json;
   if (adjust && /^[<>]/.test(sign) && /^now($|[-+])/.test(given)) {
-    if (!relativeTime.test(given))
+    if (!relativeTime.test(given)) {
       throw refusal('Write a time such as now-15m, with one of the units s m h d w mo y. Put a text in double quotes.');
+    }
     constant = `{"$now":"${given.slice(3) || '0s'}"}`;
   }
   return `{${JSON.stringify(field)}:{"${name}":${constant}}}`;

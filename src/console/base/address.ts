@@ -1,4 +1,5 @@
-// Parses and builds the URL hash, which decides what a page shows. Its values stay percent-encoded, because keys may have any bytes.
+// Parses and builds the URL hash, which decides what a page shows. Its values stay percent-encoded, because keys may
+// have any bytes.
 
 import { translated } from '../../query/where.ts';
 import { keyText } from './api.ts';
@@ -33,7 +34,10 @@ export type Place = Record<'table' | (typeof names)[number], string>;
 
 export const unfiltered = { search: '', filter: '', from: '', to: '', sort: '', after: '' };
 
-/** Parses `#/PAGE/TABLE?PARAMETERS`. The filter is in `q`. Old links have it in `filter`, so convert its syntax, and default to UTC. */
+/**
+ * Parses `#/PAGE/TABLE?PARAMETERS`. The filter is in `q`. Old links have it in `filter`, so convert its syntax, and
+ * default to UTC.
+ */
 export function readAddress(hash: string) {
   const [path = '', query = ''] = hash.slice(1).split('?');
   const [, page = '', table = ''] = path.split('/');

@@ -161,7 +161,8 @@ export async function request(path: string, { headers = {}, ...options }: Reques
       ...options,
       headers: { ...headers, ...authorization },
       cache: 'no-store',
-      // A 401 opens a password prompt unless `Sec-Fetch-Mode` tells the node that a script is asking. Insecure pages lack that header, so omit credentials.
+      // A 401 opens a password prompt unless `Sec-Fetch-Mode` tells the node that a script is asking. Insecure pages
+      // lack that header, so omit credentials.
       credentials: isSecureContext ? 'same-origin' : 'omit',
     });
   };
@@ -191,7 +192,10 @@ export function versionOf({ partition, offset, topic }: Version) {
   return `${partition}-${offset}${topic === undefined ? '' : `@${topic}`}`;
 }
 
-/** Parses a response with entries. A non-string `value` stays text in `valueJson`, because the browser would round its numbers. */
+/**
+ * Parses a response with entries. A non-string `value` stays text in `valueJson`, because the browser would round its
+ * numbers.
+ */
 export function parseEntries<Body>(text: string): Body {
   // Matches a `"value":` that is not followed by a string.
   const opening = /"value":\s*(?=[^"\s])/y;
@@ -286,9 +290,10 @@ interface Watcher {
 }
 
 /**
- * Calls and awaits `onEvents` with up to `eventsMax` changes at a time, until `signal` aborts. When the connection breaks or the page
- * was hidden, the watch continues after the last change. `onProblem` gets the reason while there is no connection, then undefined.
- * The event `reset` means that changes were missed, for example because the table has switched to another topic.
+ * Calls and awaits `onEvents` with up to `eventsMax` changes at a time, until `signal` aborts. When the connection
+ * breaks or the page was hidden, the watch continues after the last change. `onProblem` gets the reason while there is
+ * no connection, then undefined. The event `reset` means that changes were missed, for example because the table has
+ * switched to another topic.
  * @param query the parameters of a watch, or the body of a live query, each of whose results counts as a `put`
  */
 export async function watch(query: string, { signal, onEvents, onProblem, onOpen }: Watcher) {

@@ -25,7 +25,8 @@ function addCells(cells: Map<string, Cell>, fields: Fields, above: string[]) {
     const path = [...above, member];
     const name = path.join('.');
     const inner = json.startsWith('{"') && path.length < depthMax && name !== recordKey ? membersOf(json) : undefined;
-    // Do not split MongoDB's {"$oid":…}, which is one value, or an object with an empty name, which no filter can address.
+    // Do not split MongoDB's {"$oid":…}, which is one value, or an object with an empty name, which no filter can
+    // address.
     const isParent =
       inner !== undefined &&
       inner.size <= membersMax &&
@@ -60,7 +61,9 @@ export function columnsOf(rows: Row[], before: Map<string, string[]>, needed: st
   return new Map([...families.values()].flat());
 }
 
-/** Returns the field names of objects in arrays, such as `lines.price`. Filters can use them, but they have no column. */
+/**
+ * Returns the field names of objects in arrays, such as `lines.price`. Filters can use them, but they have no column.
+ */
 export function namesInLists(row: Row) {
   return [...cellsOf(row)].flatMap(([name, { json }]) =>
     json.startsWith('[{"') ? [...membersOf(itemsOf(json)[0] ?? '{}').keys()].map((member) => `${name}.${member}`) : [],

@@ -40,8 +40,8 @@ type Handlers<E> = {
 export type Props<E = HTMLElement> = Handlers<E> & Record<string, Attribute | ((event: never) => unknown)>;
 
 /**
- * Creates an element: `h('p.hint', { id: 'a' }, 'text')`. The properties are optional. A function becomes an event handler, and `true` an
- * attribute without a value.
+ * Creates an element: `h('p.hint', { id: 'a' }, 'text')`. The properties are optional. A function becomes an event
+ * handler, and `true` an attribute without a value.
  * @param name with a class, if it has one
  */
 export function h<Name extends string>(
@@ -70,8 +70,9 @@ function fill(element: Element, props: Record<string, unknown>, children: (Child
     else if (value !== undefined && value !== false) setAttribute(element, name, value === true ? '' : String(value));
   }
   for (const child of children.flat()) {
-    if (child !== undefined && child !== null && child !== false)
+    if (child !== undefined && child !== null && child !== false) {
       element.append(typeof child === 'number' ? String(child) : child);
+    }
   }
   return element;
 }
@@ -83,16 +84,18 @@ function setAttribute(element: Element, name: string, value: string) {
 }
 
 /**
- * Updates the children of `parent` to match `children`, and changes only what differs. So the focus, the selection and the scroll position stay, and
- * screen readers repeat nothing. Elements with an `id` are matched by it, even if they have moved.
+ * Updates the children of `parent` to match `children`, and changes only what differs. So the focus, the selection and
+ * the scroll position stay, and screen readers repeat nothing. Elements with an `id` are matched by it, even if they
+ * have moved.
  */
 export function show(parent: Element, ...children: (Child | Child[])[]) {
   const focused = document.activeElement as HTMLElement | null;
   const keeper = focused?.closest<HTMLElement>('[data-keeps-focus]');
   morph(parent, [...h('div', {}, ...children).childNodes]);
   // Moving an element drops its focus, so restore it. If the element is gone, focus its `data-keeps-focus` ancestor.
-  if (keeper && document.activeElement !== focused)
+  if (keeper && document.activeElement !== focused) {
     (focused?.isConnected ? focused : keeper).focus({ preventScroll: true });
+  }
 }
 
 function morph(parent: Element, wanted: ChildNode[]) {

@@ -15,7 +15,8 @@ export function prefixesOf(table: Table | undefined, right: Right) {
  * @param key percent-encoded
  */
 export function may(table: Table | undefined, right: Right, key?: string) {
-  // Prefixes apply to a key's stored bytes. Those are unknown for a number or a key with a schema, so skip the check then.
+  // Prefixes apply to a key's stored bytes. Those are unknown for a number or a key with a schema, so skip the check
+  // then.
   const isText = /^(auto|string|json|bytes)$/.test(table?.format.key ?? '') && table?.rows !== 'records';
   return prefixesOf(table, right).some(
     (prefix) => key === undefined || !isText || prefix.startsWith('%00') || beginsWith(key, prefix),

@@ -1,4 +1,5 @@
-// Shows and parses times in the page's zone. A shown time has its UTC offset, so it means the same wherever it is pasted.
+// Shows and parses times in the page's zone. A shown time has its UTC offset, so it means the same wherever it is
+// pasted.
 
 import { Zone as ZoneOffsets } from '../../formats/times/zone.ts';
 import { relativeTime } from '../../query/where.ts';
@@ -54,7 +55,10 @@ export class Zone {
     return ms + this.offsetMs(ms);
   }
 
-  /** Converts wall time to an instant. A repeated hour gives its first instant, and a skipped time uses the earlier offset. */
+  /**
+   * Converts wall time to an instant. A repeated hour gives its first instant, and a skipped time uses the earlier
+   * offset.
+   */
   instant(wall: number) {
     const before = wall - this.offsetMs(wall - dayMs);
     const after = wall - this.offsetMs(wall + dayMs);

@@ -27,7 +27,10 @@ interface Frame {
   pageView: () => Child[] | undefined;
 }
 
-/** The `localStorage` key that shares the token with new tabs, since a login is per tab. The token is valid until `bitacora explore` exits. */
+/**
+ * The `localStorage` key that shares the token with new tabs, since a login is per tab. The token is valid until
+ * `bitacora explore` exits.
+ */
 const tokenName = 'bitacora-explore-token';
 const withoutKafka = 'Kafka does not respond, so the rows may be out of date.';
 
@@ -96,12 +99,16 @@ export class Explore implements ExploreExtras {
     observeTopic(this.opened, all, askedAtMs);
   }
 
-  /** Returns a function that takes a console URL and draws the `bitacora explore` command that opens that page elsewhere. */
+  /**
+   * Returns a function that takes a console URL and draws the `bitacora explore` command that opens that page
+   * elsewhere.
+   */
   async commandView() {
     const command = await json<{ words: string[]; needsLogin: boolean }>('/explore/command').catch(() => undefined);
     return (address: string) => {
-      if (command === undefined)
+      if (command === undefined) {
         return [h('p.problem', '“bitacora explore” does not respond, so its command is missing.')];
+      }
       const words = [...command.words, '--open', address].map((word) =>
         /^[\w./:-]+$/.test(word) ? word : quoted(word),
       );

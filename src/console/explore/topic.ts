@@ -42,7 +42,10 @@ const spans = {
   '30d': '30 days ago',
 };
 
-/** Returns the settings that the user has chosen for a topic. They survive a reload of the page, and the closing of the table. */
+/**
+ * Returns the settings that the user has chosen for a topic. They survive a reload of the page, and the closing of the
+ * table.
+ */
 function choicesOf(topic: string): Settings {
   return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
 }
@@ -56,7 +59,10 @@ function addressedSettings(): Settings {
   );
 }
 
-/** Whether the open table has the `wanted` settings. `{}` matches any table. Otherwise `since` must match even if `wanted` omits it. */
+/**
+ * Whether the open table has the `wanted` settings. `{}` matches any table. Otherwise `since` must match even if
+ * `wanted` omits it.
+ */
 function fits(wanted: Settings, { settings }: Opening) {
   const own = { types: {}, ...settings };
   const isSame = (name: keyof Settings) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
@@ -146,8 +152,9 @@ function choose(at: Visit, change: Settings) {
   if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
   // If the time field gets another type, the URL's time filter no longer fits, so clear it.
   const field = keyText(readAddress(location.hash).place.time);
-  if (change.types && change.types[field] !== at.opening?.settings.types?.[field])
+  if (change.types && change.types[field] !== at.opening?.settings.types?.[field]) {
     history.replaceState(null, '', changedAddress({ time: '', from: '', to: '', after: '' }));
+  }
   reopen(at, choices);
 }
 
@@ -164,12 +171,17 @@ export function observeTopic(at: Visit | undefined, tables: Table[], askedAtMs: 
     return reopen(at, choicesOf(at.topic));
   }
   at.table = table;
-  if (table === undefined) at.phase = 'closed';
-  else if (table.state === 'refused') at.phase = 'refused';
+  if (table === undefined) {
+    at.phase = 'closed';
+  } else if (table.state === 'refused') {
+    at.phase = 'refused';
+  }
   // A table that lags behind a busy topic never becomes ready, so show its rows anyway.
-  else if (table.ready || (table.state === 'serving' && (before === 'ready' || table.lagMs > 1_000)))
+  else if (table.ready || (table.state === 'serving' && (before === 'ready' || table.lagMs > 1_000))) {
     at.phase = 'ready';
-  else at.phase = 'reading';
+  } else {
+    at.phase = 'reading';
+  }
   if (at.phase !== before) at.host.open();
 }
 
@@ -299,8 +311,9 @@ function obstacleView(at: Visit) {
     );
   }
   const has = (wanted: string) => table?.troubles?.some(({ code }) => code === wanted);
-  if (has('topic_missing'))
+  if (has('topic_missing')) {
     return view('This topic was deleted', 'Kafka no longer has a topic of this name.', again('Try again'));
+  }
   const sentence = `${reason.charAt(0).toUpperCase()}${reason.slice(1)}.`;
   if (!has('table_too_large')) return view('This topic cannot be shown', sentence, again('Try again'));
   return view(

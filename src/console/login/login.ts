@@ -98,8 +98,9 @@ export class LoginPage {
 function refusalText({ grant }: Login, refusal: Error | undefined) {
   if (grant === undefined) return 'The name or the token is wrong.';
   // Tokens count whole seconds, so one may expire a little sooner than its provider has said.
-  if (Date.now() + 2_000 >= (grant.expiresAtMs ?? Number.POSITIVE_INFINITY))
+  if (Date.now() + 2_000 >= (grant.expiresAtMs ?? Number.POSITIVE_INFINITY)) {
     return 'Your login has expired. Log in again to return to this page.';
+  }
   const reason = refusal?.message.replace(/^.*(The token is not valid|has no valid token)\. /, '');
   return `The node does not accept the token from ${grant.client.name}. ${reason}`;
 }

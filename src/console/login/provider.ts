@@ -1,4 +1,5 @@
-// Logs in at an identity provider by authorization code with PKCE. The tokens stay in this tab, and the node keeps no session.
+// Logs in at an identity provider by authorization code with PKCE. The tokens stay in this tab, and the node keeps no
+// session.
 
 /*! This file includes oauth4webapi, under the MIT license in oauth4webapi-license.md beside it. */
 import * as oauth from 'oauth4webapi';
@@ -6,7 +7,9 @@ import { nodeUrl } from '../base/node-url.ts';
 import type { Client, Grant, Login } from '../base/stored-login.ts';
 import { login, setLogin } from '../base/stored-login.ts';
 
-/** The storage key for the OAuth state, the PKCE verifier and the page to return to, while the user is at the provider. */
+/**
+ * The storage key for the OAuth state, the PKCE verifier and the page to return to, while the user is at the provider.
+ */
 const attemptName = 'bitacora-login-attempt';
 /** This storage key is set while the provider may still have a session for a user who has logged out. */
 const loggedOutName = 'bitacora-logged-out';
@@ -78,7 +81,8 @@ export function renew(old: Login) {
       const response = await oauth.refreshTokenGrantRequest(server, client, oauth.None(), refreshToken, options);
       next = loginOf(name, grant, await oauth.processRefreshTokenResponse(server, client, response));
     } catch (error) {
-      // Keep the old token, which works until it expires. Retry later, unless the provider has refused the refresh token.
+      // Keep the old token, which works until it expires. Retry later, unless the provider has refused the refresh
+      // token.
       const isRefused = error instanceof oauth.ResponseBodyError && error.error === 'invalid_grant';
       next = isRefused
         ? { name, token: old.token, grant: { ...grant, refreshToken: undefined } }
@@ -96,8 +100,9 @@ export async function endLogin({ client, idToken, refreshToken }: Grant) {
   localStorage.setItem(loggedOutName, '');
   const { server, options } = await discover(client);
   // Revoke the refresh token. Ignore a failure: some providers forbid this, and the tab has deleted the token anyway.
-  if (refreshToken !== undefined && server.revocation_endpoint !== undefined)
+  if (refreshToken !== undefined && server.revocation_endpoint !== undefined) {
     await oauth.revocationRequest(server, client, oauth.None(), refreshToken, options).catch(() => {});
+  }
   if (server.end_session_endpoint === undefined) return;
   const parameters = { client_id: client.client_id, post_logout_redirect_uri: nodeUrl('/') };
   location.assign(
@@ -141,13 +146,15 @@ function withParameters(endpoint: string | undefined = '', parameters: Record<st
 
 /** Returns an error that says what to do. */
 function explained({ name, issuer }: Client, error: unknown) {
-  if (error instanceof oauth.AuthorizationResponseError || error instanceof oauth.ResponseBodyError)
+  if (error instanceof oauth.AuthorizationResponseError || error instanceof oauth.ResponseBodyError) {
     return new Error(
       `${name} has refused the login: ${error.error_description ?? 'no reason given'} (${error.error}).`,
     );
-  if (error instanceof TypeError || error instanceof DOMException)
+  }
+  if (error instanceof TypeError || error instanceof DOMException) {
     return new Error(
       `The browser cannot reach ${name} at ${issuer}. If it is running, let it allow requests from ${location.origin} (CORS).`,
     );
+  }
   return new Error(`The response of ${name} is not valid: ${(error as Error).message}.`);
 }

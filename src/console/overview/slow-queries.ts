@@ -73,8 +73,9 @@ export function failureNotice({ recent, slowest, isRefused }: Queries) {
 }
 
 export function queryState({ all, slow, failed }: Recent) {
-  if (failed > 0)
+  if (failed > 0) {
     return h('div', h('span', { class: 'state bad' }, `${count(failed)} of ${count(all)} queries failed`));
+  }
   return slow > 0 && h('div', h('span', { class: 'state warn' }, `${count(slow)} of ${count(all)} queries were slow`));
 }
 

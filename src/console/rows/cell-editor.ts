@@ -23,8 +23,9 @@ function jsonOf(text: string, kind: string) {
 }
 
 function explanation(error: Error) {
-  if (error instanceof ApiError && error.code === 'key_not_found')
+  if (error instanceof ApiError && error.code === 'key_not_found') {
     return 'Somebody has deleted this row, or it has expired. Nothing was written.';
+  }
   const isUnknown = !(error instanceof ApiError) || [500, 502, 504].includes(error.status);
   if (!isUnknown) return error.message;
   const why = error instanceof ApiError ? error.message : 'The node did not respond.';
@@ -85,7 +86,8 @@ export function editCell(
     const data = new FormData(event.currentTarget);
     const typed = String(data.get('value')).replaceAll('\r\n', '\n');
     const chosen = String(data.get('kind'));
-    // Close without saving if the user has not edited the text. A text area turns CRLF into LF, so a save could alter the value.
+    // Close without saving if the user has not edited the text. A text area turns CRLF into LF, so a save could alter
+    // the value.
     if (!hasTried && !isEmpty && chosen === kind && typed === before.replace(/\r\n?/g, '\n')) return dialog.close();
     try {
       const json = jsonOf(before.includes('\r\n') ? typed.replaceAll('\n', '\r\n') : typed, chosen);
@@ -163,7 +165,10 @@ export function editCell(
   input.select();
 }
 
-/** Returns the row's JSON at a path. `isBlocked` means that a parent is not an object, so a merge patch of the cell would overwrite that parent. */
+/**
+ * Returns the row's JSON at a path. `isBlocked` means that a parent is not an object, so a merge patch of the cell
+ * would overwrite that parent.
+ */
 function cellAt({ fields }: Row, [first = '', ...rest]: string[]): { json: string | undefined; isBlocked: boolean } {
   if (fields === undefined) return { json: undefined, isBlocked: true };
   let json = fields.get(first);
@@ -182,9 +187,9 @@ export function isPatchable(row: Row, path: string[]) {
 }
 
 /**
- * Sets the cell to `json` with a conditional merge patch; `null` removes the field. Values stay JSON text, so no number is rounded.
- * If others have changed only other fields, it retries on their version.
- * Returns undefined if the cell has the value now, and otherwise the conflicting row. Throws what `request` throws.
+ * Sets the cell to `json` with a conditional merge patch; `null` removes the field. Values stay JSON text, so no number
+ * is rounded. If others have changed only other fields, it retries on their version. Returns undefined if the cell has
+ * the value now, and otherwise the conflicting row. Throws what `request` throws.
  */
 async function patchCell(
   { table, format }: Table,

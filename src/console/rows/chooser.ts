@@ -27,7 +27,10 @@ export function shownColumns(all: string[], fields: string, lead: Lead) {
   return [...new Set(names)].filter((name) => name !== lead?.time).slice(0, columnsMax);
 }
 
-/** Orders columns: first the field that colors the histogram and the record's key, last its partition, offset and headers. */
+/**
+ * Orders columns: first the field that colors the histogram and the record's key, last its partition, offset and
+ * headers.
+ */
 function choices(all: string[], lead: Lead) {
   if (lead === undefined) return all;
   const rank = (name: string) => {

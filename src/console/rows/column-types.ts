@@ -31,8 +31,8 @@ function isQuotedNumber(json = '') {
 }
 
 /**
- * Learns which columns of quoted digits are numbers by their schema, such as decimals. Returns whether it found one. It watches one row's key with a numeric
- * filter, because a query could scan the whole table.
+ * Learns which columns of quoted digits are numbers by their schema, such as decimals. Returns whether it found one. It
+ * watches one row's key with a numeric filter, because a query could scan the whole table.
  */
 export async function learnTypes(
   about: Table,
@@ -60,7 +60,8 @@ export async function learnTypes(
         signal: AbortSignal.any([signal, done.signal]),
       });
       const { event, shard } = JSON.parse((await lines(response).next()).value?.[0] ?? '{}');
-      // The watch sends `put` if the row matches the numeric filter. `synced` means that the value is text, unless the row is on another shard.
+      // The watch sends `put` if the row matches the numeric filter. `synced` means that the value is text, unless the
+      // row is on another shard.
       if (event === 'put' || (event === 'synced' && !shard)) quotedNumbers.set(name, event === 'put');
       hasFound ||= event === 'put';
     } catch {

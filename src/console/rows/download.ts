@@ -9,7 +9,9 @@ import type { KeysPage } from './keys.ts';
 import { readAll } from './query.ts';
 
 const limits = { rows: 100_000, characters: 50_000_000 };
-/** With more fields than this, the field names are probably data, so the CSV has whole values in one column, `_value`. */
+/**
+ * With more fields than this, the field names are probably data, so the CSV has whole values in one column, `_value`.
+ */
 const columnsMax = 200;
 
 export async function download(page: KeysPage, table: Table) {

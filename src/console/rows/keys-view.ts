@@ -96,11 +96,12 @@ function listView(page: KeysPage, table: Table | undefined) {
   ];
   const pages = (text: Child) => h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
   const all = page.isWholeTable && isPart ? table.keys : undefined;
-  if (page.showsRows)
+  if (page.showsRows) {
     return [
       ...rowsView(page, table, list, all ?? total),
       isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
     ];
+  }
   return [
     hiddenNote(table) && h('p.hint', hiddenNote(table)),
     entryTable(rows, (key) => page.address({ key }), page.host.context(), place.key),
@@ -239,12 +240,13 @@ function emptyList(page: KeysPage, shown: Table) {
   const hidden = hiddenNote(shown);
   if (hidden) return h('p.empty', hidden);
   if (shown.view && prefix === '') return h('p.empty', `The view “${table}” has no rows.`);
-  if (page.isRecords)
+  if (page.isRecords) {
     return h(
       'div.empty',
       h('p', `The table “${table}” has no records.`),
       h('p', completeNote(completeSince, page.host.zone)),
     );
+  }
   if (prefix !== '') return h('div.empty', h('p', `No key begins with “${keyText(prefix)}”.`), historyNote(page));
   if (skipped) {
     const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;

@@ -151,7 +151,8 @@ export class KeysPage {
     const left = this.address({ key: place.key, tab: '' });
     closeValueMenu();
     if (!keeps('search')) showSearch(this.searchBox, next.search);
-    // The Back button can change the filter while its input has the focus. A redraw skips a focused input, so set it here.
+    // The Back button can change the filter while its input has the focus. A redraw skips a focused input, so set it
+    // here.
     const input = document.querySelector<HTMLInputElement>('#filter input');
     if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
     this.place = next;
@@ -248,7 +249,8 @@ export async function load(page: KeysPage, isUpdate = false) {
   page.isStale = false;
   page.isResting = true;
   page.isBuilding = false;
-  // Called while the node builds columns. Restarts `startMs`, so that this one-time wait does not lengthen the pause between loads.
+  // Called while the node builds columns. Restarts `startMs`, so that this one-time wait does not lengthen the pause
+  // between loads.
   const waitForColumns = (isForRows: boolean) => {
     if (signal.aborted) return;
     startMs = performance.now();
@@ -301,10 +303,11 @@ export async function load(page: KeysPage, isUpdate = false) {
     page.problem = error as Error;
     page.isBuilding = false;
     // The node is still reading the topic, or the user is over a limit.
-    if (error instanceof ApiError && [429, 503].includes(error.status))
+    if (error instanceof ApiError && [429, 503].includes(error.status)) {
       setTimeout(() => {
         if (!signal.aborted) void load(page);
       }, 2_000);
+    }
   }
   // Pause nine times as long as the load took, so that this page takes at most a tenth of the node's time.
   const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
@@ -313,11 +316,13 @@ export async function load(page: KeysPage, isUpdate = false) {
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
   }, restMs);
-  // Poll if a time filter is relative, such as "last hour". Also poll a view with several pages, since its live query covers only one.
-  if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined)))
+  // Poll if a time filter is relative, such as "last hour". Also poll a view with several pages, since its live query
+  // covers only one.
+  if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined))) {
     void pause(Math.max(restMs, clockEveryMs), signal).then(() => {
       if (!signal.aborted && page.live) void load(page, true);
     });
+  }
   follow(page);
   host.render();
 }
@@ -346,7 +351,8 @@ export function follow(page: KeysPage) {
     onEvents: (events) => {
       if (events.length > 0) update();
     },
-    // Reload, because a row may have changed between the load and the start of the watch. A view need not: its live query sends a first result.
+    // Reload, because a row may have changed between the load and the start of the watch. A view need not: its live
+    // query sends a first result.
     onOpen: () => {
       if (!page.isView) update();
     },

@@ -46,7 +46,10 @@ export const buildingNote =
 const attemptsMax = 30;
 export const timeAdvice = 'Write a time such as 2026-03-01 14:30, now or now-2h.';
 
-/** Whether the rows are filtered or sorted, and so need a query. Otherwise a scan is used, which also returns non-JSON values. */
+/**
+ * Whether the rows are filtered or sorted, and so need a query. Otherwise a scan is used, which also returns non-JSON
+ * values.
+ */
 export function isQuery(search: Place) {
   return isNarrowed(search) || search.sort !== '';
 }
@@ -61,12 +64,18 @@ export function followsClock({ from, to, filter }: Place) {
   return from.startsWith('now') || to.startsWith('now') || withFixedTimes(text, () => '') !== text.trimEnd();
 }
 
-/** Returns the field for the histogram and the time filter: the URL's, or else the table's first time field (`$record.time` is last). */
+/**
+ * Returns the field for the histogram and the time filter: the URL's, or else the table's first time field
+ * (`$record.time` is last).
+ */
 export function timeFieldOf({ time }: Place, table: Options['table']) {
   return keyText(time) || table?.timeFields?.[0];
 }
 
-/** Returns the default sort of records, newest first. It uses the URL's `time` field, if any, so old links keep their order. */
+/**
+ * Returns the default sort of records, newest first. It uses the URL's `time` field, if any, so old links keep their
+ * order.
+ */
 export function newestFirst({ time }: Place) {
   const field = /^[^-,][^,]*$/.exec(keyText(time))?.[0] ?? '$record.time';
   // The offset breaks ties, because many records share a millisecond.
@@ -105,8 +114,9 @@ function rangeFilters(search: Place, { table, zone }: Context) {
   const field = timeFieldOf(search, table);
   return Object.entries({ $gte: keyText(search.from), $lt: keyText(search.to) }).flatMap(([name, text]) => {
     if (text === '') return [];
-    if (field === undefined)
+    if (field === undefined) {
       throw new Error('The address has a range of time, but this table has no field with times.');
+    }
     const time = zone.read(text);
     if (!time && !relativeTime.test(text)) throw new Error(`“${text}” is not a time. ${timeAdvice}`);
     const bound = time ? zone.text(time.ms, time.fraction) : { $now: text.slice(3) || '0s' };
@@ -114,7 +124,10 @@ function rangeFilters(search: Place, { table, zone }: Context) {
   });
 }
 
-/** Returns the parameters of the watch on the rows. They omit the search text and the time filter, so that editing those does not restart the watch. */
+/**
+ * Returns the parameters of the watch on the rows. They omit the search text and the time filter, so that editing those
+ * does not restart the watch.
+ */
 export function watchParameters(search: Place, context: Context) {
   const json = whereOf(search, context);
   const where = encodeURIComponent(json);

@@ -116,7 +116,8 @@ function title(name: string, type: string, page: KeysPage, { table, toggle }: Ro
   const [first] = keyText(page.place.sort).split(',');
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
   const isTime = page.isRecords && keyText(newestFirst(page.place)).startsWith(`-${name},`);
-  // Maps the column's order to the next sort. '' is the default sort, which for a record's time (`isTime`) is newest first.
+  // Maps the column's order to the next sort. '' is the default sort, which for a record's time (`isTime`) is newest
+  // first.
   const orders = isTime ? { ascending: '', descending: name } : { ascending: `-${name}`, descending: '' };
   const next = order === undefined ? (isTime ? '' : name) : orders[order];
   const choose = () => location.assign(page.address({ sort: encodeURIComponent(next), after: '' }));

@@ -28,8 +28,9 @@ export function chartView({ columns, rows, isWhole }: Result, pageZone: Zone) {
   const measures = all.filter((column) => !axes.includes(column));
   if (rows.length < 2) return undefined;
   const isGrouped = new Set(rows.map((row) => axes.map(({ at }) => row[at]).join())).size === rows.length;
-  if (measures.length === 0 || axes.length > 2 || !isGrouped)
+  if (measures.length === 0 || axes.length > 2 || !isGrouped) {
     return h('p.hint', 'For a chart, group by a time, a category or both, and select numbers.');
+  }
   const time = axes.find(isTime);
   const zone = time && hasZone(time) ? pageZone : utc;
   const names = axes.filter((column) => column !== time);

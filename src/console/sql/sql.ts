@@ -62,7 +62,9 @@ export class SqlPage {
     this.host = host;
   }
 
-  /** Puts the URL's SQL into the editor, but does not run it: any web page can link here, and a statement may be costly. */
+  /**
+   * Puts the URL's SQL into the editor, but does not run it: any web page can link here, and a statement may be costly.
+   */
   visit(place: Place) {
     void orProblem(readTables()).then((tables) => {
       this.tables = tables;

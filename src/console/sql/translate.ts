@@ -50,7 +50,10 @@ const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
 /** SQL cannot express a part of the query. The message says why. */
 class NotInSql extends Error {}
 
-/** Returns one SQL statement for each part of the Keys page: its rows, value counts and histogram. The default comes first. Throws if the filter is invalid. */
+/**
+ * Returns one SQL statement for each part of the Keys page: its rows, value counts and histogram. The default comes
+ * first. Throws if the filter is invalid.
+ */
 export function translations(place: Place, columns: Column[], context: Context) {
   const translate = (title: string, write: (writer: Writer) => string[]) => {
     const writer = new Writer(columns, context);
@@ -103,7 +106,8 @@ class Writer {
     const isOfRecord = this.isRecords && first === '$record';
     const name = isOfRecord ? recordColumns[rest[0] ?? ''] : first;
     const path = isOfRecord ? rest.slice(1) : rest;
-    // A value's field named like a built-in SQL column, such as `_key`, must not resolve to that column. Only `$record` fields may.
+    // A value's field named like a built-in SQL column, such as `_key`, must not resolve to that column. Only `$record`
+    // fields may.
     const taken = isOfRecord ? [] : [...ownColumns, ...(this.isRecords ? Object.values(recordColumns) : [])];
     const find = (sought: string | undefined) =>
       this.columns.find((column) => column.name === sought && !taken.includes(sought));
@@ -132,8 +136,9 @@ class Writer {
       return `_key like ${pattern('', prefix)}`;
     };
     if (prefix !== '') conditions.unshift(...this.attempt(`the prefix “${prefix}”`, keys));
-    if (!this.isRecords && isQuery(place) && this.columns.some(({ name }) => name === '_value'))
+    if (!this.isRecords && isQuery(place) && this.columns.some(({ name }) => name === '_value')) {
       this.notes.add('SQL also has the rows whose value is not JSON, which a filter or an order leaves out.');
+    }
     return conditions.length === 0 ? '' : `where ${conditions.join('\n  and ')}`;
   }
 
@@ -166,8 +171,9 @@ class Writer {
     const tests = [...membersOf(json)].map(([name, value]) => {
       if (name === '$not') return opposite(this.tests(source, value));
       if (name === '$eq' || name === '$in') return this.oneOf(source, name === '$eq' ? [value] : itemsOf(value));
-      if (name === '$ne' || name === '$nin')
+      if (name === '$ne' || name === '$nin') {
         return opposite(this.oneOf(source, name === '$ne' ? [value] : itemsOf(value)));
+      }
       if (name === '$exists') {
         this.notes.add(`SQL does not tell a missing “${source.field}” from one that is null.`);
         return `${this.value(source)} is ${value === 'true' ? 'not ' : ''}null`;
@@ -196,7 +202,9 @@ class Writer {
     );
   }
 
-  /** Translates a constant to SQL. Returns undefined if its type differs from the column's, so that it matches nothing. */
+  /**
+   * Translates a constant to SQL. Returns undefined if its type differs from the column's, so that it matches nothing.
+   */
   constant(source: Source, json: string) {
     const { type, field } = source;
     if (/^(null|\[|\{(?!"\$now"))/.test(json)) throw new NotInSql(`SQL cannot compare a column with ${json}`);
@@ -206,8 +214,9 @@ class Writer {
     if (type === 'boolean') return /^[tf]/.test(json) ? json : undefined;
     if (isNumber(source)) {
       if (text === undefined || !numberPattern.test(text)) return numberPattern.test(json) ? json : undefined;
-      if (!this.isTyped(source))
+      if (!this.isTyped(source)) {
         this.notes.add(`SQL compares “${field}” with the number ${text}, and not with a text.`);
+      }
       return text;
     }
     if (type === 'uuid' && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(text ?? '')) return `'${text}'`;
@@ -226,23 +235,29 @@ class Writer {
       return isInUtc && hasZone(source) ? `(${now}) at time zone 'UTC'` : now;
     }
     const time = timeOf(json, this.context.table?.types?.[source.field]);
-    if (time === undefined || /^\.\d{6}0*[1-9]/.test(time.fraction))
+    if (time === undefined || /^\.\d{6}0*[1-9]/.test(time.fraction)) {
       throw new NotInSql(`SQL cannot read ${json} alike`);
+    }
     if (hasZone(source)) return `'${this.context.zone.text(time.ms, time.fraction)}'`;
     return `timestamp '${utc.text(time.ms, time.fraction).slice(0, -1)}'`;
   }
 
   like(source: Source, operator: string, text: string) {
-    if (source.type === 'json' && operator === '$prefix')
+    if (source.type === 'json' && operator === '$prefix') {
       return this.inJson(source, [JSON.stringify(text)], 'starts with');
-    if (!/^(text|json)$/.test(source.type) || this.isTyped(source))
+    }
+    if (!/^(text|json)$/.test(source.type) || this.isTyped(source)) {
       throw new NotInSql(`SQL does not have the text of “${source.field}”`);
+    }
     if (operator === '$prefix') return `${source.sql} like ${pattern('', text)}`;
     this.notes.add('Unlike ~=, ILIKE tells accents apart.');
     return `${this.value(source)} ilike ${pattern('%', text)}`;
   }
 
-  /** Returns SQL that compares a field in a JSON column with `constants`. Like a filter, it tests each array item, and only values of the same type. */
+  /**
+   * Returns SQL that compares a field in a JSON column with `constants`. Like a filter, it tests each array item, and
+   * only values of the same type.
+   */
   inJson(source: Source, constants: string[], sign: string) {
     const { field, path, sql } = source;
     if (this.isTyped(source)) throw new NotInSql(`“${field}” has its type only in filters, and is JSON in SQL`);
@@ -251,10 +266,12 @@ class Writer {
     const hasSchema = !/^(json|string)$/.test(this.context.table?.format.value ?? '');
     const hasNumber = constants.some((json) => numberPattern.test(json));
     const hasQuoted = constants.some((json) => /^"-?\d/.test(json) && !constants.includes(json.slice(1, -1)));
-    if ((hasSchema && hasNumber && sign !== '==') || (hasQuoted && (hasSchema || this.isRecords)))
+    if ((hasSchema && hasNumber && sign !== '==') || (hasQuoted && (hasSchema || this.isRecords))) {
       this.notes.add(`SQL compares “${field}” as plain JSON, in which a schema's times and decimals may be texts.`);
-    if (constants.includes('null') && path.length > 0)
+    }
+    if (constants.includes('null') && path.length > 0) {
       this.notes.add(`In SQL, “${field}” is null only if it has no value in any item of an array.`);
+    }
     const steps = path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('');
     // Use the jsonpath `$ == 1`. The form `$ ? (@ == 1)` would search nested arrays, which bitacora's filters do not.
     const matches = (tests: string[]) =>
@@ -291,10 +308,11 @@ class Writer {
       this.attempt(`the order by “${item}”`, () => {
         const source = this.source(item.replace(/^-/, ''));
         const { sql, type, path, field } = source;
-        if (type === 'json' || (/^(text|bytea)$/.test(type) && this.isTyped(source)))
+        if (type === 'json' || (/^(text|bytea)$/.test(type) && this.isTyped(source))) {
           this.notes.add(
             `SQL sorts “${field}” only by its numbers and texts, so other values may come in another order.`,
           );
+        }
         const json = member(sql, path, '->');
         const only = (kind: string) => `case json_typeof(${json}) when '${kind}' then ${textIn(source)} end`;
         const values = type === 'json' ? [only('string'), `${only('number')}::float8`] : [sql];
@@ -324,8 +342,9 @@ class Writer {
     const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(every) ?? [];
     if (!isTime(source)) throw new NotInSql(`“${field}” is no time in SQL`);
     const time = hasZone(source) ? sql : type === 'date' ? `${sql}::timestamp` : `${sql} at time zone 'UTC'`;
-    if (amount === '1' || every === '3mo')
+    if (amount === '1' || every === '3mo') {
       return `date_trunc('${amount === '1' ? unitNames[unit] : 'quarter'}', ${time})`;
+    }
     const bin = (of: string) => `date_bin('${amount} ${unitNames[unit]}s', ${of}, '2000-01-01')`;
     if (unit === 's' || unit === 'm' || (unit === 'h' && type === 'date')) return bin(time);
     if (unit === 'h') return `${bin(`${time === sql ? sql : `(${time})`}::timestamp`)}::timestamptz`;

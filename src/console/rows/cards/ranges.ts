@@ -9,7 +9,10 @@ function decimalOf(json: string) {
   return { units: BigInt(whole + fraction), power: Number(exponent) - fraction.length };
 }
 
-/** Scales two numbers to integers in a common unit, and returns its `power` of ten. Two spare digits allow narrow ranges. */
+/**
+ * Scales two numbers to integers in a common unit, and returns its `power` of ten. Two spare digits allow narrow
+ * ranges.
+ */
 function aligned(first: string, second: string) {
   const a = decimalOf(first);
   const b = decimalOf(second);
@@ -35,8 +38,8 @@ export function isAtMost(first: string, second: string) {
 }
 
 /**
- * Splits `min` to `max` into about 10 to 20 ranges of equal, round width. Each includes `from` and excludes `to`. There are none unless `min` and `max`
- * are different numbers.
+ * Splits `min` to `max` into about 10 to 20 ranges of equal, round width. Each includes `from` and excludes `to`. There
+ * are none unless `min` and `max` are different numbers.
  */
 export function rangesOf(min: string, max: string) {
   const both = aligned(min, max);

@@ -62,7 +62,8 @@ export async function readSummary(
   const [numbers = new Map<string, string>()] = (await ask({ group: { values: asked } }, finite)).groups;
   const min = numbers.get('min') ?? 'null';
   const max = numbers.get('max') ?? 'null';
-  // If the field has arrays, `max` is no number, so there are no ranges. Their counts would be wrong: [1, 9] matches both `>= 4` and `< 5`.
+  // If the field has arrays, `max` is no number, so there are no ranges. Their counts would be wrong: [1, 9] matches
+  // both `>= 4` and `< 5`.
   const ranges = rangesOf(min, max).map((range) => ({ ...range, rows: 0 }));
   if (ranges.length === 0) return { values: values ?? (await readTop()) };
   const isRanges = wantsRanges ?? 2 * Number(numbers.get('rows')) >= (await readRows(ask, '{"$ne":null}'));
@@ -102,8 +103,9 @@ export async function readValues(ask: Ask, field: string, limit: number, operato
     const top = groups.map((group) => ({ json: group.get(field) ?? 'null', rows: Number(group.get(name)) }));
     return { top: top.slice(0, limit), isWhole: top.length <= limit && !hasMore, note };
   } catch (error) {
-    if (error instanceof ApiError && error.code === 'too_many_groups')
+    if (error instanceof ApiError && error.code === 'too_many_groups') {
       return { top: [], isWhole: false, isTooMany: true };
+    }
     throw error;
   }
 }

@@ -8,7 +8,10 @@ export function quotedName(field: string) {
   return /^(\$record\.)?[\p{L}_][\p{L}\d_.]*$/u.test(field) ? field : JSON.stringify(field);
 }
 
-/** @param mayHaveTwin whether the field may hold both 500 and "500". `=500` matches both, so the exact form `=[500]` is used */
+/**
+ * @param mayHaveTwin whether the field may hold both 500 and "500". `=500` matches both, so the exact form `=[500]` is
+ * used
+ */
 export function valueCondition(field: string, json: string, mayHaveTwin: boolean, sign = '=') {
   const word = /^"(?!(?:true|false|null)")(\p{L}[\p{L}\d_-]*)"$/u.exec(json)?.[1];
   const needsList = /^[[{]/.test(json) || (mayHaveTwin && /^[^"n]/.test(json));

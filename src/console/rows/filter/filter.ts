@@ -62,8 +62,9 @@ export function filterBar(completion: Completion, filter: string, apply: (filter
 export function learnNames({ known }: Completion, rows: Row[]) {
   for (const row of rows) {
     const leaves = [...cellsOf(row)].filter(([, { isParent }]) => !isParent).map(([name]) => name);
-    for (const name of [...leaves, ...namesInLists(row)])
+    for (const name of [...leaves, ...namesInLists(row)]) {
       if (known.size < namesMax && !/^(\$(?!record\.)|$)/.test(name)) known.add(name);
+    }
   }
 }
 
@@ -161,8 +162,9 @@ function completing(state: Completion, onText: (text: string) => void) {
       } else if (key === 'ArrowUp' && isOpen) state.active = (Math.max(0, active) + offers.length - 1) % offers.length;
       else if (/^(Escape|Enter|Arrow|Home|End)/.test(key)) state.offers = [];
       else return;
-      if (chosen !== undefined || (isOpen && /^(Escape|ArrowUp)$/.test(key)) || key === 'ArrowDown')
+      if (chosen !== undefined || (isOpen && /^(Escape|ArrowUp)$/.test(key)) || key === 'ArrowDown') {
         event.preventDefault();
+      }
       draw(state);
     },
   };

@@ -57,7 +57,10 @@ export function openHistory(panel: PanelWithHistory, news?: Pick<KeyHistory, 'pr
   return search(panel.history);
 }
 
-/** Reloads the history, unless the user is confirming a restore. The restore is conditional on the version that the user saw, which a reload would replace. */
+/**
+ * Reloads the history, unless the user is confirming a restore. The restore is conditional on the version that the user
+ * saw, which a reload would replace.
+ */
 export function refreshHistory(panel: PanelWithHistory) {
   const { history } = panel;
   if (history && history.chosen === undefined) void openHistory(panel, { message: history.message ?? '' });
@@ -91,7 +94,8 @@ async function restore(own: KeyHistory, { bytes = '', contentType, schema, decod
   const headers: Record<string, string> = isLive
     ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` }
     : { 'If-None-Match': '*' };
-  // Send an encoded value as octet-stream, which the node stores without encoding it again. Keep the content type's parameters: they may name the schema.
+  // Send an encoded value as octet-stream, which the node stores without encoding it again. Keep the content type's
+  // parameters: they may name the schema.
   const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;
   const parameters = /;.*/.exec(contentType ?? '')?.[0] ?? '';
   const type = isText ? contentType : `application/octet-stream${parameters}`;
@@ -190,11 +194,12 @@ function actions(own: KeyHistory, version: Version, format: string) {
     own.chosen = next;
     own.panel.host.render();
   };
-  if (own.chosen !== version)
+  if (own.chosen !== version) {
     return h(
       'div.actions',
       button('Restore this version', () => choose(version)),
     );
+  }
   return [
     h(
       'div.actions',

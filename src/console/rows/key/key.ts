@@ -81,7 +81,10 @@ export class KeyPanel {
   /** Whether the value has changed since the user began to edit or delete it. */
   isOutdated = false;
   leave = new AbortController();
-  /** Aborts the requests for headers and related rows when the key is reloaded. Browsers open only six connections to a node. */
+  /**
+   * Aborts the requests for headers and related rows when the key is reloaded. Browsers open only six connections to a
+   * node.
+   */
   extras = new AbortController();
 
   /** @param key empty if no key is open */
@@ -156,13 +159,15 @@ export async function load(panel: KeyPanel) {
     panel.extras = new AbortController();
     if (found) {
       const { entry } = found;
-      if (page.list && !page.showsRows)
+      if (page.list && !page.showsRows) {
         page.list.rows = page.list.rows.map((row) => (row.key === entry.key ? entry : row));
-      if (!page.isView)
+      }
+      if (!page.isView) {
         void readHeaders(panel.path(), entry, panel.extras.signal).then((headers) => {
           found.headers = headers;
           if (panel.found === found) host.render();
         });
+      }
       void followRelated(panel, panel.extras.signal);
     } else panel.related = [];
   } catch (error) {
@@ -200,7 +205,8 @@ async function read(path: string, isView = false): Promise<Found | undefined> {
       if (isView) return { entry, etag: '', forms: formsOf(entry, new Uint8Array()) };
       const raw = await request(path, { headers: { Accept: 'application/octet-stream' } });
       const forms = formsOf(entry, new Uint8Array(await raw.arrayBuffer()));
-      // Retry if the key changed between reading its entry and its bytes. The last attempt keeps the older ETag, so an edit would fail safely.
+      // Retry if the key changed between reading its entry and its bytes. The last attempt keeps the older ETag, so an
+      // edit would fail safely.
       const isSame = raw.headers.get('bitacora-offset') === String(entry.offset);
       if (isSame || attempt === 5) return { entry, etag: response.headers.get('etag') ?? '', forms };
     }

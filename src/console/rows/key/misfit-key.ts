@@ -1,4 +1,5 @@
-// Reads keys whose bytes do not fit the table's key format. Only a batch request takes raw bytes: a key in a URL is converted with that format.
+// Reads keys whose bytes do not fit the table's key format. Only a batch request takes raw bytes: a key in a URL is
+// converted with that format.
 
 import type { Problem } from '../../base/api.ts';
 import { base64, type Entry, keyParameter, readEntries, type Table } from '../../base/api.ts';

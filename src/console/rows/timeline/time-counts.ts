@@ -62,7 +62,10 @@ const steps = stepTexts.map((text) => {
 });
 const groupsMax = 10_000;
 const chosenBarsMax = 400;
-/** Rows count as outliers if a gap of this length separates them from the others, and they are at most this share of all. */
+/**
+ * Rows count as outliers if a gap of this length separates them from the others, and they are at most this share of
+ * all.
+ */
 const outliers = { gapMs: 90 * dayMs, share: 0.05 };
 
 /** Returns the shortest step that makes at most about `most` ranges. */
@@ -70,13 +73,19 @@ export function stepFor({ from, to }: Span, most: number): Step {
   return steps.find(({ ms }) => (to - from) / ms <= most) ?? steps.at(-1)!;
 }
 
-/** Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so each bar is a sum of groups. */
+/**
+ * Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so each
+ * bar is a sum of groups.
+ */
 function countedStep({ amount, unit }: Step) {
   const part = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
   return steps.find(({ text }) => text === part)!;
 }
 
-/** Returns the durations of a bar that the user may choose. Even with split bars, the query stays below `groupsMax` groups. */
+/**
+ * Returns the durations of a bar that the user may choose. Even with split bars, the query stays below `groupsMax`
+ * groups.
+ */
 export function stepsWithin({ from, to }: Span) {
   const ranges = ({ ms }: Step) => (to - from) / ms;
   return steps.filter(
@@ -139,7 +148,8 @@ async function readCounts(
     const from = ms(field);
     const min = ms(`${mark}min`);
     const max = ms(`${mark}max`);
-    // `min` and `max` are NaN if a row has a list of times. Then assume that the rows span a month, the longest interval.
+    // `min` and `max` are NaN if a row has a list of times. Then assume that the rows span a month, the longest
+    // interval.
     const span = min <= max ? { from: min, to: max + 1000 } : { from, to: from + 31 * dayMs };
     const hasDates = isDate(group.get(`${mark}min`) ?? '');
     return { from, span, hasDates, rows: Number(group.get(`${mark}rows`)), json: group.get(split ?? '') ?? 'null' };

@@ -18,7 +18,9 @@ const usual: Record<string, string> = {
   '': 'All time',
 };
 
-/** Puts the time range into the address. The field is included, because another node may choose another default field. */
+/**
+ * Puts the time range into the address. The field is included, because another node may choose another default field.
+ */
 function showRange(page: KeysPage, field: string, [from = '', to = '']: string[]) {
   location.assign(
     page.address({

@@ -60,10 +60,11 @@ export function timelineView(page: KeysPage) {
     void loadTimeline(page);
   };
   let absence: Child | Child[] = 'Counting …';
-  if (problem)
+  if (problem) {
     absence = [`The histogram is missing. ${problem.message} `, button('Try again', retry, { class: 'link' })];
-  else if (extent && !isBusy)
+  } else if (extent && !isBusy) {
     absence = extent.timeless > 0 ? 'No row has a time to draw.' : 'There are no rows to draw.';
+  }
   return h(
     'section',
     { id: 'timeline', 'aria-label': 'Rows over time', 'aria-busy': isBusy && 'true' },

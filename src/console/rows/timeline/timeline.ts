@@ -154,7 +154,8 @@ async function readChart(
 }
 
 /**
- * Picks and colors the values that split the bars. Values such as "error" are picked even if rare, and drawn next to the axis.
+ * Picks and colors the values that split the bars. Values such as "error" are picked even if rare, and drawn next to
+ * the axis.
  * @param owners the value that last had each color
  */
 export function seriesOf(top: { json: string; rows: number }[], owners: Map<string, string>) {
