@@ -34,7 +34,7 @@ describe('the package bitacora-db-web', () => {
 
   it('has complete types that need none of Node.js', async () => {
     const cases = await readFile(join(root, 'test/support/judges/web-types.ts'), 'utf8');
-    await writeFile(join(cwd, 'cases.ts'), cases.replace('../../src/web/web.ts', 'bitacora-db-web'));
+    await writeFile(join(cwd, 'cases.ts'), cases.replace('../../../src/web/web.ts', 'bitacora-db-web'));
     const compilerOptions = { module: 'nodenext', strict: true, noEmit: true, types: [], lib: ['es2022', 'dom'] };
     await writeFile(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['cases.ts'] }));
     const checked = await run(process.execPath, [join(root, 'node_modules/typescript/bin/tsc')], { cwd });
