@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-import { dataCommands } from './cli/data/data-commands.ts';
+import { dataCommands } from './cli/data/key-commands.ts';
 import { dispatch, withDefault } from './cli/dispatch.ts';
 import { brokerCommand } from './cli/operate/broker-command.ts';
 import { startCommand } from './cli/operate/start-command.ts';

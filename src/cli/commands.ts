@@ -1,9 +1,9 @@
 import type { Command } from './command.ts';
 import { completionCommand } from './completion-command.ts';
-import { dataCommands } from './data/data-commands.ts';
 import { dumpCommand } from './data/dump-command.ts';
 import { exploreCommand } from './data/explore-command.ts';
 import { historyCommand } from './data/history-command.ts';
+import { dataCommands } from './data/key-commands.ts';
 import { loadCommand } from './data/load/load-command.ts';
 import { mcpCommand } from './data/mcp-command.ts';
 import { queryCommand } from './data/query/query-command.ts';

@@ -7,8 +7,6 @@ import { type TypeList, withTypes } from './documents/types/types.ts';
 import { editWith } from './edit.ts';
 import { encodedFormat } from './encodings/encoded-format.ts';
 import { encodingNames, isEncodingName } from './encodings/encodings.ts';
-import { fileFormat } from './files/file-format.ts';
-import { type FileFormatName, fileTypeOf, isFileFormatName, type SchemaFiles } from './files/schema-files.ts';
 import {
   asItIs,
   asUtf8,
@@ -29,6 +27,8 @@ import { keepingRows } from './kept/row-keeper.ts';
 import { KeyValues } from './key-values.ts';
 import type { SchemaRegistry } from './registry.ts';
 import { RegistryFormat } from './registry-format.ts';
+import { fileFormat } from './schema-files/file-format.ts';
+import { type FileFormatName, fileTypeOf, isFileFormatName, type SchemaFiles } from './schema-files/schema-files.ts';
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
@@ -36,7 +36,7 @@ export { betterFormats, envelopeRatio } from './connect/advice.ts';
 
 export { type EncodingName, encodingNames, isEncodingName } from './encodings/encodings.ts';
 
-export { type FileFormatName, fileTypeOf, isFileFormatName, SchemaFiles } from './files/schema-files.ts';
+export { type FileFormatName, fileTypeOf, isFileFormatName, SchemaFiles } from './schema-files/schema-files.ts';
 
 export const formatNames = [
   'auto',

@@ -6,16 +6,16 @@ import { onDemand } from '../runtime/on-demand.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { Parsed } from './command.ts';
 import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
-import { Job, type ReadTable, type RunOptions, type SqlClient } from './node/job.ts';
-import { checkPackages } from './node/packages.ts';
-import { type EndReason, SqlProcess } from './node/process.ts';
-import { type MemoryFacts, type Room, roomFor } from './node/room.ts';
+import { Job, type ReadTable, type RunOptions, type SqlClient } from './parent/job.ts';
+import { checkPackages } from './parent/packages.ts';
+import { type EndReason, SqlProcess } from './parent/process.ts';
+import { type MemoryFacts, type Room, roomFor } from './parent/room.ts';
 import { SqlError } from './sql-error.ts';
 import type { Cell, Statement } from './statement.ts';
 
 export type { Command, Excerpt, Parsed, TransactionModes } from './command.ts';
 export type { ListedTable, NamedColumn, NamedDescription } from './link.ts';
-export { sqlIsOff } from './node/room.ts';
+export { sqlIsOff } from './parent/room.ts';
 export { changeableSettings, checkSetting } from './settings.ts';
 export type { ReadTable, RunOptions, SqlClient };
 

@@ -1,8 +1,8 @@
-import { expressionOf, filterOf as filterInShortSyntax } from '../../query/where.ts';
+import { expressionOf, filterOf as filterInShortSyntax } from '../../query/short-filter.ts';
 import { text } from '../../runtime/options/option-types.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 
-export { splitFields } from '../../query/where.ts';
+export { splitFields } from '../../query/short-filter.ts';
 
 const where = {
   type: text(/^.+$/s, 'a condition, such as category=bikes', 'CONDITION'),

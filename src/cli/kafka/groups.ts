@@ -5,7 +5,7 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { OffsetTarget, TopicPartitions } from '../value-types.ts';
-import { untilReady, withAdmin } from './client.ts';
+import { untilReady, withAdmin } from './kafkajs-admin.ts';
 import { boundsIfAny, type PartitionBounds, partitionBounds, topicMetadata } from './topics.ts';
 
 export interface GroupSummary extends Pick<Group, 'group' | 'type' | 'state'> {

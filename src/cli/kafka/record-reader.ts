@@ -11,10 +11,10 @@ import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
-import { asFatal, withAdmin } from './client.ts';
 import { registerCodecs } from './codecs.ts';
 import { EndWatch, keyOf, type WatchedPartition } from './end-watch.ts';
 import { committedOffsets } from './groups.ts';
+import { asFatal, withAdmin } from './kafkajs-admin.ts';
 import type { LoggedRecord } from './record-json.ts';
 import { maxMessageBytes, partitionBounds, topicMetadata } from './topics.ts';
 

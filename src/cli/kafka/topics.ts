@@ -14,7 +14,7 @@ import {
   untilShown,
 } from '../../kafka/topic-changes.ts';
 import { FatalError } from '../../runtime/errors.ts';
-import { noLeader, protocolAnswer, untilReady, withAdmin } from './client.ts';
+import { noLeader, protocolAnswer, untilReady, withAdmin } from './kafkajs-admin.ts';
 import { withBrokers } from './with-brokers.ts';
 
 type Note = (line: string) => void;

@@ -1,7 +1,7 @@
 // Parses and builds the URL hash, which decides what a page shows. Its values stay percent-encoded, because keys may
 // have any bytes.
 
-import { translated } from '../../query/where.ts';
+import { translated } from '../../query/short-filter.ts';
 import { keyText } from './api.ts';
 
 /** These parameters say how `bitacora explore` reads a topic. */

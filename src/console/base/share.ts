@@ -1,6 +1,6 @@
 // The buttons that choose the time zone and share a link to the page.
 
-import { withFixedTimes } from '../../query/where.ts';
+import { withFixedTimes } from '../../query/short-filter.ts';
 import { addressOf, changedAddress, readAddress } from './address.ts';
 import { keyText } from './api.ts';
 import { button, copyButton, h, openDialog, show, verbatim } from './dom.ts';

@@ -2,7 +2,7 @@
 // pasted.
 
 import { Zone as ZoneOffsets } from '../../formats/times/zone.ts';
-import { relativeTime } from '../../query/where.ts';
+import { relativeTime } from '../../query/short-filter.ts';
 import type { Table } from './api.ts';
 import { h } from './dom.ts';
 import { fieldView } from './value.ts';

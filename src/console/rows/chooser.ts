@@ -1,6 +1,6 @@
 // Decides which columns are shown, and draws the panel that chooses them.
 
-import { splitFields } from '../../query/where.ts';
+import { splitFields } from '../../query/short-filter.ts';
 import { keyText } from '../base/api.ts';
 import { recordKey } from '../base/cells.ts';
 import { button, count, h } from '../base/dom.ts';

@@ -1,7 +1,7 @@
 // Asks the node for the rows that the page's URL selects.
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
-import { relativeTime, withFixedTimes } from '../../query/where.ts';
+import { relativeTime, withFixedTimes } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
 import { ApiError, keyParameter, keyText, parseEntries, request } from '../base/api.ts';
 import { fieldsOf, membersOf, type Row } from '../base/fields.ts';

@@ -1,7 +1,7 @@
 // "Open in SQL": translates the Keys page's query to SQL. Notes report what differs or is left out.
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
-import { splitFields } from '../../query/where.ts';
+import { splitFields } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
 import { membersOf } from '../base/fields.ts';

@@ -27,7 +27,7 @@ import {
   foreignVersion,
   isOtherTopic,
   namedTopic,
-} from '../other-topic.ts';
+} from '../topic-in-positions.ts';
 import { changesEncoder, LazyPage, readingEncoder, readingsEncoder, scanEncoder, type WithTopic } from './encoders.ts';
 import { type Handler, type ServedProtocol, StartedCall } from './protocols.ts';
 import { counted, groupPage, queryPage } from './queries.ts';

@@ -12,7 +12,7 @@ import { shownType } from '../../formats/kept/row-note.ts';
 import { parseQuery } from '../../query/query.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Consistency, QueryResult } from '../../table/table.ts';
-import { namedTopic, viewedTopic } from '../other-topic.ts';
+import { namedTopic, viewedTopic } from '../topic-in-positions.ts';
 import { writableTimeMs } from './encoders.ts';
 
 const pageOptions = { lengthMax: 4 * 1024 * 1024, showsKeys: false };

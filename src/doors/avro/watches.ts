@@ -4,7 +4,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { NextChanges, TableApi, WatchFilter } from '../../table/api/table-api.ts';
 import { type ChangePage, parseWatchPosition } from '../../table/table.ts';
-import { namedTopic } from '../other-topic.ts';
+import { namedTopic } from '../topic-in-positions.ts';
 import type { WithTopic } from './encoders.ts';
 import { LongPoll } from './protocols.ts';
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Condition } from '../../table/table.ts';
-import { foreignVersion, isOtherTopic, type TableNames } from '../other-topic.ts';
+import { foreignVersion, isOtherTopic, type TableNames } from '../topic-in-positions.ts';
 import { topicSuffix } from './session-position.ts';
 
 /**

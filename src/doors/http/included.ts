@@ -1,5 +1,5 @@
 import type { Included, IncludedTables } from '../../table/api/table-api.ts';
-import { namedTopic } from '../other-topic.ts';
+import { namedTopic } from '../topic-in-positions.ts';
 import { formatAllPositions } from './session-position.ts';
 
 // These functions write the JSON members that `include` adds to a response. Each text begins with a comma, or is empty

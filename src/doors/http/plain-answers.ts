@@ -2,7 +2,7 @@ import type { Access } from '../../node/access.ts';
 import type { Tables } from '../../node/tables.ts';
 import { isTracing } from '../../runtime/tracing.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
-import { namedTopic } from '../other-topic.ts';
+import { namedTopic } from '../topic-in-positions.ts';
 import { type QueryValues, queryPath, responseAtOnce } from './handlers/query.ts';
 import { moreOf } from './handlers/read.ts';
 import { routes } from './routes.ts';

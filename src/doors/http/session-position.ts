@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { Table } from '../../table/table.ts';
-import { foreignPosition, isOtherTopic, type TableNames, viewedTopic } from '../other-topic.ts';
+import { foreignPosition, isOtherTopic, type TableNames, viewedTopic } from '../topic-in-positions.ts';
 import type { FieldText } from './transport/response-writer.ts';
 
 const entriesMax = 4096;

@@ -2,7 +2,7 @@ import { guarded, resultLine, textCell } from '../../formats/csv.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { NamedColumn, SqlClient, SqlResult, SqlService } from '../../sql/service.ts';
 import { SqlError } from '../../sql/sql-error.ts';
-import { namedTopic } from '../other-topic.ts';
+import { namedTopic } from '../topic-in-positions.ts';
 import { type Problem, problemOf } from './problem.ts';
 import { formatAllPositions } from './session-position.ts';
 

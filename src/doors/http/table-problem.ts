@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import type { BitacoraError } from '../../runtime/errors.ts';
-import { explainPosition, explainVersion, namedTopic, type TableNames } from '../other-topic.ts';
+import { explainPosition, explainVersion, namedTopic, type TableNames } from '../topic-in-positions.ts';
 import { hasForeignVersion, versionTag } from './conditions.ts';
 import { problemOf } from './problem.ts';
 import { formatPositions, hasForeignPosition, positionField } from './session-position.ts';

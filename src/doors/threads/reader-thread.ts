@@ -17,9 +17,9 @@ import { addDuration } from '../http/request-metrics.ts';
 import { type PlainRead, PlainReads } from '../http/transport/plain-reads.ts';
 import { keepAliveTimeoutMs, ResponseWriter } from '../http/transport/response-writer.ts';
 import { WebGuard } from '../http/web-guard.ts';
-import { namedTopic } from '../other-topic.ts';
 import { PlainGets } from '../redis/plain-gets.ts';
 import { ServerTls } from '../tls.ts';
+import { namedTopic } from '../topic-in-positions.ts';
 import { Client } from './client.ts';
 import {
   type FromReaderThread,

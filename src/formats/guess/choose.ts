@@ -1,7 +1,7 @@
 import type { Part } from '../codec.ts';
 import { type EncodingName, encodingNames, isEncodingName } from '../encodings/encodings.ts';
-import { type FileFormatName, isFileFormatName } from '../files/schema-files.ts';
 import type { FormatName } from '../formats.ts';
+import { type FileFormatName, isFileFormatName } from '../schema-files/schema-files.ts';
 import type { Finding, Kind } from './findings.ts';
 
 /** The format that the guess has chosen for a sample's keys or values. */

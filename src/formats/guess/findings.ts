@@ -1,5 +1,5 @@
 import type { EncodingName } from '../encodings/encodings.ts';
-import type { FileFormatName } from '../files/schema-files.ts';
+import type { FileFormatName } from '../schema-files/schema-files.ts';
 
 /**
  * The guess sorts each key and value into one of these kinds. A `scalar`, such as `42`, can be read both as JSON and as

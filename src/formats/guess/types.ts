@@ -2,9 +2,9 @@ import { paced } from '../../runtime/turns.ts';
 import { attempt, type Part } from '../codec.ts';
 import { decode } from '../encodings/encoded-format.ts';
 import { encodings } from '../encodings/encodings.ts';
-import { readAs } from '../files/file-format.ts';
-import type { FileType, SchemaFiles } from '../files/schema-files.ts';
 import type { Bytes } from '../format.ts';
+import { readAs } from '../schema-files/file-format.ts';
+import type { FileType, SchemaFiles } from '../schema-files/schema-files.ts';
 import { type Finding, isUnread } from './findings.ts';
 
 export interface TypeSource {

@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { dataCommands } from '../../../src/cli/data/data-commands.ts';
+import { dataCommands } from '../../../src/cli/data/key-commands.ts';
 import { queryCommand } from '../../../src/cli/data/query/query-command.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
 import { Output } from '../../../src/cli/print/output.ts';

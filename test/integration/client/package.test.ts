@@ -94,7 +94,7 @@ describe('the package of the client', function () {
 
   it('has types that follow an include', async () => {
     const cases = await readFile(join(root, 'test/support/judges/client-types.ts'), 'utf8');
-    const programs = { 'client-types.ts': cases.replace('../../src/client/client.ts', 'bitacora-db/client') };
+    const programs = { 'client-types.ts': cases.replace('../../../src/client/client.ts', 'bitacora-db/client') };
     expect(await typeCheck(programs)).to.equal('');
   });
 
@@ -121,7 +121,7 @@ describe('the package of the client', function () {
   it('has types for the web client that reject misspelled names, and need none of Node.js', async () => {
     const cases = await readFile(join(root, 'test/support/judges/web-types.ts'), 'utf8');
     const programs = {
-      'web-types.ts': cases.replace('../../src/web/web.ts', 'bitacora-db/web'),
+      'web-types.ts': cases.replace('../../../src/web/web.ts', 'bitacora-db/web'),
       'web-manual.ts': codeBlocks('docs/WEB.md', 'ts').join('\n'),
     };
     expect(await typeCheck(programs, { types: [], lib: ['es2022', 'dom'] })).to.equal('');

@@ -6,13 +6,13 @@ import type { PartitionEnds } from '../../../src/kafka/log.ts';
 import type { IsolationLevel } from '../../../src/kafka/read/single-fetch.ts';
 import { CollectingReader, type ReadRecord } from '../../support/clients/read-log.ts';
 import { plugCodecsIn } from '../../support/conformance/kafkajs-codecs.ts';
+import { readOnlyLog } from '../../support/fakes/kafka/read-only-log.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { type KafkaTools, kafkaTools } from '../../support/kafka/tools.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, type TopicOptions } from '../../support/kafka/topics.ts';
 import { makeKafkaLog } from '../../support/rigs/kafka-log.ts';
 import { patiently, until } from '../../support/until.ts';
-import { readOnlyLog } from '../../support/wire/read-only-log.ts';
 
 const codecs = ['None', 'GZIP', 'Snappy', 'LZ4', 'ZSTD'] as const;
 const partitions = 3;

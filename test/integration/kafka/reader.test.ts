@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import type { Admin } from 'kafkajs';
 import { ReaderStats } from '../../../src/kafka/read/reader.ts';
 import { CollectingReader } from '../../support/clients/read-log.ts';
+import { readOnlyLog } from '../../support/fakes/kafka/read-only-log.ts';
 import { seededBytes } from '../../support/generators/seeds.ts';
 import { kafkajsClient } from '../../support/kafka/client.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -9,7 +10,6 @@ import { abortedTransaction, createTopic, freshTopicName, produceRaw } from '../
 import { CliProcess, outputOf } from '../../support/nodes/cli-process.ts';
 import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 import { eventually, until } from '../../support/until.ts';
-import { readOnlyLog } from '../../support/wire/read-only-log.ts';
 
 const mebibyte = 1024 * 1024;
 

@@ -4,7 +4,7 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
-import { graceMs } from '../../../src/sql/node/process.ts';
+import { graceMs } from '../../../src/sql/parent/process.ts';
 import { type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';

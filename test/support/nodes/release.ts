@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -41,7 +42,8 @@ export class Build {
     const modules: CliModules = [
       await this.#load('cli/commands'),
       await this.#load('cli/dispatch'),
-      await this.#load('cli/output'),
+      // Up to release 0.3.0, the commands had no folder for printing.
+      await this.#load(existsSync(join(this.folder, 'src/cli/print')) ? 'cli/print/output' : 'cli/output'),
     ];
     const { code, stdout, stderr } = await dispatchIn(modules, argv, environment);
     if (code !== 0) {

@@ -13,7 +13,7 @@ import {
   termsOf,
   translated,
   withFixedTimes,
-} from '../../../src/query/where.ts';
+} from '../../../src/query/short-filter.ts';
 import { fc } from '../../support/generators/fast-check.ts';
 
 const refusal = (condition: string, why: string) => new Error(`${condition}: ${why}`);

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { fieldsOf } from '../../../src/console/base/fields.ts';
 import { csvOf } from '../../../src/console/rows/download.ts';
 import { guarded } from '../../../src/formats/csv.ts';
-import { filterOf, splitConditions } from '../../../src/query/where.ts';
+import { filterOf, splitConditions } from '../../../src/query/short-filter.ts';
 import { rowOf } from './samples.ts';
 
 describe('the filter in a link of an earlier release', () => {

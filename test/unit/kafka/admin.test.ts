@@ -4,9 +4,9 @@ import { apis } from '../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../src/kafka/log.ts';
 import { kafkaErrors } from '../../../src/kafka/protocol/errors.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
+import { ScriptedCluster } from '../../support/fakes/kafka/scripted-cluster.ts';
 import { SkippingClock } from '../../support/fakes/skipping-clock.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
-import { ScriptedCluster } from '../../support/wire/scripted-cluster.ts';
 
 describe('what the client asks about a topic', () => {
   let cluster: ScriptedCluster;

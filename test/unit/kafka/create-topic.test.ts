@@ -6,8 +6,8 @@ import { type KafkaErrorName, kafkaErrors } from '../../../src/kafka/protocol/er
 import { sideSettings } from '../../../src/kafka/side-topic.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { ScriptedBroker } from '../../support/fakes/kafka/scripted-broker.ts';
 import { keepingLogger } from '../../support/rigs/replica-rig.ts';
-import { ScriptedBroker } from '../../support/wire/scripted-broker.ts';
 
 interface NewTopic {
   readonly replicas: number;

@@ -6,10 +6,10 @@ import type { KafkaConnection } from '../../../src/kafka/options.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import type { Store } from '../../../src/store/store.ts';
 import { RecordWindow } from '../../../src/table/records/record-window.ts';
+import type { ScriptedBroker } from '../../support/fakes/kafka/scripted-broker.ts';
+import { ScriptedCluster } from '../../support/fakes/kafka/scripted-cluster.ts';
 import { failureOf, outputOf } from '../../support/nodes/cli-process.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
-import type { ScriptedBroker } from '../../support/wire/scripted-broker.ts';
-import { ScriptedCluster } from '../../support/wire/scripted-cluster.ts';
 
 describe('a large Kafka', () => {
   let cluster: ScriptedCluster;

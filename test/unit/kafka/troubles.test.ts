@@ -3,10 +3,10 @@ import { KafkaClient } from '../../../src/kafka/client.ts';
 import { apis } from '../../../src/kafka/connection/apis.ts';
 import { Follower } from '../../../src/kafka/follow/follower.ts';
 import type { Log } from '../../../src/kafka/log.ts';
+import { ScriptedCluster } from '../../support/fakes/kafka/scripted-cluster.ts';
 import { SkippingClock } from '../../support/fakes/skipping-clock.ts';
 import { silentLogger as logger } from '../../support/rigs/kafka-log.ts';
 import { eventually, until } from '../../support/until.ts';
-import { ScriptedCluster } from '../../support/wire/scripted-cluster.ts';
 
 describe('the troubles of a topic', () => {
   let cluster: ScriptedCluster;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { MemoryPlan, type MemoryPlanOptions } from '../../../src/server/memory-plan.ts';
-import { roomFor } from '../../../src/sql/node/room.ts';
+import { roomFor } from '../../../src/sql/parent/room.ts';
 
 const MiB = 2 ** 20;
 

@@ -5,8 +5,8 @@ import { pathToFileURL } from 'node:url';
 import { expect } from 'chai';
 import { entryLine, maySql, parseAccessFile, sqlRightsOf } from '../../../src/runtime/access.ts';
 import { readCache, writeCache } from '../../../src/sql/catalogue/data-files.ts';
-import { checkPackages } from '../../../src/sql/node/packages.ts';
-import { roomFor } from '../../../src/sql/node/room.ts';
+import { checkPackages } from '../../../src/sql/parent/packages.ts';
+import { roomFor } from '../../../src/sql/parent/room.ts';
 
 describe('the right sql', () => {
   const entry = (grants: string) => [...parseAccessFile(entryLine('a', 't', grants.split(' '))).values()][0]!;

@@ -156,7 +156,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
   cli: [
     'dispatch.ts',
     'commands.ts',
-    'data/data-commands.ts',
+    'data/key-commands.ts',
     'operate/start-command.ts',
     'operate/broker-command.ts',
     'print/output.ts',

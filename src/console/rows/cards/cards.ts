@@ -1,6 +1,6 @@
 // A card for each column that the user has chosen, with bars that filter on a click.
 
-import { splitFields, termsOf } from '../../../query/where.ts';
+import { splitFields, termsOf } from '../../../query/short-filter.ts';
 import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
 import { button, count, factList, h, rowCount, svg } from '../../base/dom.ts';

@@ -1,6 +1,6 @@
 // Writes the conditions that a click on a value or a bar adds to the filter bar.
 
-import { expressionOf, termsOf } from '../../../query/where.ts';
+import { expressionOf, termsOf } from '../../../query/short-filter.ts';
 import { isAtMost } from '../cards/ranges.ts';
 
 /** Quotes a field's name if the filter syntax needs that. */

@@ -2,7 +2,7 @@ import { compact, itemsOf } from '../../../formats/json/text.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { TextError, toUtf8 } from '../../../runtime/text-file.ts';
 import type { Key, Write } from '../../../table/api/table-api.ts';
-import type { TableNames } from '../../other-topic.ts';
+import type { TableNames } from '../../topic-in-positions.ts';
 import type { BodyLimit } from '../body.ts';
 import { conditionFrom } from '../conditions.ts';
 import { parseObject } from '../json.ts';

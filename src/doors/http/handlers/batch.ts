@@ -4,7 +4,7 @@ import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
 import type { EachFound, Failed, Key, TableApi, Write } from '../../../table/api/table-api.ts';
 import { type Consistency, type Reading, ValueRoom, type Wait, type Written } from '../../../table/table.ts';
-import { explainVersion, foreignVersion, namedTopic } from '../../other-topic.ts';
+import { explainVersion, foreignVersion, namedTopic } from '../../topic-in-positions.ts';
 import { refuseCondition } from '../conditions.ts';
 import { inflates, isJson, jsonEntry, prepareEntries } from '../json.ts';
 import { LongResponse } from '../long-response.ts';

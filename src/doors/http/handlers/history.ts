@@ -1,7 +1,7 @@
 import type { TableFormat } from '../../../formats/format.ts';
 import { shownType } from '../../../formats/kept/row-note.ts';
 import type { Key, KeyVersion, TableApi } from '../../../table/api/table-api.ts';
-import { namedTopic } from '../../other-topic.ts';
+import { namedTopic } from '../../topic-in-positions.ts';
 import { topicMember } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
 import type { TableCall } from '../operation.ts';

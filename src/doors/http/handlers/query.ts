@@ -4,7 +4,7 @@ import { BitacoraError } from '../../../runtime/errors.ts';
 import { getOrAdd } from '../../../runtime/maps.ts';
 import type { QueryPage, TableApi } from '../../../table/api/table-api.ts';
 import type { Consistency } from '../../../table/table.ts';
-import { namedTopic } from '../../other-topic.ts';
+import { namedTopic } from '../../topic-in-positions.ts';
 import type { BodyLimit } from '../body.ts';
 import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry } from '../json.ts';

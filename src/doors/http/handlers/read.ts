@@ -6,7 +6,7 @@ import { BitacoraError } from '../../../runtime/errors.ts';
 import { packageOnDemand } from '../../../runtime/on-demand.ts';
 import type { FoundIncluding } from '../../../table/api/table-api.ts';
 import type { Consistency, HeaderList, Reading, StoredValue } from '../../../table/table.ts';
-import { namedTopic, type TableNames } from '../../other-topic.ts';
+import { namedTopic, type TableNames } from '../../topic-in-positions.ts';
 import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry, prepareEntries, versionText } from '../json.ts';
 import type { TableCall } from '../operation.ts';

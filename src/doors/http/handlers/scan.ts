@@ -1,7 +1,7 @@
 import { bytesMember } from '../../../formats/format.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
 import type { Consistency, ScanPage } from '../../../table/table.ts';
-import { namedTopic } from '../../other-topic.ts';
+import { namedTopic } from '../../topic-in-positions.ts';
 import { hintsMember, inflates, jsonEntry, prepareEntries } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
 import type { TableCall } from '../operation.ts';

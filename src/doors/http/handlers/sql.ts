@@ -12,7 +12,7 @@ import {
 } from '../../../sql/service.ts';
 import type { Statement } from '../../../sql/statement.ts';
 import type { Consistency } from '../../../table/consistency.ts';
-import type { TableNames } from '../../other-topic.ts';
+import type { TableNames } from '../../topic-in-positions.ts';
 import type { BodyLimit } from '../body.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
 import { drainedOrClosed } from '../long-response.ts';

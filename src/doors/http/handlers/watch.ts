@@ -13,7 +13,7 @@ import {
   type WatchPosition,
   type WatchRequest,
 } from '../../../table/table.ts';
-import { namedTopic } from '../../other-topic.ts';
+import { namedTopic } from '../../topic-in-positions.ts';
 import { jsonEntry, LongList, prepareEntries, topicMember } from '../json.ts';
 import type { TableCall } from '../operation.ts';
 import {

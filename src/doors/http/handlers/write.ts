@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { noRecordNames, type TableApi, type Write } from '../../../table/api/table-api.ts';
 import type { HeaderList, Wait, Written } from '../../../table/table.ts';
-import { namedTopic } from '../../other-topic.ts';
+import { namedTopic } from '../../topic-in-positions.ts';
 import { conditionOf, versionTag } from '../conditions.ts';
 import { isJson, topicMember } from '../json.ts';
 import type { TableCall } from '../operation.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import kafkajs from 'kafkajs';
-import { isLoginFault, protocolAnswer } from '../../../../src/cli/kafka/client.ts';
+import { isLoginFault, protocolAnswer } from '../../../../src/cli/kafka/kafkajs-admin.ts';
 
 /** The classes as they are at run time: their published types leave out most of what their constructors take. */
 const classes = kafkajs as unknown as Record<string, new (...args: unknown[]) => Error>;

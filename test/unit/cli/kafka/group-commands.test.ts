@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { apis } from '../../../../src/kafka/connection/apis.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
+import type { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
+import { ScriptedCluster } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { failureOf, outputOf } from '../../../support/nodes/cli-process.ts';
-import type { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
-import { ScriptedCluster } from '../../../support/wire/scripted-cluster.ts';
 
 const groupId = 'billing';
 const notFound = { groupId, errorCode: kafkaErrors.GROUP_ID_NOT_FOUND.code };

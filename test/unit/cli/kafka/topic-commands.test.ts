@@ -5,8 +5,8 @@ import { alterConfigsApi } from '../../../../src/kafka/protocol/messages/alter-c
 import { createPartitionsApi } from '../../../../src/kafka/protocol/messages/create-partitions.ts';
 import { deleteTopicsApi } from '../../../../src/kafka/protocol/messages/delete-topics.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { failureOf, runCli } from '../../../support/nodes/cli-process.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 interface Topic {
   readonly topicId: string;

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { Readable, Writable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { expect } from 'chai';
-import { dataCommands } from '../../../../src/cli/data/data-commands.ts';
+import { dataCommands } from '../../../../src/cli/data/key-commands.ts';
 import { dispatch } from '../../../../src/cli/dispatch.ts';
 import type { Findings } from '../../../../src/cli/operate/findings.ts';
 import { problemsText } from '../../../../src/cli/operate/status-report.ts';

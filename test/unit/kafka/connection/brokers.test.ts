@@ -6,9 +6,9 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { noUuid } from '../../../../src/kafka/protocol/schema.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { until } from '../../../support/until.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const topicId = 'a52ddd4c-3b1f-4d6f-9d2e-1a2b3c4d5e6f';
 

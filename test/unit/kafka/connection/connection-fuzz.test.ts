@@ -4,9 +4,9 @@ import { WireClientError } from '../../../../src/kafka/connection/client-error.t
 import { BrokerConnection } from '../../../../src/kafka/connection/connection.ts';
 import { writeResponse } from '../../../../src/kafka/protocol/frames.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { eachSeed, fuzzCount } from '../../../support/generators/fuzz.ts';
 import { mutated } from '../../../support/protocol/mutations.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const count = fuzzCount(2_000);
 

@@ -7,8 +7,8 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { writeResponse } from '../../../../src/kafka/protocol/frames.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { until } from '../../../support/until.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const options: ConnectionOptions = {
   clientId: 'test',

@@ -5,9 +5,9 @@ import type { Log } from '../../../../src/kafka/log.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { idle, until } from '../../../support/until.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 describe('a client that Kafka throttles', function () {
   this.timeout(60_000);

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { Admin } from 'kafkajs';
-import { asFatal } from '../../../../src/cli/kafka/client.ts';
+import { asFatal } from '../../../../src/cli/kafka/kafkajs-admin.ts';
 import { apis } from '../../../../src/kafka/connection/apis.ts';
 import { kafkajsClient } from '../../../../src/kafka/kafkajs-client.ts';
 import type { SaslSettings } from '../../../../src/kafka/options.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { scramServer } from '../../../support/fakes/scram-server.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 describe('a login of kafkajs', () => {
   const plain = { mechanism: 'plain', username: 'alice', password: 'open sesame' } as const;

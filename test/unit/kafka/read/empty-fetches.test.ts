@@ -6,10 +6,10 @@ import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
 import type { Log, LogReader, RecordSlices } from '../../../../src/kafka/log.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
+import { ScriptedCluster, ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { until } from '../../../support/until.ts';
-import { ScriptedCluster, ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
 
 const advice = /no records from offset 0 of partition 0 .* ends at offset 2\. .*remote\.fetch\.max\.wait\.ms/;
 

@@ -5,7 +5,7 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { ReaderStats, TopicReader } from '../../../../src/kafka/read/reader.ts';
 import { systemClock as clock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 
 describe("the reader's fetch session", () => {
   it('forgets a refused partition, and names all partitions again when the broker has dropped the session', async () => {

@@ -4,8 +4,8 @@ import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { type CommittedPosition, GroupOffsets } from '../../../../src/kafka/read/group-offsets.ts';
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
+import { ScriptedCluster } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
-import { ScriptedCluster } from '../../../support/wire/scripted-cluster.ts';
 
 const minuteMs = 60_000;
 

@@ -5,10 +5,10 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { ReaderStats, TopicReader } from '../../../../src/kafka/read/reader.ts';
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import { CollectingReader } from '../../../support/clients/read-log.ts';
+import { ScriptedCluster, type ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { until } from '../../../support/until.ts';
-import { ScriptedCluster, type ScriptedPartition } from '../../../support/wire/scripted-cluster.ts';
 
 const skipping = new SkippingClock(20);
 /** Pauses are short, but deadlines for answers keep their length, so that a busy machine misses none. */

@@ -13,10 +13,10 @@ import type { IsolationLevel } from '../../../../src/kafka/read/single-fetch.ts'
 import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { CollectingReader } from '../../../support/clients/read-log.ts';
+import { ScriptedCluster } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { idle, until } from '../../../support/until.ts';
-import { ScriptedCluster } from '../../../support/wire/scripted-cluster.ts';
 
 const record = (key: string) => ({ key: Buffer.from(key), value: Buffer.from(key), timestampMs: 1 });
 const batchOf = (...keys: string[]): NewBatch => ({ records: keys.map(record) });

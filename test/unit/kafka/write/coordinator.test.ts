@@ -5,8 +5,8 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { Coordinator, type Transactional } from '../../../../src/kafka/write/coordinator.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { brokersOf } from '../../../support/kafka/epochs.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 describe('a coordinator with a low transaction.max.timeout.ms', () => {
   let broker: ScriptedBroker;

@@ -6,8 +6,8 @@ import { hasSoundCrc } from '../../../../src/kafka/protocol/record-batch.ts';
 import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { idle, until } from '../../../support/until.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const partitionCount = 100;
 const record = (valueBytes = 1) => [{ key: Buffer.from('k'), value: Buffer.alloc(valueBytes), timestampMs: 1 }];

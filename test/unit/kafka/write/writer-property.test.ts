@@ -8,10 +8,10 @@ import { PartitionWriter } from '../../../../src/kafka/write/writer.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { testCount } from '../../../support/generators/counts.ts';
 import { fc } from '../../../support/generators/fast-check.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 /** What befalls one Produce request. */
 const fates = [

@@ -6,10 +6,10 @@ import { type KafkaErrorName, kafkaErrors } from '../../../../src/kafka/protocol
 import { hasSoundCrc, readHeader, recordBytes, walkRecords } from '../../../../src/kafka/protocol/record-batch.ts';
 import { PartitionWriter, sequenceAfter } from '../../../../src/kafka/write/writer.ts';
 import { createLogger } from '../../../../src/runtime/logger.ts';
+import { ScriptedBroker } from '../../../support/fakes/kafka/scripted-broker.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { seededBytes } from '../../../support/generators/seeds.ts';
 import { until } from '../../../support/until.ts';
-import { ScriptedBroker } from '../../../support/wire/scripted-broker.ts';
 
 const topic = 't';
 const record = (key: string, value: string | null = 'v'): AppendRecord => ({

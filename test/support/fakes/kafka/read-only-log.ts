@@ -1,12 +1,12 @@
-import { Brokers } from '../../../src/kafka/connection/brokers.ts';
-import type { Log } from '../../../src/kafka/log.ts';
-import { ReaderStats, TopicReader } from '../../../src/kafka/read/reader.ts';
-import type { IsolationLevel } from '../../../src/kafka/read/single-fetch.ts';
-import { systemClock } from '../../../src/runtime/clock.ts';
-import type { Logger } from '../../../src/runtime/logger.ts';
-import type { Reachable } from '../kafka/client.ts';
-import { freshTopicName } from '../kafka/topics.ts';
-import { silentLogger } from '../rigs/kafka-log.ts';
+import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
+import type { Log } from '../../../../src/kafka/log.ts';
+import { ReaderStats, TopicReader } from '../../../../src/kafka/read/reader.ts';
+import type { IsolationLevel } from '../../../../src/kafka/read/single-fetch.ts';
+import { systemClock } from '../../../../src/runtime/clock.ts';
+import type { Logger } from '../../../../src/runtime/logger.ts';
+import type { Reachable } from '../../kafka/client.ts';
+import { freshTopicName } from '../../kafka/topics.ts';
+import { silentLogger } from '../../rigs/kafka-log.ts';
 
 export interface ReadOnlyLogOptions {
   readonly isolation?: IsolationLevel;

@@ -10,7 +10,7 @@ import { type Trouble, troublesOf } from '../../../runtime/troubles.ts';
 import { paced } from '../../../runtime/turns.ts';
 import type { TableApi } from '../../../table/api/table-api.ts';
 import type { Ownership, Table } from '../../../table/table.ts';
-import { namedTopic } from '../../other-topic.ts';
+import { namedTopic } from '../../topic-in-positions.ts';
 import { ConsoleQuery, consoleFiles, consolePath, showConsole } from '../console-files.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from '../operation.ts';
 import { Query, strict } from '../parameters.ts';

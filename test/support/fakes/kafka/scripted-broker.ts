@@ -1,16 +1,16 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import { apis } from '../../../src/kafka/connection/apis.ts';
-import { FrameReader, readRequestHeader, writeResponse } from '../../../src/kafka/protocol/frames.ts';
-import { alterConfigsApi } from '../../../src/kafka/protocol/messages/alter-configs.ts';
-import { createPartitionsApi } from '../../../src/kafka/protocol/messages/create-partitions.ts';
-import { deleteTopicsApi } from '../../../src/kafka/protocol/messages/delete-topics.ts';
+import { apis } from '../../../../src/kafka/connection/apis.ts';
+import { FrameReader, readRequestHeader, writeResponse } from '../../../../src/kafka/protocol/frames.ts';
+import { alterConfigsApi } from '../../../../src/kafka/protocol/messages/alter-configs.ts';
+import { createPartitionsApi } from '../../../../src/kafka/protocol/messages/create-partitions.ts';
+import { deleteTopicsApi } from '../../../../src/kafka/protocol/messages/delete-topics.ts';
 import {
   type Api,
   type Message,
   type MessageInput,
   type MessageValue,
   versionRange,
-} from '../../../src/kafka/protocol/schema.ts';
+} from '../../../../src/kafka/protocol/schema.ts';
 
 /** A request as a scripted broker got it. */
 export interface ScriptedRequest<Q = unknown> {

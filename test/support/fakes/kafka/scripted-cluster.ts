@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { apis } from '../../../src/kafka/connection/apis.ts';
-import { kafkaErrors } from '../../../src/kafka/protocol/errors.ts';
-import type { fetchApi } from '../../../src/kafka/protocol/messages/fetch.ts';
-import { type NewBatch, readHeader, writeBatch } from '../../../src/kafka/protocol/record-batch.ts';
-import type { MessageInput, MessageValue } from '../../../src/kafka/protocol/schema.ts';
+import { apis } from '../../../../src/kafka/connection/apis.ts';
+import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
+import type { fetchApi } from '../../../../src/kafka/protocol/messages/fetch.ts';
+import { type NewBatch, readHeader, writeBatch } from '../../../../src/kafka/protocol/record-batch.ts';
+import type { MessageInput, MessageValue } from '../../../../src/kafka/protocol/schema.ts';
 import { ScriptedBroker } from './scripted-broker.ts';
 
 type FetchedTopic = MessageValue<typeof fetchApi.request>['topics'][number];
