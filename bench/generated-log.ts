@@ -141,7 +141,7 @@ export class GeneratedLog implements Log {
 
   async headersAt(): Promise<undefined> {}
 
-  async readStretch(): Promise<undefined> {}
+  async fetchStretch(): Promise<undefined> {}
 
   async fingerprintAt(): Promise<undefined> {}
 

@@ -27,8 +27,9 @@ import {
   readCommitted,
   readUncommitted,
 } from './read/list-offsets.ts';
+import { readStretch } from './read/partition-reader.ts';
 import { fingerprintAt, headersAt, type IsolationLevel } from './read/single-fetch.ts';
-import { readStretch } from './read/stretch.ts';
+import { fetchStretch } from './read/stretch.ts';
 import { transactionHolders } from './transactions.ts';
 
 export { createWithAllowedConfigs, leftOutText } from './create-topic.ts';
@@ -216,23 +217,26 @@ export class TopicAdmin {
     return this.#retry('read a record of', () => headersAt(brokers, { topic, partition, offset }, key));
   }
 
-  readStretch(request: StretchRequest): Promise<Stretch | undefined> {
+  fetchStretch(request: StretchRequest): Promise<Stretch | undefined> {
     const { brokers, topic } = this.#options;
-    return this.#retry('read', () => readStretch(brokers, topic, request));
+    return this.#retry('read', () => fetchStretch(brokers, topic, request));
   }
 
   /** Whether the partition has a record that a consumer can read, at an offset of at least `from` and below `to`. */
   async hasRecords(partition: number, from: number, to: number, isolation: IsolationLevel): Promise<boolean> {
     const { brokers, topic } = this.#options;
     let isFound = false;
-    const onRecords = async ({ offsets, count }: RecordSlices): Promise<void> => {
+    const log = {
+      fetchStretch: (request: StretchRequest) =>
+        this.#retry('read', () => fetchStretch(brokers, topic, request, isolation)),
+    };
+    const onRecords = ({ offsets, count }: RecordSlices): void => {
       isFound ||= offsets.subarray(0, count).some((offset) => offset >= from && offset < to);
     };
     // The first Fetch asks for only one batch, because that batch usually has a record in the range.
     for (let next = from, bytesMax: number | undefined = 1; next < to && !isFound; bytesMax = undefined) {
-      const request: StretchRequest = { partition, from: next, to, onRecords };
-      const stretch = await this.#retry('read', () => readStretch(brokers, topic, request, { bytesMax, isolation }));
-      if (stretch !== undefined) next = stretch.next;
+      const after = await readStretch(log, { partition, from: next, to, bytesMax }, onRecords);
+      if (after !== undefined) next = after;
       else {
         // The offset does not exist. If Kafka has deleted it, continue at the partition's start. Otherwise, the topic
         // was truncated, so stop.

@@ -317,8 +317,8 @@ class KafkaTopic implements Log {
     });
   }
 
-  readStretch(request: StretchRequest): Promise<Stretch | undefined> {
-    return this.#admin.readStretch(request).catch((error: unknown) => {
+  fetchStretch(request: StretchRequest): Promise<Stretch | undefined> {
+    return this.#admin.fetchStretch(request).catch((error: unknown) => {
       throw blameQuota(this, error);
     });
   }

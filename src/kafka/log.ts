@@ -30,7 +30,7 @@ export type { ProducerEpoch } from './write/coordinator.ts';
  * Every method rejects with a `BitacoraError` of one of these codes:
  * - `log_unavailable`: Kafka did not answer, and nothing was changed. A retry may help.
  * - `log_rejected`: Kafka refused (authorization, policy, configuration), and nothing was changed.
- * - `quota_exceeded` (only `append`, `headersAt` and `readStretch`): Kafka throttles this client for too long, and
+ * - `quota_exceeded` (only `append`, `headersAt` and `fetchStretch`): Kafka throttles this client for too long, and
  *   nothing was written.
  * - `write_outcome_unknown` (only `append`): the record may be in the topic, now or later.
  * - `overloaded` (only `append`): the queue is full, and nothing was written.
@@ -119,11 +119,11 @@ export interface Log extends Service {
   headersAt(partition: number, offset: number, key?: Buffer): Promise<HeaderList | undefined>;
 
   /**
-   * Reads some committed records from `from` towards `to` without a consumer group, and advances by at least one
-   * offset. It delivers whole batches, which may reach beyond both limits. Returns undefined if the partition does not
-   * have the offset `from`.
+   * Fetches some committed records from `from` towards `to` without a consumer group, and advances by at least one
+   * offset. It returns whole batches, which may reach beyond both limits. Returns undefined if the partition does not
+   * have the offset `from`. `PartitionReader` reads longer ranges with it.
    */
-  readStretch(request: StretchRequest): Promise<Stretch | undefined>;
+  fetchStretch(request: StretchRequest): Promise<Stretch | undefined>;
 
   /** Returns a record's fingerprint (see `fingerprintOf`), or undefined if the offset has no record. */
   fingerprintAt(partition: number, offset: number): Promise<string | undefined>;
@@ -178,19 +178,45 @@ export interface StretchRequest {
   readonly from: number;
   /** The offset at which to stop. It must not exceed the partition's end. */
   readonly to: number;
-  onRecords(slices: RecordSlices): Promise<void>;
+  /** The size limit of the response. The first batch always comes whole. The default is 1 MiB. */
+  readonly bytesMax?: number | undefined;
 }
 
-/** The result of `readStretch`. All committed records from `first` up to `next` were delivered. */
+/** The result of `fetchStretch`. It has all committed records from `first` up to `next`. */
 export interface Stretch {
   readonly first: number;
   readonly next: number;
-  /** The size of the batches that were read, after decompression. */
+  /** The batches that have committed records, in their order. */
+  readonly batches: readonly StretchBatch[];
+  /** The size of all batches from `first` up to `next`, as Kafka stores them. */
   readonly bytes: number;
-  /**
-   * Whether some offsets in the range that was read have no record any more, which shows that compaction has run there.
-   */
+  /** The size of the response, which may go on beyond `next`. */
+  readonly fetchedBytes: number;
+  /** Whether some offsets from `first` up to `next` have no record any more, which shows that compaction has run. */
   readonly hasHoles: boolean;
+}
+
+/** A fetched batch, which is checked and unpacked only when it is opened. */
+export interface StretchBatch {
+  readonly baseOffset: number;
+  readonly nextOffset: number;
+  readonly count: number;
+  readonly maxTimestampMs: number;
+  /**
+   * Returns the batch's records. Those of one stretch share their arrays, so iterate over one batch at a time. The
+   * promise and the iterator throw a `DamagedBatchError` if the batch cannot be read.
+   */
+  open(): Promise<Iterable<RecordSlices>>;
+}
+
+/** A fetched batch has a wrong checksum, or its records cannot be unpacked or parsed. */
+export class DamagedBatchError extends BitacoraError {
+  constructor(topic: string, partition: number, offset: number, detail: string) {
+    super(
+      'log_unavailable',
+      `Cannot read the batch at offset ${offset} in partition ${partition} of topic "${topic}": ${detail}`,
+    );
+  }
 }
 
 export interface ReadFrom {

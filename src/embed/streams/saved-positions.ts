@@ -1,6 +1,7 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, RecordSlices, TopicDescription } from '../../kafka/log.ts';
+import { readStretch } from '../../kafka/read/partition-reader.ts';
 import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -96,7 +97,7 @@ export class SavedPositions {
 
   async #lastValue(key: string): Promise<string | undefined> {
     let last: string | undefined;
-    const onRecords = async (slices: RecordSlices): Promise<void> => {
+    const onRecords = (slices: RecordSlices): void => {
       for (let i = 0; i < slices.count; i += 1) {
         const record = recordAt(slices, i);
         if (String(record.key) === key) last = record.value?.toString();
@@ -104,9 +105,9 @@ export class SavedPositions {
     };
     const { earliest, end } = (await this.#log.ends())[0]!;
     for (let from = earliest; from < end; ) {
-      const stretch = await this.#log.readStretch({ partition: 0, from, to: end, onRecords });
-      if (stretch === undefined) throw new BitacoraError('log_unavailable', `Topic "${this.topic}" has changed.`);
-      from = stretch.next;
+      const next = await readStretch(this.#log, { partition: 0, from, to: end }, onRecords);
+      if (next === undefined) throw new BitacoraError('log_unavailable', `Topic "${this.topic}" has changed.`);
+      from = next;
     }
     return last;
   }

@@ -1,64 +1,95 @@
-import { paced } from '../../runtime/turns.ts';
 import type { Brokers } from '../connection/brokers.ts';
-import type { Stretch, StretchRequest } from '../log.ts';
+import { DamagedBatchError, type RecordSlices, type Stretch, type StretchBatch, type StretchRequest } from '../log.ts';
+import { CodecError } from '../protocol/codecs.ts';
 import { KafkaError } from '../protocol/errors.ts';
-import { hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
+import { type BatchHeader, hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
 import { WireError } from '../protocol/wire.ts';
 import { BatchColumns } from './batch-columns.ts';
-import { type FetchOptions, nextBatches, unpackedBytesMax } from './single-fetch.ts';
+import { type IsolationLevel, nextBatches, unpackedBytesMax } from './single-fetch.ts';
 import { TransactionFilter } from './transaction-filter.ts';
 
-const fetchBytesMax = 1024 * 1024;
-/**
- * The limit for the decompressed bytes that one call of `readStretch` reads. Compressed batches may unpack to far more
- * than was fetched.
- */
-const readBytesMax = 4 * fetchBytesMax;
+/** The response from which batches come. */
+interface Origin {
+  readonly topic: string;
+  readonly partition: number;
+  readonly bytes: Buffer;
+  columns?: BatchColumns;
+}
 
-/**
- * Implements `Log.readStretch`: fetches some records from the offset `from` towards `to`, and passes them to
- * `onRecords`. A retriable error can occur only before any record is delivered, so a retry never delivers a record
- * twice.
- */
-export async function readStretch(
+/** Implements `Log.fetchStretch`. */
+export async function fetchStretch(
   brokers: Brokers,
   topic: string,
-  { partition, from, to, onRecords }: StretchRequest,
-  { bytesMax = fetchBytesMax, isolation = 'read_committed' }: FetchOptions = {},
+  { partition, from, to, bytesMax }: StretchRequest,
+  isolation: IsolationLevel = 'read_committed',
 ): Promise<Stretch | undefined> {
   const fetched = await nextBatches(brokers, { topic, partition, offset: from }, { bytesMax, isolation });
   if (fetched === undefined) return undefined;
-  const { batches, count } = fetched.found;
-  if (count === 0) {
+  const batches: StretchBatch[] = [];
+  const stretch = { first: from, next: from, batches, bytes: 0, fetchedBytes: fetched.bytes.length, hasHoles: false };
+  if (fetched.found.count === 0) {
     if (fetched.end < to) throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
-    return { first: from, next: to, bytes: 0, hasHoles: true };
+    return { ...stretch, next: to, hasHoles: true };
   }
   const filter = new TransactionFilter(isolation === 'read_committed' ? fetched.aborted : null);
-  const columns = new BatchColumns();
-  const pace = paced();
-  const stretch = { first: from, next: from, bytes: 0, hasHoles: false };
-  for (const { at, header } of batches) {
+  const origin: Origin = { topic, partition, bytes: fetched.bytes };
+  for (const { at, header } of fetched.found.batches) {
     const { baseOffset, lastOffset } = header;
     if (baseOffset > stretch.next) stretch.hasHoles = true;
     if (baseOffset >= to) return { ...stretch, next: to };
-    if (!hasSoundCrc(fetched.bytes, at, header.bytes)) {
-      throw new WireError(`the batch at offset ${baseOffset} of partition ${partition} has a wrong CRC`);
-    }
     if (header.count <= lastOffset - baseOffset) stretch.hasHoles = true;
     stretch.first = Math.min(stretch.first, baseOffset);
     stretch.next = lastOffset + 1;
     stretch.bytes += header.bytes;
-    if (!filter.drops(header) && header.count > 0) {
-      const records = await recordBytes(fetched.bytes, at, header, unpackedBytesMax);
-      stretch.bytes += Math.max(0, records.length - header.bytes);
-      columns.start(partition, records, header, baseOffset);
-      for (let slices = columns.next(); slices !== undefined; slices = columns.next()) {
-        await onRecords(slices);
-        await pace();
-      }
-    }
-    if (stretch.next >= to || stretch.bytes >= readBytesMax) break;
-    await pace();
+    // A damaged header must not make a batch pass for one without records. Opening such a batch reports the damage.
+    const isEmpty = filter.drops(header) || header.count === 0;
+    if (!isEmpty || !hasSoundCrc(fetched.bytes, at, header.bytes)) batches.push(new PackedBatch(origin, at, header));
+    if (stretch.next >= to) break;
   }
   return stretch;
+}
+
+class PackedBatch implements StretchBatch {
+  readonly baseOffset: number;
+  readonly nextOffset: number;
+  readonly count: number;
+  readonly maxTimestampMs: number;
+  readonly #origin: Origin;
+  readonly #at: number;
+  readonly #header: BatchHeader;
+
+  constructor(origin: Origin, at: number, header: BatchHeader) {
+    this.baseOffset = header.baseOffset;
+    this.nextOffset = header.lastOffset + 1;
+    this.count = header.count;
+    this.maxTimestampMs = header.maxTimestampMs;
+    this.#origin = origin;
+    this.#at = at;
+    this.#header = header;
+  }
+
+  async open(): Promise<Iterable<RecordSlices>> {
+    const { bytes } = this.#origin;
+    if (!hasSoundCrc(bytes, this.#at, this.#header.bytes)) throw this.#damage('it has a wrong CRC');
+    try {
+      return this.#slicesOf(await recordBytes(bytes, this.#at, this.#header, unpackedBytesMax));
+    } catch (error) {
+      throw error instanceof CodecError ? this.#damage(error.message) : error;
+    }
+  }
+
+  *#slicesOf(records: Buffer): Generator<RecordSlices, void> {
+    this.#origin.columns ??= new BatchColumns();
+    const { columns, partition } = this.#origin;
+    columns.start(partition, records, this.#header, this.baseOffset);
+    try {
+      for (let slices = columns.next(); slices !== undefined; slices = columns.next()) yield slices;
+    } catch (error) {
+      throw error instanceof WireError ? this.#damage(error.message) : error;
+    }
+  }
+
+  #damage(detail: string): DamagedBatchError {
+    return new DamagedBatchError(this.#origin.topic, this.#origin.partition, this.baseOffset, detail);
+  }
 }

@@ -6,7 +6,7 @@ import type { SampledRecord } from '../../kafka/read/newest-records.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
-import { headersJson } from '../../table/replica/apply-records.ts';
+import { headersJson } from '../../table/records/record-row.ts';
 import { takesEmptyKey } from '../../table/table.ts';
 
 const entriesMax = 50;

@@ -1,6 +1,6 @@
 import type { KeyValues } from '../../formats/key-values.ts';
-import { copyOfHeaderList, type HeaderList, type Log, type RecordSlices } from '../../kafka/log.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { copyOfHeaderList, type HeaderList, type RecordSlices } from '../../kafka/log.ts';
+import { PartitionReader, type ReadableLog } from '../../kafka/read/partition-reader.ts';
 import { paced } from '../../runtime/turns.ts';
 import { rankMs } from '../../store/copies.ts';
 import { keyBytesMax } from '../key-limits.ts';
@@ -14,7 +14,7 @@ export interface FoundRecord extends KeyRecord {
 }
 
 export interface SearchParts {
-  readonly log: Pick<Log, 'readStretch' | 'ends'>;
+  readonly log: ReadableLog;
   /** Returns the indexes of the key's records in the slices, in order. */
   readonly matches: (slices: RecordSlices) => Promise<readonly number[]>;
   /** The most records to keep from one range of offsets that the search reads. A page of history cannot use more. */
@@ -22,40 +22,38 @@ export interface SearchParts {
 }
 
 /**
- * The search reads a range of offsets, called a window, at a time. If a window exceeds this many bytes, the search
- * retries with a shorter one.
+ * The search reads a range of offsets, called a window, at a time. The first window is small, because most histories
+ * end in it. A window ends early once its unpacked records reach `unpackedBytesMax`.
  */
-const windowBytesMax = 4 * 1024 * 1024;
+const firstWindowBytes = 128 * 1024;
+const windowBytesMax = 2 * 1024 * 1024;
+const unpackedBytesMax = 4 * 1024 * 1024;
 /**
  * Limits the number of record headers that the search keeps from one range of offsets, because even a two-byte header
  * takes about 100 bytes of memory. At the limit, the older records of the range are left for the next step.
  */
 const windowHeadersMax = 50_000;
-const firstSpan = 1_024;
-const growthMax = 8;
 
 /**
- * Finds a key's records in one partition, from the newest to the oldest. Kafka reads only forwards, so the search reads
- * one range of offsets (a window) at a time, each before the previous one.
+ * Finds a key's records in one partition, from the newest to the oldest.
  */
 export class PartitionSearch {
   /** Whether Kafka has removed records, by compaction or retention, from the offsets searched so far. */
   hasHoles = false;
-  /** How many bytes the search has read from Kafka. */
+  /** How many bytes the search has read from Kafka, or has unpacked if those are more. */
   bytes = 0;
   readonly #parts: SearchParts;
-  readonly #partition: number;
-  #earliest: number;
+  readonly #reader: PartitionReader;
+  readonly #earliest: number;
   #below: number;
   #latestMs: number;
-  /** The number of offsets that the next step of the search reads from Kafka. */
-  #span = firstSpan;
+  #windowBytes = firstWindowBytes;
   /** The records that the search has found and not yet handed to the caller, the newest last. */
   #found: FoundRecord[] = [];
 
   constructor(parts: SearchParts, partition: number, earliest: number, { below, latestMs }: Place) {
     this.#parts = parts;
-    this.#partition = partition;
+    this.#reader = new PartitionReader(parts.log, partition);
     this.#earliest = earliest;
     this.#below = below;
     this.#latestMs = latestMs;
@@ -80,70 +78,46 @@ export class PartitionSearch {
     return this.#found.pop();
   }
 
-  /**
-   * Searches the next range of offsets, going backwards. If the range holds too many bytes, it retries with shorter
-   * ones.
-   */
+  /** Searches the next range of offsets, going backwards. */
   async readWindow(): Promise<void> {
-    while (this.#below > this.#earliest && !(await this.#tryWindow()));
-  }
-
-  /**
-   * Searches the range of offsets just before the part that has been searched. Returns false if the range holds too
-   * many bytes, or if Kafka has deleted its beginning. The range has then been shortened, and the caller must try
-   * again.
-   */
-  async #tryWindow(): Promise<boolean> {
-    const { log, matches, recordsMax } = this.#parts;
-    const partition = this.#partition;
-    const to = this.#below;
-    const from = Math.max(this.#earliest, to - this.#span);
+    const { matches, recordsMax } = this.#parts;
+    const piece = await this.#reader.last({ from: this.#earliest, to: this.#below }, this.#windowBytes);
+    const pace = paced();
     let found: FoundRecord[] = [];
-    let isFull = false;
+    let below = piece.from;
     let latestMs: number | undefined;
-    const onRecords = async (slices: RecordSlices): Promise<void> => {
-      const { offsets, timestampsMs, count } = slices;
-      const own = (await matches(slices)).filter((i) => offsets[i]! >= this.#earliest && offsets[i]! < to);
-      if (own.length > 0) {
-        found = [...found, ...own.slice(-recordsMax).map((i) => foundAt(slices, i))].slice(-recordsMax);
-        const oldest = oldestToKeep(found);
-        if (oldest > 0) found = found.slice(oldest);
-        isFull ||= oldest > 0 || found.length === recordsMax;
-      }
-      for (let i = 0; i < count; i += 1) latestMs = Math.max(latestMs ?? 0, rankMs(timestampsMs[i]!));
-    };
-    let first = from;
-    let next = from;
     let bytes = 0;
-    while (next < to) {
-      if (bytes >= windowBytesMax) {
-        this.#span = Math.ceil(Math.min(next - from, to - next) / 2);
-        return false;
+    for (const batch of piece.batches.toReversed()) {
+      let own: FoundRecord[] = [];
+      let batchBytes = 0;
+      for (const slices of await batch.open()) {
+        const { offsets, timestampsMs, count } = slices;
+        const indexes = (await matches(slices)).filter((i) => offsets[i]! >= piece.from && offsets[i]! < piece.to);
+        own = [...own, ...indexes.slice(-recordsMax).map((i) => foundAt(slices, i))].slice(-recordsMax);
+        own = own.slice(oldestToKeep(own));
+        for (let i = 0; i < count; i += 1) latestMs = Math.max(latestMs ?? 0, rankMs(timestampsMs[i]!));
+        batchBytes = slices.buffer.length;
+        await pace();
       }
-      const stretch = await log.readStretch({ partition, from: next, to, onRecords });
-      if (stretch === undefined) return this.#skipDeleted(next);
-      first = Math.min(first, stretch.first);
-      next = stretch.next;
-      bytes = bytes + stretch.bytes;
-      this.bytes += stretch.bytes;
-      this.hasHoles ||= stretch.hasHoles;
+      bytes += batchBytes;
+      if (own.length > 0) found = [...own, ...found].slice(-recordsMax);
+      found = found.slice(oldestToKeep(found));
+      const isFull = found.length === recordsMax || (own.length > 0 && headerCountOf(found) >= windowHeadersMax);
+      if (!isFull && bytes < unpackedBytesMax) continue;
+      below = isFull ? found[0]!.offset : Math.max(piece.from, batch.baseOffset);
+      break;
     }
     this.#found = found;
-    this.#below = isFull ? found[0]!.offset : first;
+    this.#below = below;
     this.#latestMs = Math.min(this.#latestMs, latestMs ?? this.#latestMs);
-    this.#span = Math.ceil((to - first) * Math.min(growthMax, windowBytesMax / 2 / bytes));
-    return true;
+    this.#windowBytes = below > piece.from ? firstWindowBytes : Math.min(windowBytesMax, 4 * this.#windowBytes);
+    this.bytes += Math.max(bytes, piece.bytes);
+    this.hasHoles ||= piece.hasHoles || piece.isLost;
   }
+}
 
-  async #skipDeleted(missing: number): Promise<false> {
-    const { earliest = 0 } = (await this.#parts.log.ends())[this.#partition] ?? {};
-    if (earliest <= missing) {
-      throw new BitacoraError('log_unavailable', 'The topic has lost records during the search. Begin again.');
-    }
-    this.#earliest = earliest;
-    this.hasHoles = true;
-    return false;
-  }
+function headerCountOf(records: readonly FoundRecord[]): number {
+  return records.reduce((sum, { headers }) => sum + headers.length, 0);
 }
 
 /**

@@ -1,8 +1,8 @@
 import { rm } from 'node:fs/promises';
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
+import { readStretch } from '../../kafka/read/partition-reader.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import { valuesAmong } from '../../store/copies.ts';
@@ -125,20 +125,19 @@ export class SnapshotGuard {
   /** Reads each partition from its offset in `positions` to its end, and updates `positions`. */
   async #confirm(rows: UnconfirmedRows, positions: number[], signal: AbortSignal): Promise<void> {
     const { log } = this.#options;
-    const onRecords = async ({ partition, count, buffer, keyStarts, keyLengths, offsets }: RecordSlices) => {
+    const onRecords = ({ partition, count, buffer, keyStarts, keyLengths, offsets }: RecordSlices) => {
       for (let i = 0; i < count; i += 1) {
         const start = keyStarts[i]!;
         if (keyLengths[i]! >= 0) rows.confirm(buffer, start, start + keyLengths[i]!, partition, offsets[i]!);
       }
-      await yieldToEventLoop();
     };
     for (const { partition, earliest, end } of await log.ends()) {
       let from = Math.max(earliest, positions[partition] ?? 0);
       while (from < end && rows.count > 0) {
         signal.throwIfAborted();
-        const stretch = await log.readStretch({ partition, from, to: end, onRecords });
-        if (stretch === undefined) throw changed;
-        from = stretch.next;
+        const next = await readStretch(log, { partition, from, to: end }, onRecords);
+        if (next === undefined) throw changed;
+        from = next;
       }
       positions[partition] = from;
     }

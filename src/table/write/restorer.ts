@@ -1,4 +1,5 @@
 import type { HeaderList, Log, RecordSlices } from '../../kafka/log.ts';
+import { readStretch } from '../../kafka/read/partition-reader.ts';
 import { BitacoraError, hasCode, rootMessage } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { type Copy, rankMs } from '../../store/copies.ts';
@@ -236,13 +237,13 @@ export class Restorer {
 /** Whether Kafka shows that the key has no record from the offset `from` up to, but not including, the given one. */
 async function lacksKey(log: Log, key: Buffer, from: number, { partition, offset: to }: Version): Promise<boolean> {
   let isFound = false;
-  const onRecords = async (slices: RecordSlices): Promise<void> => {
+  const onRecords = (slices: RecordSlices): void => {
     isFound ||= withBytes(slices, key).some((i) => slices.offsets[i]! >= from && slices.offsets[i]! < to);
   };
   for (let next = from; next < to && !isFound; ) {
-    const stretch = await log.readStretch({ partition, from: next, to, onRecords });
-    if (stretch === undefined) return false;
-    next = stretch.next;
+    const after = await readStretch(log, { partition, from: next, to }, onRecords);
+    if (after === undefined) return false;
+    next = after;
   }
   return !isFound;
 }
@@ -257,10 +258,10 @@ async function readAt<T>(
   take: (slices: RecordSlices, i: number) => T,
 ): Promise<T | undefined> {
   let taken: T | undefined;
-  const onRecords = async (slices: RecordSlices): Promise<void> => {
+  const onRecords = (slices: RecordSlices): void => {
     const i = slices.offsets.subarray(0, slices.count).indexOf(offset);
     if (i >= 0) taken = take(slices, i);
   };
-  await log.readStretch({ partition, from: offset, to: offset + 1, onRecords });
+  await readStretch(log, { partition, from: offset, to: offset + 1 }, onRecords);
   return taken;
 }

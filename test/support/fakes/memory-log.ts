@@ -191,17 +191,19 @@ export class MemoryLog implements Log {
     return record && [...(record.headers ?? [])];
   }
 
-  async readStretch({ partition, from, to, onRecords }: StretchRequest): Promise<Stretch> {
+  async fetchStretch({ partition, from, to }: StretchRequest): Promise<Stretch> {
     const record = this.#partition(partition).records.find(({ offset }) => offset >= from && offset < to);
-    if (record === undefined) return { first: from, next: to, bytes: 0, hasHoles: true };
+    if (record === undefined) return { first: from, next: to, batches: [], bytes: 0, fetchedBytes: 0, hasHoles: true };
     const { offset, timestampMs, key, value, headers } = record;
     const bytes = Buffer.concat([key ?? nothing, value ?? nothing]);
     const builder = new SliceBuilder();
     builder.start(partition, bytes);
     const keyEnd = key?.length ?? 0;
     builder.add(offset, timestampMs, key && bytes.subarray(0, keyEnd), value && bytes.subarray(keyEnd), headers);
-    await onRecords(builder.finish(offset + 1, -1));
-    return { first: from, next: offset + 1, bytes: bytes.length, hasHoles: offset > from };
+    const open = async () => [builder.finish(offset + 1, -1)];
+    const batches = [{ baseOffset: offset, nextOffset: offset + 1, count: 1, maxTimestampMs: timestampMs, open }];
+    const { length } = bytes;
+    return { first: from, next: offset + 1, batches, bytes: length, fetchedBytes: length, hasHoles: offset > from };
   }
 
   async fingerprintAt(partition: number, offset: number): Promise<string | undefined> {

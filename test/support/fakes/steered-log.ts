@@ -131,9 +131,9 @@ export class SteeredLog implements Log {
     return this.#inner.headersAt(partition, offset);
   }
 
-  async readStretch(request: StretchRequest): Promise<Stretch | undefined> {
+  async fetchStretch(request: StretchRequest): Promise<Stretch | undefined> {
     this.#answers();
-    return this.#inner.readStretch(request);
+    return this.#inner.fetchStretch(request);
   }
 
   async fingerprintAt(partition: number, offset: number): Promise<string | undefined> {

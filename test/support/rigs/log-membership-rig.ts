@@ -30,7 +30,7 @@ function mutable(inner: Log): Mutable {
     checkTakeOver: () => inner.checkTakeOver(),
     takeOver: (partition) => inner.takeOver(partition),
     headersAt: (partition, offset) => inner.headersAt(partition, offset),
-    readStretch: (request) => inner.readStretch(request),
+    fetchStretch: (request) => inner.fetchStretch(request),
     fingerprintAt: (partition, offset) => inner.fingerprintAt(partition, offset),
     beside: (suffix) => inner.beside(suffix),
     read: (positions, handler) => inner.read(positions, handler),

@@ -3,7 +3,7 @@ import { EndWatch } from '../../../../src/cli/kafka/end-watch.ts';
 import { KafkaClient } from '../../../../src/kafka/client.ts';
 import { apis } from '../../../../src/kafka/connection/apis.ts';
 import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
-import type { Log, LogReader, RecordSlices } from '../../../../src/kafka/log.ts';
+import type { Log, LogReader } from '../../../../src/kafka/log.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { ScriptedCluster, ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
@@ -43,11 +43,8 @@ describe('a Fetch that is empty below the end of a partition', () => {
   });
 
   async function stretch(from: number, to: number) {
-    let records = 0;
-    const onRecords = async ({ count }: RecordSlices): Promise<void> => {
-      records += count;
-    };
-    const { next, hasHoles } = (await log.readStretch({ partition: 0, from, to, onRecords }))!;
+    const { next, hasHoles, batches } = (await log.fetchStretch({ partition: 0, from, to }))!;
+    const records = batches.reduce((sum, { count }) => sum + count, 0);
     return { records, next, hasHoles };
   }
 

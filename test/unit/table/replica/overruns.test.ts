@@ -294,7 +294,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
       topic.beforeAppend = undefined;
       produce('newer', { as: String(first!.key) });
     };
-    log.readStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'This node cannot restore.'));
+    log.fetchStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'This node cannot restore.'));
     await clock.pass(2 * longMs);
     expect([key, respelled].map((each) => table.store.state(bytes(each), 0)?.gone)).to.deep.equal([
       'expired',
@@ -364,7 +364,7 @@ describe('a record that comes just before the tombstone of an expired value', ()
     const partitions = [2, 3, 4, 5].find((count) => partitioners.murmur2(bytes(key), count) !== 0)!;
     topic.addPartitions(partitions - 1);
     const { table, log } = await start({ readOnly: true });
-    log.readStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'This node cannot restore.'));
+    log.fetchStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'This node cannot restore.'));
     table.writes.isReadOnly = false;
     await Promise.all([table.writes.rehome({}), clock.pass(longMs)]);
     expect(await valueAtNewNode()).to.equal('newer');

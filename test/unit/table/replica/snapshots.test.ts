@@ -635,7 +635,7 @@ describe('snapshots of a replica', () => {
     it('are not replaced until Kafka has answered the comparison', async () => {
       await remake('a.c');
       const before = await files.readFile(snapshot());
-      log.readStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'No answer.'));
+      log.fetchStretch = () => Promise.reject(new BitacoraError('log_unavailable', 'No answer.'));
       expect(written(await cycle({ ordered: false }))).to.equal(0);
       expect(await files.readFile(snapshot())).to.deep.equal(before);
     });

@@ -1,0 +1,131 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { Log, RecordSlices, Stretch, StretchBatch, StretchRequest } from '../log.ts';
+
+/** The offsets from `from` up to, but not including, `to`. */
+export interface OffsetRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** A part of a range that has been fetched. Its batches may have records outside of it. */
+export interface Piece extends OffsetRange {
+  /** The batches with committed records, in their order. */
+  readonly batches: readonly StretchBatch[];
+  /** The size of the batches, as Kafka stores them. */
+  readonly bytes: number;
+  /** Whether compaction has removed records from the piece. */
+  readonly hasHoles: boolean;
+  /** Whether Kafka's retention has deleted the whole piece. It then has no batches. */
+  readonly isLost: boolean;
+}
+
+export type ReadableLog = Pick<Log, 'fetchStretch' | 'ends'>;
+
+/** The assumed size of a record, until the reader has seen some. */
+const usualBytesPerOffset = 512;
+/** Each piece may have this many times the offsets of the last, so a sparse part of the log misleads only briefly. */
+const growthMax = 8;
+/** A fetch asks for this much more than the estimate of its range, so that one fetch usually suffices. */
+const margin = 1.1;
+const fetchBytesMin = 4 * 1024;
+
+/**
+ * Reads ranges of one partition piece by piece, from either end, without a consumer group. The caller keeps the
+ * position: it asks for the next piece of the range that is left. The reader keeps only what it has learned of the
+ * records' sizes, by which it avoids fetching beyond the range. Methods reject as those of `Log` do.
+ */
+export class PartitionReader {
+  readonly partition: number;
+  readonly #log: ReadableLog;
+  #bytesPerOffset: number | undefined;
+  /** Kafka has deleted the records before this offset. */
+  #earliest = 0;
+
+  constructor(log: ReadableLog, partition: number, bytesPerOffset?: number) {
+    this.#log = log;
+    this.partition = partition;
+    this.#bytesPerOffset = bytesPerOffset;
+  }
+
+  /** Fetches the beginning of a range that is not empty. The piece has up to `bytesMax`, or one larger batch. */
+  async first({ from, to }: OffsetRange, bytesMax: number): Promise<Piece> {
+    const stretch = from < this.#earliest ? undefined : await this.#fetch(from, to, bytesMax);
+    if (stretch === undefined) return lostPiece(from, Math.min(to, this.#earliest));
+    const { next, batches, bytes, hasHoles } = stretch;
+    return { from, to: Math.min(to, next), batches, bytes, hasHoles, isLost: false };
+  }
+
+  /**
+   * Fetches the end of a range that is not empty. The piece has about `bytesWanted`, and at most twice as much plus
+   * one response. Kafka reads only forwards, so the reader has to guess at which offset such a piece begins.
+   */
+  async last(range: OffsetRange, bytesWanted: number): Promise<Piece> {
+    const { to } = range;
+    for (let lowest = range.from; ; ) {
+      if (to <= this.#earliest) return lostPiece(range.from, to);
+      const span = Math.ceil(bytesWanted / (this.#bytesPerOffset ?? usualBytesPerOffset));
+      const stretches: Stretch[] = [];
+      let next = Math.max(lowest, this.#earliest, to - span);
+      let bytes = 0;
+      while (next < to && bytes < 2 * bytesWanted) {
+        const stretch = await this.#fetch(next, to, margin * bytesWanted);
+        if (stretch === undefined) break;
+        stretches.push(stretch);
+        next = stretch.next;
+        bytes += stretch.bytes;
+      }
+      if (next >= to) {
+        const from = Math.max(range.from, this.#earliest, stretches[0]!.first);
+        const batches = stretches.flatMap((stretch) => stretch.batches);
+        return { from, to, batches, bytes, hasHoles: stretches.some(({ hasHoles }) => hasHoles), isLost: false };
+      }
+      // The piece would be too large, or Kafka has deleted its beginning. Try again with a shorter one.
+      lowest = next;
+    }
+  }
+
+  /** Fetches from an offset on. Returns undefined if retention has deleted that offset, and then knows `#earliest`. */
+  async #fetch(from: number, to: number, bytesMax: number): Promise<Stretch | undefined> {
+    const { partition } = this;
+    const known = this.#bytesPerOffset;
+    const neededBytes = margin * (to - from) * (known ?? usualBytesPerOffset) + fetchBytesMin;
+    const request = { partition, from, to, bytesMax: Math.ceil(Math.min(bytesMax, neededBytes)) };
+    const stretch = await this.#log.fetchStretch(request);
+    if (stretch !== undefined) {
+      const seen = stretch.bytes / (stretch.next - stretch.first);
+      this.#bytesPerOffset = Math.max(seen, (known ?? usualBytesPerOffset) / growthMax, Number.MIN_VALUE);
+      return stretch;
+    }
+    const { earliest = 0 } = (await this.#log.ends())[partition] ?? {};
+    if (earliest <= from) {
+      throw new BitacoraError('log_unavailable', 'The topic has lost records during the search. Begin again.');
+    }
+    this.#earliest = earliest;
+    return undefined;
+  }
+}
+
+function lostPiece(from: number, to: number): Piece {
+  return { from, to, batches: [], bytes: 0, hasHoles: false, isLost: true };
+}
+
+/**
+ * Fetches one stretch, and passes its records to `onRecords`. Returns the offset at which to go on, or undefined if the
+ * partition does not have the offset `from`.
+ */
+export async function readStretch(
+  log: Pick<Log, 'fetchStretch'>,
+  request: StretchRequest,
+  onRecords: (slices: RecordSlices) => void,
+): Promise<number | undefined> {
+  const stretch = await log.fetchStretch(request);
+  const pace = paced();
+  for (const batch of stretch?.batches ?? []) {
+    for (const slices of await batch.open()) {
+      onRecords(slices);
+      await pace();
+    }
+  }
+  return stretch?.next;
+}
