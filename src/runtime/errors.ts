@@ -235,6 +235,11 @@ export const errorTable = {
     title: 'Too many writes are waiting; nothing was written',
     cure: 'Try again after `Retry-After`, with fewer writes at a time.',
   },
+  too_many_log_queries: {
+    status: 503,
+    title: 'The node is running too many queries over the log',
+    cure: 'Try again after `Retry-After`, with fewer [queries over the log](LOG.md#on-a-node) at a time.',
+  },
   too_many_histories: {
     status: 503,
     title: 'The node is searching for too many histories',

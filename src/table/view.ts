@@ -1,5 +1,6 @@
 import type { DeclaredFields } from '../formats/declared.ts';
 import type { Projection } from '../formats/documents/projection.ts';
+import type { RowBytes } from '../formats/documents/shown-row.ts';
 import type { Bytes, TableFormat } from '../formats/format.ts';
 import type { Document } from '../formats/json/bytes.ts';
 import { hasRecordKey } from '../formats/records/record-row.ts';
@@ -7,7 +8,6 @@ import type { Filter } from '../query/filter.ts';
 import type { BoundView, InnerPath, NamedView } from '../query/named-view.ts';
 import type { Place } from '../query/order.ts';
 import type { Query } from '../query/query.ts';
-import type { EntryCursor } from '../store/entry-layout.ts';
 import type { Rows } from '../store/rows.ts';
 import type { StoredValue } from '../store/store.ts';
 
@@ -244,7 +244,7 @@ export class View {
     return this.granted?.some((prefix) => beginsWith(keys, prefix)) ?? true;
   }
 
-  sees(entry: EntryCursor): boolean {
+  sees(entry: RowBytes & { readonly partition: number }): boolean {
     if (this.#partitions?.includes(entry.partition) === false) return false;
     if (this.#recordKeys !== undefined) return hasRecordKey(entry.chunk.bytes, entry.valueStart, this.#recordKeys);
     for (const prefix of this.prefixes) if (hasPrefix(entry, prefix)) return true;
@@ -284,7 +284,7 @@ export function beginsWith(key: Buffer, prefix: Buffer): boolean {
   return hasPrefixAt(key, 0, key.length, prefix);
 }
 
-export function hasPrefix({ chunk, keyStart, keyEnd }: EntryCursor, prefix: Buffer): boolean {
+export function hasPrefix({ chunk, keyStart, keyEnd }: RowBytes, prefix: Buffer): boolean {
   return hasPrefixAt(chunk.bytes, keyStart, keyEnd, prefix);
 }
 

@@ -25,6 +25,15 @@ interface Copyable {
   copy(): StoredValue;
 }
 
+interface LargeRow {
+  readonly id: number;
+  readonly key: string;
+  readonly document: Document;
+  readonly copy?: StoredValue;
+  /** Whether the row has been counted as one that could not be decoded. */
+  readonly isCounted: boolean;
+}
+
 /** A row that may match. It has to stay valid only during the call that gets it. */
 export interface Candidate extends PlacedRow, Copyable {
   /** The size of the row. */
@@ -41,6 +50,8 @@ export class RowMatcher {
   readonly textSieve: TextSieve | undefined;
   /** How many of the tested values were found not to be JSON. */
   notJson = 0;
+  /** How many records might have matched, but could not be decoded. For a table, it tells only whether there are any. */
+  undecoded = 0;
   readonly #query: ViewedQuery;
   readonly #format: Format;
   readonly #sink: Pick<Sink<unknown>, 'add'>;
@@ -62,7 +73,7 @@ export class RowMatcher {
    */
   readonly #valueField: string | undefined;
   #hasUndecoded = false;
-  #hasUnsearched = false;
+  readonly #countsUndecoded: boolean;
   /**
    * A quick pre-filter for a query that requires a field to equal a string. It rejects rows whose bytes do not contain
    * that string. It is used only without an index, because most rows that an index finds match anyway.
@@ -72,19 +83,19 @@ export class RowMatcher {
    * A row that is too large to filter without yielding to the event loop, and that waits for `matchLarge`. Its
    * value is copied, because the store may change while the filter pauses.
    */
-  #large:
-    | { readonly id: number; readonly key: string; readonly document: Document; readonly copy?: StoredValue }
-    | undefined;
+  #large: LargeRow | undefined;
 
   constructor(
     query: ViewedQuery,
     { names, key }: Pick<TableFormat, 'names' | 'key'>,
     format: Format,
     sink: Pick<Sink<unknown>, 'add' | 'paths'>,
+    of: 'table' | 'log' = 'table',
   ) {
     const { filter, grouping } = query;
     const shown = query.view.shownFields;
     const cutsDocument = query.inner.length > 0;
+    this.#countsUndecoded = of === 'log';
     this.#query = query;
     this.#format = format;
     this.#sink = sink;
@@ -112,7 +123,7 @@ export class RowMatcher {
 
   /** Names a field that the query needed from a record that could not be decoded, or `$search`. */
   get undecodedField(): string | undefined {
-    return this.#hasUndecoded ? this.#valueField : this.#hasUnsearched ? '$search' : undefined;
+    return this.#hasUndecoded ? this.#valueField : this.undecoded > 0 ? '$search' : undefined;
   }
 
   /** Says that rows will mostly come in the order in which they lie in their buffers, so one search can cover many. */
@@ -149,11 +160,11 @@ export class RowMatcher {
    * that it has searched, so that the caller can let other requests run.
    */
   async matchLarge(step: (bytes: number) => Promise<void>): Promise<void> {
-    const { id, key, document, copy } = this.#large!;
+    const { id, key, document, copy, isCounted } = this.#large!;
     this.#large = undefined;
     const row = copy && ShownRow.of(this.#rowFormat, key, copy);
     const matches = await holdsInSteps(this.#filter.expr, document, step, row);
-    if (!matches) this.#hasUnsearched ||= row?.hasUnread ?? false;
+    if (!matches) this.undecoded += Number(!isCounted && row?.hasUnread === true);
     else if (!this.#sink.add(id, document, { keyText: key })) this.notJson += 1;
     // Call `step` once more, so that this large value counts toward the time slice even if the filter has evaluated no
     // condition.
@@ -196,15 +207,21 @@ export class RowMatcher {
       this.notJson += 1;
       return undefined;
     }
-    if (this.#valueField !== undefined) {
-      this.#hasUndecoded ||= isUndecoded(format, document, entry) && mayBe(true, filter.expr, document, row);
+    const isCounted =
+      this.#valueField !== undefined &&
+      (this.#countsUndecoded || !this.#hasUndecoded) &&
+      isUndecoded(format, document, entry) &&
+      mayBe(true, filter.expr, document, row);
+    if (isCounted) {
+      this.#hasUndecoded = true;
+      this.undecoded += 1;
     }
     if (this.#sieve?.mayMatch(document) === false) return undefined;
     const { bytes, start, end, isTyped, types } = document;
     if (Math.max(end - start, searchedBytes) * filter.passes > searchBytesPerTurn && filter.passes > 1) {
       const copy = { bytes: Buffer.from(bytes.subarray(start, end)), start: 0, end: end - start, isTyped, types };
-      this.#large = { id, key: entry.keyText, document: copy, ...(row && { copy: entry.copy() }) };
-    } else if (!filter.matches(document, row)) this.#hasUnsearched ||= row?.hasUnread ?? false;
+      this.#large = { id, key: entry.keyText, document: copy, isCounted, ...(row && { copy: entry.copy() }) };
+    } else if (!filter.matches(document, row)) this.undecoded += Number(!isCounted && row?.hasUnread === true);
     else if (!this.#sink.add(id, document, entry)) this.notJson += 1;
     return undefined;
   }

@@ -10,19 +10,28 @@ const lightBytesMax = 64 * 1024;
 /** Returns whether a query may go on while it holds this many bytes. */
 export type Fits = (bytes: number) => boolean;
 
+/** The memory of a query that cannot begin again, because it runs for long. */
+export interface Reservation {
+  /** Reports that the query holds this many bytes. If it gets a promise, it must wait for that before it goes on. */
+  hold(bytes: number): Promise<void> | undefined;
+  release(): void;
+}
+
 /**
  * Limits the memory of concurrent queries, which share a fixed pool. In addition, one query at a time holds the *turn*,
  * a lock that exempts it from the pool's limit. If a query does not fit into the pool and the turn is taken, it
  * discards its work, waits for the turn, and restarts.
  */
 export class Allowance {
+  readonly poolBytes: number;
   #freeBytes: number;
   #isTurnTaken = false;
   readonly #waiting = new Set<() => void>();
 
   /** Queries share a sixteenth of `memoryMax`, within the bounds that docs/QUERIES.md states. */
   constructor(memoryMax = Number.POSITIVE_INFINITY) {
-    this.#freeBytes = queryPoolBytes(memoryMax);
+    this.poolBytes = queryPoolBytes(memoryMax);
+    this.#freeBytes = this.poolBytes;
   }
 
   /**
@@ -60,6 +69,38 @@ export class Allowance {
       hold(0);
       if (own.hasTurn) this.#passTurn();
     }
+  }
+
+  /**
+   * Returns a reservation in the pool. If it outgrows the pool, its query keeps what it has and waits for the turn,
+   * however long that takes.
+   */
+  reserve(): Reservation {
+    const turn = deferred();
+    let held = 0;
+    let wantsTurn = false;
+    const change = (bytes: number): void => {
+      this.#freeBytes += held - bytes;
+      held = bytes;
+    };
+    const give = (): void => {
+      change(0);
+      turn.resolve();
+    };
+    return {
+      hold: (bytes) => {
+        if (!wantsTurn && bytes - held <= this.#freeBytes) return void change(bytes);
+        if (!wantsTurn && this.#isTurnTaken) this.#waiting.add(give);
+        else if (!wantsTurn) give();
+        wantsTurn = true;
+        this.#isTurnTaken = true;
+        return turn.promise;
+      },
+      release: () => {
+        change(0);
+        if (wantsTurn && !this.#waiting.delete(give)) this.#passTurn();
+      },
+    };
   }
 
   async #takeTurn({ leftMs, timeoutMs, clock }: Deadline): Promise<void> {

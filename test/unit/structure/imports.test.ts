@@ -117,6 +117,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'slices.ts',
     'shard.ts',
     'api/table-api.ts',
+    'log/log-query.ts',
     'memory/memory-budget.ts',
     'records/record-row.ts',
     'write/side-topic.ts',

@@ -34,6 +34,10 @@ export class Best {
     return this.#places.size;
   }
 
+  has(id: number): boolean {
+    return this.#places.has(id);
+  }
+
   /**
    * Whether a match at this place in the sort order can still be on the page: it is after the query's cursor, and not
    * after the page's last entry (`bound`).
@@ -67,12 +71,17 @@ export class Best {
       sorted.push(each);
     }
     if (!isSorted) sorted.sort((a, b) => (a[1].text < b[1].text ? -1 : 1));
-    if (sorted.length > this.#limit) {
-      this.bound = sorted[this.#limit - 1]![1];
-      this.beyond = sorted[this.#limit]![1];
-    }
-    while (sorted.length > this.#limit) this.#places.delete(sorted.pop()![0]);
     this.#sorted = sorted;
+    this.keepFirst(this.#limit);
     return sorted;
+  }
+
+  /** Ends the page after this many matches, of which there must be one at least. Call `sorted` first. */
+  keepFirst(count: number): void {
+    const sorted = this.#sorted!;
+    if (sorted.length <= count) return;
+    this.bound = sorted[count - 1]![1];
+    this.beyond = sorted[count]![1];
+    while (sorted.length > count) this.#places.delete(sorted.pop()![0]);
   }
 }

@@ -1,7 +1,3 @@
-import { isJson } from '../../../formats/documents/documents.ts';
-import type { Path } from '../../../formats/documents/path.ts';
-import type { Document } from '../../../formats/json/bytes.ts';
-import type { Place } from '../../../query/order.ts';
 import type { EntryCursor } from '../../../store/entry-layout.ts';
 import type { Rows } from '../../../store/rows.ts';
 import type { ColumnScan } from '../../columns/column-scan.ts';
@@ -11,36 +7,25 @@ import type { FieldIndexes } from '../../index/field-indexes.ts';
 import { compareKey } from '../../index/walk.ts';
 import type { ViewedQuery } from '../../view.ts';
 import { pageBytesMax, type QueryEntry, type QueryFacts, type QueryResult } from '../result.ts';
-import { Best } from './best.ts';
+import { Ranking } from './ranking.ts';
 import type { Keyed, Sink } from './sink.ts';
-
-/** The approximate memory that one match's place in the sort order (`Place`) takes, besides its text. */
-const placeBytes = 120;
 
 /** Gives the key, the value and the size of a match. */
 type MatchReader = (id: number) => Pick<EntryCursor, 'copyKey' | 'copy' | 'bytes'>;
 
-/** Finds the first matches in the order of the query. */
-export class PageSink implements Sink<QueryResult> {
-  readonly best: Best;
-  readonly paths: readonly Path[];
+/** Makes a page of the first matches in a store, and spares the decoding of those that indexes or columns can rank. */
+export class PageSink extends Ranking implements Sink<QueryResult> {
   readonly #query: ViewedQuery;
   readonly #read: MatchReader;
   readonly #rows: Rows | undefined;
   #sortCells: SortCells | undefined;
-  #textLengthMax = 0;
 
   /** Pass `rows` if the ids of the matches are those of the store. */
   constructor(query: ViewedQuery, read: MatchReader, rows?: Rows) {
-    this.best = new Best(query.limit, query.after);
-    this.paths = query.order.fields.map(({ path }) => path);
+    super(query, query.view.hidesRows);
     this.#query = query;
     this.#read = read;
     this.#rows = rows;
-  }
-
-  get bytes(): number {
-    return this.best.size * (placeBytes + 2 * this.#textLengthMax);
   }
 
   wants(entry: EntryCursor): boolean {
@@ -53,23 +38,9 @@ export class PageSink implements Sink<QueryResult> {
     );
   }
 
-  add(id: number, document: Document, row: Keyed): boolean {
-    const { order, view } = this.#query;
-    const { bound } = this.best;
-    const [field] = order.fields;
-    const first = field?.textOf(document) ?? '';
-    const isBeyond = bound !== undefined && (field?.isDescending ? first < bound.first : first > bound.first);
-    const place = isBeyond ? undefined : order.placeOf(document, row.keyText, first);
-    // Returning false counts the row in the result's `notJson`. A row that does not get onto the page normally skips
-    // that check, so the count depends on the order in which rows are read. That order may depend on rows that are
-    // hidden from the client. So always check the row if the client may see only some rows (`hidesRows`).
-    if (place === undefined || !this.best.admits(place)) return !view.hidesRows || isJson(document);
-    return isJson(document) && this.#add(id, place);
-  }
-
   addIndexed(id: number, row: EntryCursor, first: string, indexes: FieldIndexes): boolean {
     const place = this.#query.order.placeOfTexts(this.paths.length === 0 ? [] : [first], row.keyText);
-    return !this.best.admits(place) || (indexes.isSurelyDocument(id, row) && this.#add(id, place));
+    return !this.best.admits(place) || (indexes.isSurelyDocument(id, row) && this.addAt(id, place));
   }
 
   addCells(scan: ColumnScan, block: Block, only?: Keyed): number {
@@ -77,7 +48,7 @@ export class PageSink implements Sink<QueryResult> {
     const count = this.#sortCells.select(block, this.best.bound);
     const place = only && count > 0 ? this.#sortCells.placeOf(block, only.keyText) : undefined;
     if (place === undefined) return count;
-    if (this.best.admits(place)) this.#add(block.start, place);
+    if (this.best.admits(place)) this.addAt(block.start, place);
     return 0;
   }
 
@@ -106,11 +77,5 @@ export class PageSink implements Sink<QueryResult> {
     }
     const horizon = this.best.beyond;
     return { entries, after, horizon, count: undefined, index, examined, notJson, undecodedField, positions };
-  }
-
-  #add(id: number, place: Place): true {
-    this.#textLengthMax = Math.max(this.#textLengthMax, place.text.length);
-    this.best.add(id, place);
-    return true;
   }
 }

@@ -1,0 +1,125 @@
+import type { Stretch, StretchRequest } from '../../kafka/log.ts';
+import type { ReadableLog } from '../../kafka/read/partition-reader.ts';
+import { type Clock, pause } from '../../runtime/clock.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import type { Allowance } from '../memory/allowance.ts';
+import type { LogSource } from './source.ts';
+
+export interface LogLimitsOptions {
+  /** One query ends early once it has fetched this many bytes. */
+  readonly bytesMax: number;
+  /** All queries together fetch at most this many bytes in a second. */
+  readonly bytesPerSecond: number | undefined;
+  readonly allowance: Allowance;
+  /** Returns whether a table of this process has fallen behind its topic. */
+  readonly isLagging?: (() => boolean) | undefined;
+  readonly clock: Clock;
+}
+
+export const defaultLogBytesMax = 10 * 2 ** 30;
+const queriesMax = 4;
+const pieceBytesMin = 16 * 1024;
+const pieceBytesMax = 4 * 1024 * 1024;
+const lookEveryMs = 250;
+/** A table may lag for a reason that never ends, such as a full memory. So a query fetches once in this time. */
+const lagPauseMsMax = 2_000;
+
+/** Keeps all queries over the log of one process from crowding out its other work, and Kafka's other clients. */
+export class LogLimits {
+  readonly options: LogLimitsOptions;
+  /** The time before which the limit on the rate allows no fetch. */
+  restUntilMs = 0;
+  #queries = 0;
+
+  constructor(options: LogLimitsOptions) {
+    this.options = options;
+  }
+
+  /** Runs one query. Rejects with `too_many_log_queries`. */
+  async run<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.#queries >= queriesMax) {
+      const detail = `The node runs ${queriesMax} queries over the log already. Try again when one has ended.`;
+      throw new BitacoraError('too_many_log_queries', detail);
+    }
+    this.#queries += 1;
+    try {
+      return await work();
+    } finally {
+      this.#queries -= 1;
+    }
+  }
+}
+
+/** Counts the bytes that one query fetches, and delays its fetches as the limits demand. */
+export class Meter {
+  bytes = 0;
+  /** Says why the query is waiting, unless it waits only for a response or for the limit on the rate. */
+  whyPaused: string | undefined;
+  /** The memory that the query sets aside for fetched bytes and waiting matches. */
+  readonly roomBytes: number;
+  readonly #limits: LogLimits;
+  readonly #signal: AbortSignal;
+  #pieceBytes: number;
+
+  constructor(limits: LogLimits, signal: AbortSignal) {
+    const { allowance, bytesPerSecond = Number.POSITIVE_INFINITY } = limits.options;
+    this.#limits = limits;
+    this.#signal = signal;
+    this.roomBytes = allowance.poolBytes / (2 * queriesMax);
+    this.#pieceBytes = Math.min(pieceBytesMax, this.roomBytes / 8, bytesPerSecond / 4);
+  }
+
+  get isSpent(): boolean {
+    return this.bytes >= this.#limits.options.bytesMax;
+  }
+
+  /** The most bytes that the next fetch should ask for. */
+  get pieceBytes(): number {
+    return Math.max(pieceBytesMin, Math.min(this.#pieceBytes, (this.#limits.options.bytesMax - this.bytes) / 2));
+  }
+
+  /** Returns the log with fetches that count, and that wait. They reject with the signal's reason after an abort. */
+  limited(log: LogSource['log']): ReadableLog {
+    return { ends: () => log.ends(), fetchStretch: (request) => this.#fetch(log, request) };
+  }
+
+  async #fetch(log: LogSource['log'], request: StretchRequest): Promise<Stretch | undefined> {
+    const limits = this.#limits;
+    const { clock, bytesPerSecond = Number.POSITIVE_INFINITY } = limits.options;
+    for (;;) {
+      await this.#giveWay(log);
+      const startMs = clock.monotonicMs();
+      try {
+        const stretch = await log.fetchStretch(request);
+        const bytes = stretch?.fetchedBytes ?? 0;
+        this.bytes += bytes;
+        limits.restUntilMs = Math.max(limits.restUntilMs, startMs) + (1_000 * bytes) / bytesPerSecond;
+        return stretch;
+      } catch (error) {
+        if (!hasCode(error, 'quota_exceeded')) throw error;
+      }
+    }
+  }
+
+  /**
+   * Waits until a fetch harms nobody. All connections of a process share one quota, so a query that went on while Kafka
+   * throttles them would leave the tables stale.
+   */
+  async #giveWay(log: LogSource['log']): Promise<void> {
+    const { clock, isLagging } = this.#limits.options;
+    const lagEndMs = clock.monotonicMs() + lagPauseMsMax;
+    for (;;) {
+      this.#signal.throwIfAborted();
+      const nowMs = clock.monotonicMs();
+      const throttle = log.quotaError?.()?.reason;
+      const lags = nowMs < lagEndMs && isLagging?.();
+      this.whyPaused = throttle ?? (lags ? 'a table has fallen behind its topic, and goes first' : undefined);
+      if (this.whyPaused === undefined && nowMs >= this.#limits.restUntilMs) return;
+      // Kafka throttles for as long as the last fetch has exceeded the quota, so smaller fetches mean shorter
+      // throttles.
+      if (throttle !== undefined) this.#pieceBytes = Math.min(this.#pieceBytes, 4 * pieceBytesMin);
+      const restMs = this.whyPaused === undefined ? this.#limits.restUntilMs - nowMs : lookEveryMs;
+      await pause(clock, Math.min(lookEveryMs, Math.ceil(restMs)), this.#signal);
+    }
+  }
+}

@@ -1,0 +1,348 @@
+import type { Piece } from '../../kafka/read/partition-reader.ts';
+import type { Hint } from '../../query/hints/field-check.ts';
+import { passedOverHints } from '../../query/hints/passed-over.ts';
+import { type Clock, unlessAborted, withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import type { Reservation } from '../memory/allowance.ts';
+import { type Collected, type Collector, collectorOf } from './collectors.ts';
+import { badLogCursor, formatLogCursor } from './cursor.ts';
+import { sampleHints } from './hints.ts';
+import { type LogLimits, Meter } from './limits.ts';
+import type { LogMatch } from './match.ts';
+import type { PartitionScan } from './partition-scan.ts';
+import { gapsOf, type LogProgress, type LogReport } from './report.ts';
+import type { LogRequest } from './request.ts';
+import type { NamedSource } from './source.ts';
+import { Examined } from './topic-matcher.ts';
+import { TopicScan } from './topic-scan.ts';
+
+export { defaultLogBytesMax, LogLimits } from './limits.ts';
+export type { LogMatch } from './match.ts';
+export { type Gap, gapCodes, type LogProgress, type LogReport } from './report.ts';
+export { boundMsOf, type LogRequest, type LogTexts, parseLogRequest } from './request.ts';
+export type { LogSource, NamedSource } from './source.ts';
+
+/** The count or the groups of the records that have been read so far. */
+export type Interim = Pick<Collected, 'count' | 'groups'>;
+
+/** The query waits for the promises of these callbacks, so a slow client slows it down. */
+export interface LogListener {
+  /** Gets each entry of the result. A stream's entries come as they are found, and sorted ones at the end. */
+  onMatch(match: LogMatch): Promise<void> | undefined;
+  /** Is called a few times a second. `interim` returns nothing for entries, and for too many groups. */
+  onProgress?(progress: LogProgress, interim: () => Promise<Interim>): Promise<void> | undefined;
+  /** Whether the matches need their raw headers. */
+  readonly keepsHeaders?: boolean;
+  /** Cancels the query. It then resolves with what it has covered. */
+  readonly signal: AbortSignal;
+}
+
+export interface LogResult extends Interim {
+  /** The cursor for the next page. A stream has one whenever offsets are left, even if none of them matches. */
+  readonly after: string | undefined;
+  readonly hints: readonly Hint[];
+  readonly report: LogReport;
+}
+
+interface Lane {
+  readonly topic: TopicScan;
+  readonly scan: PartitionScan;
+}
+
+const progressEveryMs = 250;
+/** The most topics that are opened at a time, and the most pieces that are fetched before they are needed. */
+const opensMax = 4;
+const aheadMax = 2;
+/** These errors concern the query or its client, so they end all topics. */
+const fatalCodes: ReadonlySet<ErrorCode> = new Set(['too_many_groups', 'access_denied', 'parameter_invalid']);
+
+/**
+ * Runs a query over the records of topics, up to the ends that they have now, in bounded memory. See docs/LOG.md. If
+ * no topic can be opened, it rejects with the error of the first. It also rejects with `too_many_log_queries`,
+ * `too_many_groups`, `access_denied` and `parameter_invalid`.
+ */
+export function runLogQuery(
+  limits: LogLimits,
+  sources: readonly NamedSource[],
+  request: LogRequest,
+  listener: LogListener,
+): Promise<LogResult> {
+  return limits.run(async () => {
+    const ended = new AbortController();
+    const memory = limits.options.allowance.reserve();
+    try {
+      const signal = AbortSignal.any([listener.signal, ended.signal]);
+      return await new LogRun(limits, memory, request, listener, signal).run(sources);
+    } finally {
+      // Pieces that were to be fetched ahead may still wait for their turn.
+      ended.abort();
+      memory.release();
+    }
+  });
+}
+
+/** Decides which partition is read next and which match is sent next, among all topics of one query. */
+class LogRun {
+  readonly #request: LogRequest;
+  readonly #listener: LogListener;
+  readonly #signal: AbortSignal;
+  readonly #clock: Clock;
+  readonly #memory: Reservation;
+  readonly #meter: Meter;
+  readonly #row: Examined;
+  readonly #collector: Collector;
+  #topics: readonly TopicScan[] = [];
+  #lanes: readonly Lane[] = [];
+  /** The matches of a stream in the batch that is being examined. */
+  #found: LogMatch[] = [];
+  #waitingBytes = 0;
+  #matches = 0;
+  #sent = 0;
+  #progressAtMs: number;
+
+  constructor(limits: LogLimits, memory: Reservation, request: LogRequest, listener: LogListener, signal: AbortSignal) {
+    const { clock } = limits.options;
+    this.#request = request;
+    this.#listener = listener;
+    this.#signal = signal;
+    this.#clock = clock;
+    this.#memory = memory;
+    this.#meter = new Meter(limits, signal);
+    this.#row = new Examined(clock, listener.keepsHeaders ?? false);
+    const onMatch = (match: LogMatch): void => void this.#found.push(match);
+    this.#collector = collectorOf(request, this.#row, { clock, pageBytesMax: this.#meter.roomBytes / 2, onMatch });
+    this.#progressAtMs = clock.monotonicMs() + progressEveryMs;
+  }
+
+  async run(sources: readonly NamedSource[]): Promise<LogResult> {
+    await this.#waitFor(this.#memory.hold(this.#meter.roomBytes));
+    await this.#open(sources);
+    await this.#read();
+    const isCut =
+      this.#sent < this.#request.matchesMax && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
+    const isCancelled = this.#signal.aborted;
+    for (const topic of isCancelled ? [] : this.#topics) {
+      if (topic.error === undefined) await this.#guarded(topic, () => this.#waitFor(topic.checkSame()));
+    }
+    return this.#result(isCancelled ? 'cancelled' : isCut ? 'bytes_limit' : undefined);
+  }
+
+  async #open(sources: readonly NamedSource[]): Promise<void> {
+    const request = this.#request;
+    const plans = request.cursor && new Map(request.cursor.topics.map((plan) => [plan.name, plan]));
+    const topics = sources.filter(({ name }) => plans?.has(name) ?? true).map((source) => new TopicScan(source));
+    if (plans !== undefined && topics.length < plans.size) throw badLogCursor();
+    const collector = this.#collector;
+    const sink: Parameters<TopicScan['open']>[0]['sink'] = {
+      paths: collector.paths,
+      add: (_, document, row) => {
+        this.#matches += 1;
+        collector.add(document, row);
+        return true;
+      },
+    };
+    const parts = {
+      request,
+      meter: this.#meter,
+      nowMs: this.#clock.nowMs(),
+      signal: this.#signal,
+      row: this.#row,
+      sink,
+    };
+    const unopened = topics.values();
+    const openEach = async (): Promise<void> => {
+      for (const topic of unopened) {
+        if (!this.#signal.aborted) await this.#guarded(topic, () => topic.open(parts, plans?.get(topic.name)));
+      }
+    };
+    this.#topics = topics;
+    await this.#waitFor(Promise.all(Array.from({ length: opensMax }, openEach)));
+    if (topics.length > 0 && topics.every(({ error }) => error !== undefined)) throw topics[0]!.error;
+    this.#lanes = topics.flatMap((topic) => topic.partitions.map((scan) => ({ topic, scan })));
+  }
+
+  /** Sends and reads in turn, until the page is full or nothing is left that the query may read. */
+  async #read(): Promise<void> {
+    while (this.#sent < this.#request.matchesMax && !this.#signal.aborted) {
+      const sender = best(this.#lanes, ({ scan }) => (scan.waitingCount > 0 ? scan.rank : undefined));
+      const reader = best(this.#lanes, (lane) => (this.#mayRead(lane) ? lane.scan.urgency : undefined));
+      // If the waiting matches fill their room, they are sent although another partition may have later ones.
+      if (sender !== undefined && (reader === undefined || this.#isFull || sender.scan.rank >= reader.scan.urgency)) {
+        const match = sender.scan.take();
+        this.#waitingBytes -= match.bytes;
+        await this.#send(sender.topic, match);
+      } else if (reader === undefined) return;
+      else await this.#guarded(reader.topic, () => this.#readPiece(reader));
+    }
+  }
+
+  get #isFull(): boolean {
+    return this.#waitingBytes > this.#meter.roomBytes / 4;
+  }
+
+  #mayRead({ topic, scan }: Lane): boolean {
+    return topic.error === undefined && !scan.isExamined && (scan.ahead !== undefined || !this.#meter.isSpent);
+  }
+
+  async #send(topic: TopicScan, match: LogMatch): Promise<void> {
+    topic.matcher!.source.checkRights?.();
+    this.#sent += 1;
+    await this.#listener.onMatch(match);
+    if (!this.#row.goesOn(8 * match.bytes + this.#lanes.length)) await this.#row.yield();
+    await this.#tellProgress();
+  }
+
+  async #readPiece(lane: Lane): Promise<void> {
+    const { topic, scan } = lane;
+    const piece = await this.#waitFor(scan.fetch(this.#meter.pieceBytes));
+    if (piece === undefined) return;
+    const matcher = topic.matcher!;
+    matcher.source.checkRights?.();
+    scan.ahead = undefined;
+    const hadEstimate = this.#hasEstimate;
+    topic.arrived(piece);
+    if (!hadEstimate && this.#hasEstimate) this.#progressAtMs = 0;
+    this.#fetchAhead(lane, piece);
+    const batches = scan.begin(piece);
+    // The next batch is opened early, because another thread may unpack it.
+    const open = (i: number) => {
+      const opened = batches[i]?.batch.open();
+      opened?.catch(() => {});
+      return opened;
+    };
+    let done = 0;
+    for (let opened = open(0); opened !== undefined; ) {
+      const { batch, earlierMs } = batches[done]!;
+      const upcoming = open(done + 1);
+      const range = { from: Math.max(piece.from, batch.baseOffset), to: Math.min(piece.to, batch.nextOffset) };
+      this.#found = [];
+      await matcher.examine(opened, range);
+      scan.advance(range, this.#found, earlierMs);
+      for (const { bytes } of this.#found) this.#waitingBytes += bytes;
+      done += 1;
+      await this.#tellProgress();
+      const hasEnough = this.#isFull || scan.waitingCount >= this.#request.matchesMax - this.#sent;
+      opened = hasEnough || this.#signal.aborted ? undefined : upcoming;
+    }
+    scan.end(
+      piece,
+      batches.slice(0, done).map(({ batch }) => batch),
+    );
+    await this.#waitFor(this.#memory.hold(this.#meter.roomBytes + this.#collector.bytes));
+  }
+
+  /** Begins to fetch the pieces that will probably be needed next, so that Kafka works while this piece is examined. */
+  #fetchAhead(current: Lane, piece: Piece): void {
+    const readable = this.#lanes.filter((lane) => this.#mayRead(lane));
+    const idle = new Set(readable.filter(({ scan }) => scan.ahead === undefined && scan.waitingCount === 0));
+    const others = readable.filter(({ scan }) => scan.ahead !== undefined).length;
+    const urgencyOf = (lane: Lane): number | undefined =>
+      !idle.has(lane) ? undefined : lane === current ? Number.NEGATIVE_INFINITY : lane.scan.urgency;
+    for (let count = others; count < aheadMax && !this.#meter.isSpent; count += 1) {
+      const lane = best(readable, urgencyOf);
+      if (lane === undefined) return;
+      idle.delete(lane);
+      void lane.scan.fetch(this.#meter.pieceBytes, lane === current ? piece : undefined);
+    }
+  }
+
+  /** Runs a step of one topic. If it fails, the query gives up the topic, and goes on with the others. */
+  async #guarded(topic: TopicScan, step: () => Promise<unknown>): Promise<void> {
+    try {
+      await step();
+    } catch (error) {
+      if (this.#signal.aborted) return;
+      if (!(error instanceof BitacoraError) || fatalCodes.has(error.code)) throw error;
+      topic.error = error;
+    }
+  }
+
+  /** Waits for a promise, and tells the progress meanwhile. Returns undefined if the query is cancelled. */
+  async #waitFor<T>(promise: Promise<T> | undefined): Promise<T | undefined> {
+    if (promise === undefined) return undefined;
+    const settled = unlessAborted(promise, this.#signal).then((value) => ({ value }));
+    settled.catch(() => {});
+    for (;;) {
+      const outcome = await withDeadline(settled, progressEveryMs, this.#clock);
+      if (outcome !== undefined) return outcome.value;
+      await this.#tellProgress();
+    }
+  }
+
+  #tellProgress(): Promise<void> | undefined {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#progressAtMs || this.#listener.onProgress === undefined) return undefined;
+    this.#progressAtMs = nowMs + progressEveryMs;
+    return this.#listener.onProgress(this.#progress(), async () => {
+      this.#checkRights();
+      const { count, groups } = this.#collector.hasInterim ? await this.#collector.result() : ({} as Collected);
+      return { count, groups };
+    });
+  }
+
+  #checkRights(): void {
+    for (const { matcher } of this.#topics) matcher?.source.checkRights?.();
+  }
+
+  get #hasEstimate(): boolean {
+    return this.#topics.every(({ bytesEstimate }) => !Number.isNaN(bytesEstimate));
+  }
+
+  #progress(): LogProgress {
+    const topics = this.#topics;
+    const sum = (pick: (topic: TopicScan) => number): number => topics.reduce((total, topic) => total + pick(topic), 0);
+    const offsetsTotal = sum((topic) => topic.offsetsTotal);
+    const unexamined = sum(({ partitions }) => partitions.reduce((total, { from, to }) => total + to - from, 0));
+    const isOpen = topics.every(({ matcher, error }) => matcher ?? error);
+    // The bytes of a read tell how large the records are that the client may not see.
+    const showsBytes = isOpen && !topics.some(({ matcher }) => matcher?.source.view.hidesRows);
+    return {
+      offsetsDone: offsetsTotal - unexamined,
+      offsetsTotal,
+      examined: sum(({ matcher }) => matcher?.examined ?? 0),
+      matches: this.#request.isStream ? this.#sent : this.#matches,
+      bytes: showsBytes ? this.#meter.bytes : undefined,
+      bytesEstimate: showsBytes && this.#hasEstimate ? Math.round(sum((topic) => topic.bytesEstimate)) : undefined,
+      paused: this.#meter.whyPaused,
+    };
+  }
+
+  async #result(cut: 'bytes_limit' | 'cancelled' | undefined): Promise<LogResult> {
+    const { query, isStream, isOldestFirst, sinceMs, untilMs, cursor } = this.#request;
+    const { count, groups, sorted = [], after, idleFields = [], passedOver } = await this.#collector.result();
+    for (const match of sorted) await this.#send(this.#topics.find(({ name }) => name === match.name)!, match);
+    const matchers = this.#topics.flatMap(({ matcher }) => matcher ?? []);
+    const isFirstPage = cursor === undefined && query.after === undefined;
+    const hints = isFirstPage ? await sampleHints(matchers, this.#matches === 0, idleFields) : [];
+    if (passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, passedOver));
+    this.#checkRights();
+    const tables = this.#topics.map(({ report }) => report);
+    const rest = isStream ? this.#topics.flatMap((topic) => topic.rest ?? []) : [];
+    const gaps = gapsOf(tables, cut);
+    const complete = gaps.length === 0 && tables.every(({ offsetsLeft }) => offsetsLeft === 0);
+    // A sorted page or a page of groups that was cut has no next one, which would skip what this one has missed.
+    const next = after && cut === undefined ? query.order.format(after) : undefined;
+    // A query that was cancelled before it had opened all topics cannot say what is left of them.
+    const mayGoOn = rest.length > 0 && this.#topics.every(({ matcher, error }) => matcher ?? error);
+    return {
+      count,
+      groups,
+      after: mayGoOn ? formatLogCursor({ sinceMs, untilMs, topics: rest }, isOldestFirst) : next,
+      hints,
+      report: { ...this.#progress(), paused: undefined, complete, gaps, tables },
+    };
+  }
+}
+
+/** Returns the first item with the highest score. An item whose score is undefined is passed over. */
+function best<Item>(items: readonly Item[], scoreOf: (item: Item) => number | undefined): Item | undefined {
+  let found: Item | undefined;
+  let highest = Number.NEGATIVE_INFINITY;
+  for (const item of items) {
+    const score = scoreOf(item);
+    if (score === undefined || (found !== undefined && score <= highest)) continue;
+    found = item;
+    highest = score;
+  }
+  return found;
+}

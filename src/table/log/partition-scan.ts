@@ -1,0 +1,153 @@
+import type { StretchBatch } from '../../kafka/log.ts';
+import type { OffsetRange, PartitionReader, Piece } from '../../kafka/read/partition-reader.ts';
+import type { LogMatch } from './match.ts';
+
+/** The first piece of a partition is small, because a page often needs no more. Each later piece is larger. */
+const firstPieceBytes = 32 * 1024;
+const growth = 4;
+
+interface Waiting {
+  readonly match: LogMatch;
+  /** The latest timestamp that is known at or before the match's offset. */
+  rankMs: number;
+}
+
+/** The progress of a query in one partition, which it reads from one end. */
+export class PartitionScan {
+  readonly partition: number;
+  readonly planned: OffsetRange;
+  readonly isBackward: boolean;
+  /** The offsets that have not been examined. */
+  from: number;
+  to: number;
+  /** The piece that is being fetched, or has been fetched ahead. */
+  ahead: Promise<Piece> | undefined;
+  readonly #reader: PartitionReader;
+  /** A timestamp from this one on comes from a wrong clock, and says nothing about the record's place. */
+  readonly #futureMs: number;
+  #pieceBytes = firstPieceBytes;
+  /** The matches that have not been sent, from the index `#sent` on, in the order of reading. */
+  #waiting: Waiting[] = [];
+  #sent = 0;
+  /** The unexamined records are probably no later than this. */
+  #frontierMs = Number.POSITIVE_INFINITY;
+
+  constructor(reader: PartitionReader, planned: OffsetRange, isBackward: boolean, futureMs: number) {
+    this.partition = reader.partition;
+    this.#reader = reader;
+    this.planned = planned;
+    this.isBackward = isBackward;
+    this.from = planned.from;
+    this.to = planned.to;
+    this.#futureMs = futureMs;
+  }
+
+  get isExamined(): boolean {
+    return this.from >= this.to;
+  }
+
+  get waitingCount(): number {
+    return this.#waiting.length - this.#sent;
+  }
+
+  /**
+   * The offsets that a later page has to read: those that were not examined, and those from the first unsent match on.
+   */
+  get left(): OffsetRange {
+    const offset = this.#waiting[this.#sent]?.match.stored.offset;
+    if (offset === undefined) return { from: this.from, to: this.to };
+    return this.isBackward ? { from: this.from, to: offset + 1 } : { from: offset, to: this.to };
+  }
+
+  /**
+   * How urgent it is to read on. Backwards, the partition with the latest records goes first. Forwards, the one that
+   * has advanced least does, so that a query that is cut short has covered all partitions alike.
+   */
+  get urgency(): number {
+    if (this.isExamined) return Number.NEGATIVE_INFINITY;
+    return this.isBackward ? this.#frontierMs : (this.to - this.from) / (this.planned.to - this.planned.from);
+  }
+
+  /**
+   * How urgent it is to send the first waiting match, in the unit of `urgency`. Backwards, a match ranks as high as the
+   * latest record before it. So a record with an old timestamp, such as a dead letter, does not hold back its
+   * partition.
+   */
+  get rank(): number {
+    const first = this.#waiting[this.#sent];
+    if (first === undefined) return Number.NEGATIVE_INFINITY;
+    return this.isBackward ? first.rankMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** Begins to fetch the next piece, unless that has begun. `after` is a piece that is still being examined. */
+  fetch(bytesMax: number, after?: Piece): Promise<Piece> | undefined {
+    if (this.ahead !== undefined) return this.ahead;
+    const { isBackward } = this;
+    const range = { from: after && !isBackward ? after.to : this.from, to: after && isBackward ? after.from : this.to };
+    if (range.from >= range.to) return undefined;
+    const bytes = Math.min(bytesMax, this.#pieceBytes);
+    this.#pieceBytes = growth * bytes;
+    this.ahead = isBackward ? this.#reader.last(range, bytes) : this.#reader.first(range, bytes);
+    // The query may end without this piece.
+    this.ahead.catch(() => {});
+    return this.ahead;
+  }
+
+  /** Returns the piece's batches in the order of reading, each with the latest timestamp of the batches before it. */
+  begin(piece: Piece): { readonly batch: StretchBatch; readonly earlierMs: number }[] {
+    let latestMs = Number.NEGATIVE_INFINITY;
+    const batches = piece.batches.map((batch) => {
+      const earlierMs = latestMs;
+      latestMs = Math.max(latestMs, this.#plausible(batch.maxTimestampMs));
+      return { batch, earlierMs };
+    });
+    if (!this.isBackward) return batches;
+    for (let i = this.#sent; i < this.#waiting.length; i += 1) {
+      this.#waiting[i]!.rankMs = Math.max(this.#waiting[i]!.rankMs, latestMs);
+    }
+    return batches.reverse();
+  }
+
+  /** Notes that a batch has been examined, and takes its matches, which are in the order of their offsets. */
+  advance(range: OffsetRange, matches: readonly LogMatch[], earlierMs: number): void {
+    let rankMs = earlierMs;
+    const waiting = matches.map((match) => {
+      const { timestampMs } = match.stored;
+      rankMs = Math.max(rankMs, this.#plausible(timestampMs));
+      return { match, rankMs: Math.max(rankMs, timestampMs) };
+    });
+    for (const each of this.isBackward ? waiting.reverse() : waiting) this.#waiting.push(each);
+    if (this.isBackward) this.to = range.from;
+    else this.from = range.to;
+  }
+
+  /**
+   * Notes that the query is done with a piece. `examined` has the batches that it has examined, in the order of
+   * reading. If those are not all, the rest is fetched again in a smaller piece.
+   */
+  end(piece: Piece, examined: readonly StretchBatch[]): void {
+    if (examined.length < piece.batches.length) {
+      this.ahead = undefined;
+      this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
+    } else this.advance(piece, [], 0);
+    // Two batches decide, so that one with an old timestamp does not make the partition wait for all others.
+    const timesMs = examined.slice(-2).map(({ maxTimestampMs }) => this.#plausible(maxTimestampMs));
+    const latestMs = Math.max(...timesMs);
+    if (Number.isFinite(latestMs)) this.#frontierMs = latestMs;
+  }
+
+  /** Removes and returns the first waiting match. */
+  take(): LogMatch {
+    const { match } = this.#waiting[this.#sent]!;
+    this.#sent += 1;
+    if (2 * this.#sent >= this.#waiting.length) {
+      this.#waiting = this.#waiting.slice(this.#sent);
+      this.#sent = 0;
+    }
+    return match;
+  }
+
+  #plausible(timestampMs: number): number {
+    return timestampMs < this.#futureMs ? timestampMs : Number.NEGATIVE_INFINITY;
+  }
+}

@@ -1,0 +1,150 @@
+import { DamagedBatchError, type PartitionEnds } from '../../kafka/log.ts';
+import { type OffsetRange, PartitionReader, type ReadableLog } from '../../kafka/read/partition-reader.ts';
+import { neededBy } from '../../query/expr.ts';
+import type { Filter } from '../../query/filter.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { TopicPlan } from './cursor.ts';
+import type { LogSource } from './source.ts';
+
+/**
+ * Timestamps need not ascend. So `until` ends a partition only where `runLength` records in a row are later than it by
+ * at least this slack. If you change these numbers, update docs/LOG.md.
+ */
+export const slackMs = 15 * 60_000;
+const runLength = 500;
+/** One look for such a run reads at most this many offsets, and gives up after this many earlier records. */
+const lookOffsetsMax = 8 * runLength;
+const earlierRecordsMax = 2 * runLength;
+const lookBytes = 64 * 1024;
+
+export interface PlanOptions {
+  readonly log: LogSource['log'];
+  /** The same log, through the limits of the read. */
+  readonly limited: ReadableLog;
+  /** No earlier record can match. */
+  readonly sinceMs: number | undefined;
+  /** It is undefined if the partitions are read to their ends. */
+  readonly untilMs: number | undefined;
+  readonly nowMs: number;
+  /** Whether the read has used up its bytes. */
+  isSpent(): boolean;
+}
+
+/** Finds the offsets to read in each partition. They end at the latest where the partitions end now. */
+export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
+  const { log, sinceMs, untilMs, nowMs } = options;
+  const topicId = await topicIdOf(log);
+  const ends = await log.ends();
+  const starts = await offsetsSince(log, ends, sinceMs);
+  const beyondMs = untilMs !== undefined && untilMs + slackMs < nowMs ? untilMs + slackMs : undefined;
+  const firstBeyond = beyondMs === undefined ? undefined : await offsetsSince(log, ends, beyondMs);
+  const ranges: [number, number, number][] = [];
+  let hidden = 0;
+  let stoppedAtUntil = false;
+  for (const { partition, end, highWatermark = end } of ends) {
+    const from = starts[partition]!;
+    const late = firstBeyond && { from: Math.max(from, firstBeyond[partition]!), to: end };
+    const to = late === undefined ? end : await stopIn(options, partition, late, beyondMs!);
+    if (from < to) ranges.push([partition, from, to]);
+    // Kafka finds no offset for a time behind an open transaction, so hidden records count even if no range is left.
+    if (to === end) hidden += highWatermark - end;
+    else stoppedAtUntil = true;
+  }
+  return { topicId, ranges, hidden, stoppedAtUntil };
+}
+
+/** Throws `table_unknown` if the topic does not exist. */
+export async function topicIdOf(log: LogSource['log']): Promise<string> {
+  const description = await log.describe();
+  if (description === undefined) throw new BitacoraError('table_unknown', 'The topic does not exist.');
+  return description.topicId ?? '';
+}
+
+/** Returns the time before which the filter matches no record, or undefined if it names none. */
+export function lowerBoundMsOf({ expr }: Filter): number | undefined {
+  const lows = neededBy(expr).flatMap((each) =>
+    each.op === 'test' && each.path.name === '$record.time' && each.times ? Math.floor(each.times.low) : [],
+  );
+  const lowMs = Math.max(...lows);
+  return Number.isSafeInteger(lowMs) ? lowMs : undefined;
+}
+
+/** Returns the offset in each partition before which all records are earlier than the time. */
+async function offsetsSince(
+  log: LogSource['log'],
+  ends: readonly PartitionEnds[],
+  timeMs: number | undefined,
+): Promise<number[]> {
+  // Kafka takes a negative time for the name of a place.
+  if (timeMs === undefined || timeMs <= 0) return ends.map(({ earliest }) => earliest);
+  const offsets = await log.firstOffsetsSince(ends.map(({ earliest, end }) => (earliest < end ? timeMs : undefined)));
+  return ends.map(({ partition, earliest, end }) => Math.max(earliest, Math.min(end, offsets[partition] ?? end)));
+}
+
+/**
+ * Returns the offset from which the records stay at or beyond `beyondMs`, or the end of the range. The range begins
+ * with the first such record. That one may be a stray from the future, and Kafka cannot look past it, so the function
+ * then bisects the rest.
+ */
+async function stopIn(options: PlanOptions, partition: number, range: OffsetRange, beyondMs: number): Promise<number> {
+  const reader = new PartitionReader(options.limited, partition);
+  const runFrom = (from: number): Promise<number | undefined> =>
+    runIn(reader, { from, to: Math.min(range.to, from + lookOffsetsMax) }, beyondMs, options.nowMs + slackMs);
+  if (range.to - range.from <= runLength || options.isSpent()) return range.to;
+  const first = await runFrom(range.from);
+  if (first !== undefined) return first;
+  let low = range.from;
+  let high = range.to;
+  while (high - low > 2 * lookOffsetsMax && !options.isSpent()) {
+    const middle = Math.floor((low + high) / 2);
+    const start = await runFrom(middle);
+    if (start === undefined) low = middle;
+    else high = start;
+  }
+  return high;
+}
+
+/**
+ * Returns the offset at which a run of records at or beyond `beyondMs` begins, or undefined if there is none near the
+ * start of the range. A record from `futureMs` on has a wrong clock, and says nothing about its neighbors.
+ */
+async function runIn(
+  reader: PartitionReader,
+  { from, to }: OffsetRange,
+  beyondMs: number,
+  futureMs: number,
+): Promise<number | undefined> {
+  const pace = paced();
+  let start = from;
+  let length = 0;
+  let earlier = 0;
+  for (let next = from; next < to && earlier < earlierRecordsMax; ) {
+    const piece = await reader.first({ from: next, to }, lookBytes);
+    for (const batch of piece.batches) {
+      try {
+        for (const { count, offsets, timestampsMs } of await batch.open()) {
+          for (let i = 0; i < count; i += 1) {
+            if (offsets[i]! < piece.from || offsets[i]! >= piece.to || timestampsMs[i]! >= futureMs) continue;
+            if (timestampsMs[i]! >= beyondMs) {
+              length += 1;
+              if (length === runLength) return start;
+            } else {
+              start = offsets[i]! + 1;
+              length = 0;
+              earlier += 1;
+            }
+          }
+          await pace();
+        }
+      } catch (error) {
+        if (!(error instanceof DamagedBatchError)) throw error;
+        // The query has to reach a damaged batch, so that it can count it.
+        start = batch.nextOffset;
+        length = 0;
+      }
+    }
+    next = piece.to;
+  }
+  return undefined;
+}

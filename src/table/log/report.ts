@@ -1,0 +1,103 @@
+import type { ErrorCode } from '../../runtime/errors.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+import { slackMs } from './plan.ts';
+
+/** How far a query over the log has come. */
+export interface LogProgress {
+  readonly offsetsDone: number;
+  readonly offsetsTotal: number;
+  /** The number of records that exist for the query, among those that it has read. */
+  readonly examined: number;
+  readonly matches: number;
+  /**
+   * The bytes that the query has fetched, and those that a read of all its offsets would fetch, by estimate. A client
+   * that may see only some records gets neither. The estimate is absent until a piece of each topic has arrived.
+   */
+  readonly bytes?: number | undefined;
+  readonly bytesEstimate?: number | undefined;
+  /** Says why the query is waiting. */
+  readonly paused?: string | undefined;
+}
+
+/** Says what a query has read of one topic, and what it has missed there. */
+export interface TopicReport {
+  readonly table: string;
+  /** The offsets whose matches the result has, for each partition that had any to read. `to` is not among them. */
+  readonly covered: readonly { readonly partition: number; readonly from: number; readonly to: number }[];
+  readonly offsetsLeft: number;
+  /** Records that might have matched, but could not be decoded. */
+  readonly undecoded: number;
+  /** Offsets in batches that could not be read. */
+  readonly damaged: number;
+  /** Offsets behind an open transaction. */
+  readonly hidden: number;
+  /** Offsets that retention deleted before the query reached them. */
+  readonly lost: number;
+  readonly stoppedAtUntil: boolean;
+  /** The time before which the table's own setting `since` has hidden records, if the query reached further back. */
+  readonly since?: string | undefined;
+  /** Sentences on what is uncertain about a guessed format. */
+  readonly doubts?: readonly string[] | undefined;
+  /** Says why the query could not read the topic, or had to give it up. */
+  readonly error?: { readonly code: ErrorCode; readonly detail: string } | undefined;
+}
+
+export const gapCodes = [
+  'bytes_limit',
+  'cancelled',
+  'unreadable',
+  'undecoded',
+  'damaged',
+  'hidden',
+  'lost',
+  'stopped_at_until',
+  'table_since',
+] as const;
+
+/** A reason why a result may lack matches. */
+export interface Gap {
+  readonly code: (typeof gapCodes)[number];
+  readonly table?: string;
+  readonly message: string;
+}
+
+export interface LogReport extends LogProgress {
+  /**
+   * Whether the query has read all its offsets, and has missed nothing. Only then does an empty result mean no match.
+   */
+  readonly complete: boolean;
+  readonly gaps: readonly Gap[];
+  readonly tables: readonly TopicReport[];
+}
+
+/** Returns all reasons why the result may lack matches. A page that is merely full has none. */
+export function gapsOf(topics: readonly TopicReport[], cut: 'bytes_limit' | 'cancelled' | undefined): Gap[] {
+  const left = topics.reduce((sum, { offsetsLeft }) => sum + offsetsLeft, 0);
+  const how = cut === 'cancelled' ? 'was cancelled' : 'reached its limit on bytes';
+  const gaps: Gap[] = cut ? [{ code: cut, message: `The read ${how}, with ${counted(left, 'offset')} left.` }] : [];
+  for (const { table, error, undecoded, damaged, hidden, lost, since } of topics) {
+    const add = (code: Gap['code'], message: string): void => void gaps.push({ code, table, message });
+    if (error) add('unreadable', `"${table}" could not be read. ${error.detail}`);
+    if (undecoded > 0) {
+      const cure = 'The filter {"$record.value":{"$ne":null}} finds such records.';
+      add('undecoded', `${counted(undecoded, 'record')} of "${table}" could not be decoded, and may match. ${cure}`);
+    }
+    if (damaged > 0) add('damaged', `Damaged batches hide up to ${counted(damaged, 'record')} of "${table}".`);
+    if (hidden > 0) {
+      add('hidden', `An open transaction hides up to ${counted(hidden, 'record')} of "${table}" until it ends.`);
+    }
+    if (lost > 0) add('lost', `Kafka deleted up to ${counted(lost, 'record')} of "${table}" before they were read.`);
+    if (since !== undefined) add('table_since', `The setting "since" of "${table}" hides its records before ${since}.`);
+  }
+  if (topics.some(({ stoppedAtUntil }) => stoppedAtUntil)) {
+    gaps.push({
+      code: 'stopped_at_until',
+      message: `The read stopped where the records stay more than ${slackMs / 60_000} minutes beyond the end of the range. It has missed any that were written later with an earlier timestamp.`,
+    });
+  }
+  return gaps;
+}
+
+function counted(count: number, noun: string): string {
+  return `${withCommas(count)} ${noun}${count === 1 ? '' : 's'}`;
+}

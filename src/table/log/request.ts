@@ -1,0 +1,86 @@
+import { invalid, shown } from '../../formats/documents/path.ts';
+import { Span, spanUnits } from '../../formats/times/span.ts';
+import { isClock, parseTime } from '../../formats/times/time.ts';
+import type { Zone } from '../../formats/times/zone.ts';
+import { parseQuery, type Query, type QueryTexts, queryAt } from '../../query/query.ts';
+import { type LogCursor, parseLogCursor } from './cursor.ts';
+
+/** A query over the log as a client gives it. */
+export interface LogTexts extends QueryTexts {
+  /** Only records with this timestamp or a later one exist for the query. See `boundMsOf`. */
+  readonly since?: string | undefined;
+  /** Only records with an earlier timestamp exist for the query. */
+  readonly until?: string | undefined;
+  /** Whether to read each partition to its end, although its records have long been later than `until`. */
+  readonly readToEnd?: boolean | undefined;
+  /** Whether a page without `sort` begins at the start of each partition, and not at the end. */
+  readonly oldestFirst?: boolean | undefined;
+}
+
+export interface LogRequest {
+  /** The query, with `$now` resolved. */
+  readonly query: Query;
+  /** Whether matches are sent as they are found, in the order of the log. Otherwise the result needs all records. */
+  readonly isStream: boolean;
+  readonly isOldestFirst: boolean;
+  /** The most matches of a stream. A caller may raise it beyond the limit of a page. */
+  readonly matchesMax: number;
+  readonly sinceMs: number | undefined;
+  readonly untilMs: number | undefined;
+  readonly readsToEnd: boolean;
+  /** Where the previous page of a stream has ended. */
+  readonly cursor: LogCursor | undefined;
+}
+
+/** The latest time that a `Date` can hold. */
+const timeMsMax = 8.64e15;
+
+/**
+ * Parses and validates a query over the log. `zone` applies to bounds without an offset. Throws `parameter_invalid`.
+ */
+export function parseLogRequest(texts: LogTexts, nowMs: number, zone?: Zone): LogRequest {
+  const { after, since, until, oldestFirst = false, readToEnd = false } = texts;
+  if (texts.include !== undefined) throw invalid('A query over the log takes no "include".');
+  if (texts.prefix?.length) throw invalid('A query over the log takes no "prefix". Filter by "$record.key" instead.');
+  const isStream = !texts.count && texts.group === undefined && !texts.sort?.length;
+  if (oldestFirst && !isStream) throw invalid('"oldestFirst" goes without "sort", "count" and "group".');
+  const query = queryAt(parseQuery(isStream ? { ...texts, after: undefined } : texts), nowMs);
+  const cursor = isStream && after !== undefined ? parseLogCursor(after, oldestFirst) : undefined;
+  const sinceMs = since === undefined ? undefined : boundMsOf('since', since, nowMs, zone);
+  const untilMs = until === undefined ? undefined : boundMsOf('until', until, nowMs, zone);
+  // A duration means another time on each page, so later pages keep the bounds of the first.
+  const bounds = cursor ?? { sinceMs, untilMs };
+  if (bounds.sinceMs !== undefined && bounds.untilMs !== undefined && bounds.sinceMs >= bounds.untilMs) {
+    throw invalid(
+      '"since" must be earlier than "until". A duration counts back from now, as in since 2d and until 1d.',
+    );
+  }
+  return {
+    query,
+    isStream,
+    isOldestFirst: oldestFirst,
+    matchesMax: query.limit,
+    sinceMs: bounds.sinceMs,
+    untilMs: bounds.untilMs,
+    readsToEnd: readToEnd,
+    cursor,
+  };
+}
+
+/**
+ * Returns the time that a date, a time or a duration means. A duration counts back from now. A date means its midnight.
+ * A date or a time without an offset is in `zone`, or else in UTC. Throws `parameter_invalid`.
+ */
+export function boundMsOf(name: string, text: string, nowMs: number, zone?: Zone): number {
+  const span = Span.parse(text);
+  if (span !== undefined) return span.from(Math.floor(nowMs), -1);
+  const time = parseTime(text);
+  if (time !== undefined && !isClock(time.form)) {
+    // Timestamps are whole milliseconds, so rounding up changes no comparison with either bound.
+    const ms = Number((time.nanos + 999_999n) / 1_000_000n);
+    if (Math.abs(ms) < timeMsMax) return time.form === 'zoned' ? ms : (zone?.momentOf(ms) ?? ms);
+  }
+  throw invalid(
+    `"${name}" cannot be ${shown(text)}. Write a date such as 2026-03-01, a time such as 2026-03-01T10:00Z, or a duration such as 5d, with one of the units ${spanUnits}.`,
+  );
+}

@@ -1,0 +1,26 @@
+import type { TableFormat } from '../../formats/format.ts';
+import type { Log } from '../../kafka/log.ts';
+import type { View } from '../view.ts';
+
+/** A topic as a query over the log reads it. Each record is a row, as in a table of records. */
+export interface LogSource {
+  readonly log: Pick<Log, 'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch' | 'quotaError'>;
+  /** The format that `recordsFormat` has made. */
+  readonly format: TableFormat;
+  /** The records that exist for the client, from `View.ofRecords`. */
+  readonly view: View;
+  /** The table's own setting `since`. Older records do not exist for the query. */
+  readonly ageMsMax?: number | undefined;
+  /** Whether nodes write to the topic. The query then leaves out the records and headers that are the nodes' own. */
+  readonly isWrittenByNodes?: boolean;
+  /** Sentences on what is uncertain about the format, if it was guessed. */
+  readonly doubts?: readonly string[];
+  /** Throws `access_denied` if the client's rights are no longer those from which `view` was made. */
+  checkRights?(): void;
+}
+
+/** A table or a topic that a query names. If it cannot be opened or read, the query says so, and reads the others. */
+export interface NamedSource {
+  readonly name: string;
+  open(signal: AbortSignal): LogSource | Promise<LogSource>;
+}

@@ -1,0 +1,211 @@
+import { awaitSchema } from '../../formats/documents/documents.ts';
+import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
+import { copyOfHeaderList, DamagedBatchError, excessiveHeaders, type RecordSlices } from '../../kafka/log.ts';
+import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
+import { type Query, typedQuery } from '../../query/query.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
+import type { StoredValue } from '../../store/store.ts';
+import { type Candidate, RowMatcher } from '../execute/row-matcher.ts';
+import type { Sink } from '../execute/sinks/sink.ts';
+import { isReserved } from '../protocol/old-records.ts';
+import { isOwnHeader } from '../protocol/records.ts';
+import { RecordRow } from '../records/record-row.ts';
+import type { ViewedQuery } from '../view.ts';
+import { LogMatch } from './match.ts';
+import type { LogSource } from './source.ts';
+
+/** A query runs for this long before it yields to the event loop. */
+const sliceMs = 2;
+const bytesPerClockCheck = 32 * 1024;
+/** Limits the rows of each topic that are kept to explain an empty result. */
+const sampleMax = { rows: 100, bytes: 32 * 1024 } as const;
+
+/** The record that a query is examining. One object serves all topics of the query, one after the other. */
+export class Examined extends RecordRow implements Candidate {
+  partition = 0;
+  offset = 0;
+  timestampMs = 0;
+  topic!: TopicMatcher;
+  readonly clock: Clock;
+  readonly #keepsHeaders: boolean;
+  #budget: WorkBudget;
+  #work = 0;
+
+  constructor(clock: Clock, keepsHeaders: boolean) {
+    super();
+    this.clock = clock;
+    this.#keepsHeaders = keepsHeaders;
+    this.#budget = new WorkBudget(clock, sliceMs);
+  }
+
+  get bytes(): number {
+    return this.valueEnd;
+  }
+
+  /** The topic's name makes the row's key unique among all topics, so that it can break ties in a sort. */
+  get keyText(): string {
+    return `${this.topic.name}\0${this.chunk.bytes.toString('latin1', this.keyStart, this.keyEnd)}`;
+  }
+
+  copy(): StoredValue {
+    return new CopiedRecord(this);
+  }
+
+  toMatch(): LogMatch {
+    const { headers, topic } = this;
+    const list = () => (headers === excessiveHeaders ? 'excessive' : headers ? copyOfHeaderList(headers) : []);
+    return new LogMatch(topic.name, topic.source.format, this.copy(), this.#keepsHeaders ? list() : undefined);
+  }
+
+  /** Counts work in bytes read. Returns false if the query has to await `yield` before it goes on. */
+  goesOn(work: number): boolean {
+    this.#work += work;
+    if (this.#work < bytesPerClockCheck && !hasInflatedMuch()) return true;
+    const goesOn = this.#budget.spend(this.#work);
+    this.#work = 0;
+    return goesOn;
+  }
+
+  async yield(): Promise<void> {
+    await nextQueryTurn();
+    this.#budget = new WorkBudget(this.clock, sliceMs);
+  }
+}
+
+class CopiedRecord implements StoredValue {
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestampMs: number;
+  readonly expiresAtMs = undefined;
+  readonly contentType: string | undefined;
+  readonly latin1: string;
+
+  constructor(row: Examined) {
+    this.partition = row.partition;
+    this.offset = row.offset;
+    this.timestampMs = row.timestampMs;
+    this.contentType = row.contentType;
+    this.latin1 = row.chunk.bytes.toString('latin1', 0, row.valueEnd);
+  }
+
+  get value(): Buffer {
+    return Buffer.from(this.latin1, 'latin1');
+  }
+}
+
+export interface TopicMatcherOptions {
+  readonly name: string;
+  readonly source: LogSource;
+  readonly query: Query;
+  readonly sinceMs: number | undefined;
+  readonly untilMs: number | undefined;
+  readonly row: Examined;
+  /** Gets each match while `row` still is that record. */
+  readonly sink: Pick<Sink<unknown>, 'add' | 'paths'>;
+}
+
+/** Gives the records of one topic's batches to a `RowMatcher`, if they exist for the query. */
+export class TopicMatcher {
+  readonly name: string;
+  readonly source: LogSource;
+  readonly query: ViewedQuery;
+  readonly sample: StoredValue[] = [];
+  examined = 0;
+  /** The number of records in batches that could not be read. */
+  damaged = 0;
+  readonly #sinceMs: number;
+  readonly #untilMs: number;
+  readonly #row: Examined;
+  readonly #matcher: RowMatcher;
+  readonly #hidesHeader: ((name: string) => boolean) | undefined;
+  #sampleBytes = 0;
+  #lacking: StoredValue | undefined;
+
+  constructor({ name, source, query, sinceMs, untilMs, row, sink }: TopicMatcherOptions) {
+    const { format, view } = source;
+    this.name = name;
+    this.source = source;
+    this.query = view.ask(typedQuery(query, format.value.types));
+    this.#sinceMs = sinceMs ?? Number.NEGATIVE_INFINITY;
+    this.#untilMs = untilMs ?? Number.POSITIVE_INFINITY;
+    this.#row = row;
+    this.#matcher = new RowMatcher(this.query, format, format.value, sink, 'log');
+    this.#hidesHeader = source.isWrittenByNodes ? (header) => isOwnHeader(header, {}) : undefined;
+  }
+
+  /** The number of records that might have matched, but could not be decoded. */
+  get undecoded(): number {
+    return this.#matcher.undecoded;
+  }
+
+  /**
+   * Examines the records of a batch that lie in the range, which must be within the batch. A damaged batch is counted.
+   * Rejects with `schema_unavailable`, or as the sink throws.
+   */
+  async examine(opened: Promise<Iterable<RecordSlices>>, range: OffsetRange): Promise<void> {
+    const row = this.#row;
+    let reached = range.from;
+    row.topic = this;
+    try {
+      for (const slices of await opened) {
+        for (let i = 0; i < slices.count; ) {
+          i = this.#examineFrom(slices, i, range);
+          const lacking = this.#lacking;
+          this.#lacking = undefined;
+          if (lacking !== undefined) await awaitSchema(this.source.format.value, lacking);
+          else if (this.#matcher.hasLargeRow) await this.#matcher.matchLarge(this.#step);
+          else if (i < slices.count) await row.yield();
+        }
+        reached = Math.max(reached, Math.min(range.to, slices.nextOffset));
+      }
+    } catch (error) {
+      if (!(error instanceof DamagedBatchError)) throw error;
+      this.damaged += Math.max(1, range.to - reached);
+    } finally {
+      row.release();
+    }
+    // Unpacking a batch may have taken long, even if it has few records.
+    if (!row.goesOn(bytesPerClockCheck)) await row.yield();
+  }
+
+  readonly #step = async (bytes: number): Promise<void> => {
+    if (!this.#row.goesOn(bytes)) await this.#row.yield();
+  };
+
+  /** Examines records until the query has to wait. Returns the index at which to go on. */
+  #examineFrom(slices: RecordSlices, first: number, { from, to }: OffsetRange): number {
+    const { count, offsets, timestampsMs } = slices;
+    const { view } = this.query;
+    const row = this.#row;
+    const matcher = this.#matcher;
+    row.partition = slices.partition;
+    for (let i = first; i < count; i += 1) {
+      const offset = offsets[i]!;
+      const timestampMs = timestampsMs[i]!;
+      if (offset < from || offset >= to || timestampMs < this.#sinceMs || timestampMs >= this.#untilMs) continue;
+      if (this.source.isWrittenByNodes && isOfNodes(slices, i)) continue;
+      row.load(slices, i, this.#hidesHeader);
+      row.offset = offset;
+      row.timestampMs = timestampMs;
+      if (view.hasAllRows || view.sees(row)) {
+        this.#lacking = matcher.match(0, row);
+        if (this.#lacking !== undefined) return i;
+        this.examined += 1;
+        if (this.examined <= sampleMax.rows) this.#keepInSample(row);
+      }
+      if (matcher.hasLargeRow || !row.goesOn(row.valueEnd * matcher.passes)) return i + 1;
+    }
+    return count;
+  }
+
+  #keepInSample(row: Examined): void {
+    if (this.#sampleBytes + row.bytes > sampleMax.bytes) return;
+    this.#sampleBytes += row.bytes;
+    this.sample.push(row.copy());
+  }
+}
+
+function isOfNodes({ buffer, keyStarts, keyLengths }: RecordSlices, i: number): boolean {
+  return isReserved(buffer, keyStarts[i]!, keyStarts[i]! + keyLengths[i]!);
+}

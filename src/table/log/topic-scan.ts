@@ -1,0 +1,130 @@
+import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { TopicPlan } from './cursor.ts';
+import type { Meter } from './limits.ts';
+import { PartitionScan } from './partition-scan.ts';
+import { lowerBoundMsOf, planTopic, slackMs, topicIdOf } from './plan.ts';
+import type { TopicReport } from './report.ts';
+import type { LogRequest } from './request.ts';
+import type { LogSource, NamedSource } from './source.ts';
+import { TopicMatcher, type TopicMatcherOptions } from './topic-matcher.ts';
+
+export interface TopicScanParts extends Pick<TopicMatcherOptions, 'row' | 'sink'> {
+  readonly request: LogRequest;
+  readonly meter: Meter;
+  readonly nowMs: number;
+  readonly signal: AbortSignal;
+}
+
+/** The progress of a query in one topic. */
+export class TopicScan {
+  readonly name: string;
+  /** It is undefined until the topic has been opened. */
+  matcher: TopicMatcher | undefined;
+  partitions: readonly PartitionScan[] = [];
+  /** Says why the query has given up the topic. */
+  error: BitacoraError | undefined;
+  readonly #named: NamedSource;
+  #plan: TopicPlan | undefined;
+  /** The bound of the table's own setting `since`, if it is later than that of the query. */
+  #ownSinceMs: number | undefined;
+  #lost = 0;
+  /** The bytes and the offsets of all pieces so far. */
+  readonly #seen = { bytes: 0, offsets: 0 };
+
+  constructor(named: NamedSource) {
+    this.name = named.name;
+    this.#named = named;
+  }
+
+  get offsetsTotal(): number {
+    return this.partitions.reduce((sum, { planned }) => sum + planned.to - planned.from, 0);
+  }
+
+  /** Estimates the bytes of all planned offsets. It is NaN until a piece has arrived. */
+  get bytesEstimate(): number {
+    const offsets = this.error === undefined ? this.offsetsTotal : 0;
+    return offsets === 0 ? 0 : (this.#seen.bytes / this.#seen.offsets) * offsets;
+  }
+
+  /** Opens the topic, and finds the offsets to read, unless `continued` has them from an earlier page. */
+  async open({ request, meter, nowMs, signal, row, sink }: TopicScanParts, continued?: TopicPlan): Promise<void> {
+    const source = await this.#named.open(signal);
+    const { query, untilMs } = request;
+    const askedMs = Math.max(
+      request.sinceMs ?? Number.NEGATIVE_INFINITY,
+      lowerBoundMsOf(query.filter) ?? Number.NEGATIVE_INFINITY,
+    );
+    const ownMs = nowMs - (source.ageMsMax ?? Number.POSITIVE_INFINITY);
+    if (ownMs > askedMs) this.#ownSinceMs = ownMs;
+    const sinceMs = this.#ownSinceMs ?? request.sinceMs;
+    const limited = meter.limited(source.log);
+    if (continued !== undefined) await checkTopic(source, continued);
+    const plan =
+      continued ??
+      (await planTopic({
+        log: source.log,
+        limited,
+        sinceMs: Math.max(askedMs, ownMs),
+        untilMs: request.readsToEnd ? undefined : untilMs,
+        nowMs,
+        isSpent: () => meter.isSpent,
+      }));
+    signal.throwIfAborted();
+    const isBackward = request.isStream && !request.isOldestFirst;
+    this.matcher = new TopicMatcher({ name: this.name, source, query, sinceMs, untilMs, row, sink });
+    this.#plan = plan;
+    this.partitions = plan.ranges.map(
+      ([partition, from, to]) =>
+        new PartitionScan(new PartitionReader(limited, partition), { from, to }, isBackward, nowMs + slackMs),
+    );
+  }
+
+  arrived({ from, to, bytes, isLost }: Piece): void {
+    if (isLost) this.#lost += to - from;
+    this.#seen.bytes += bytes;
+    this.#seen.offsets += to - from;
+  }
+
+  /** Rejects if the topic has been replaced since the plan was made. The query may then have read a part of each. */
+  async checkSame(): Promise<void> {
+    if (this.matcher !== undefined && this.#seen.offsets > 0) await checkTopic(this.matcher.source, this.#plan!);
+  }
+
+  /** Returns the plan for the next page, or undefined if nothing is left to read. */
+  get rest(): (TopicPlan & { readonly name: string }) | undefined {
+    const ranges = this.partitions.flatMap(({ partition, left: { from, to } }) =>
+      from < to ? [[partition, from, to] as const] : [],
+    );
+    if (this.error !== undefined || ranges.length === 0) return undefined;
+    const { topicId, hidden, stoppedAtUntil } = this.#plan!;
+    return { name: this.name, topicId, ranges, hidden, stoppedAtUntil };
+  }
+
+  get report(): TopicReport {
+    const { matcher, error } = this;
+    const doubts = matcher?.source.doubts;
+    return {
+      table: this.name,
+      covered: this.partitions.map(({ partition, planned, left, isBackward }) =>
+        isBackward ? { partition, from: left.to, to: planned.to } : { partition, from: planned.from, to: left.from },
+      ),
+      offsetsLeft: this.partitions.reduce((sum, { left }) => sum + left.to - left.from, 0),
+      undecoded: matcher?.undecoded ?? 0,
+      damaged: matcher?.damaged ?? 0,
+      hidden: this.#plan?.hidden ?? 0,
+      lost: this.#lost,
+      stoppedAtUntil: this.#plan?.stoppedAtUntil ?? false,
+      since: this.#ownSinceMs === undefined ? undefined : new Date(this.#ownSinceMs).toISOString(),
+      doubts: doubts?.length ? doubts : undefined,
+      error: error && { code: error.code, detail: error.detail },
+    };
+  }
+}
+
+async function checkTopic({ log }: LogSource, { topicId, ranges }: TopicPlan): Promise<void> {
+  const isSame = (await topicIdOf(log)) === topicId;
+  const ends = await log.ends();
+  if (isSame && ranges.every(([partition, , to]) => to <= (ends[partition]?.end ?? 0))) return;
+  throw new BitacoraError('position_gone', 'The topic was replaced or truncated during the query. Begin again.');
+}
