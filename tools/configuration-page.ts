@@ -21,6 +21,7 @@ const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
   { title: 'Connection to Kafka', variables: /^KAFKA_/, page: 'YOUR-KAFKA.md' },
   { title: 'Formats and schemas', variables: /^(KEY_FORMAT|SCHEMA_)/, page: 'FORMATS.md' },
   { title: 'Queries', variables: /^(ORDERED_INDEX|INDEXES|TYPES)$/, page: 'QUERIES.md' },
+  { title: 'The log', variables: /^LOG_BYTES_/, page: 'LOG.md' },
   { title: 'SQL', variables: /^SQL_/, page: 'SQL.md' },
   { title: 'Redis', variables: /^REDIS_/, page: 'REDIS.md' },
   {

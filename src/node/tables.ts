@@ -1,6 +1,7 @@
 import { knowsOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { type Client, TableApi } from '../table/api/table-api.ts';
+import type { LogLimits, LogSource } from '../table/log/log-query.ts';
 import type { Table } from '../table/table.ts';
 
 /** The permission that a request needs: a right to the keys that it names, any valid token (`login`), or nothing. */
@@ -23,6 +24,8 @@ export interface Unopened {
   names(): Promise<readonly string[]>;
   /** Opens the topic unless it is open, and resolves when it has been read. */
   open(name: string, signal: AbortSignal): Promise<void>;
+  /** Returns a topic for a query over the log. It opens no table, and changes none that is open. */
+  openLog(name: string, signal: AbortSignal): Promise<LogSource>;
   /** Returns warnings about an open topic's settings that were guessed, and may be wrong. */
   doubtsOf(name: string): readonly string[];
 }
@@ -61,6 +64,8 @@ export class Tables implements ClientTables {
   /** Called after each `replace`. */
   onChange: (() => void) | undefined;
   unopened: Unopened | undefined;
+  /** The limits that all queries over the log share. Without them, there are no such queries. */
+  logLimits: LogLimits | undefined;
   /** The additional tables that are open during a swap, besides those in `all`. Only a look-up by topic finds them. */
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();

@@ -75,7 +75,7 @@ export const errorTable = {
   topic_unreadable: {
     status: 403,
     title: 'The topic cannot be read',
-    cure: 'Only from [`bitacora explore`](EXPLORE.md): give the login the rights Read and Describe on the topic.',
+    cure: 'Under [`bitacora explore`](EXPLORE.md), give the login the rights Read and Describe on the topic. A table with `keepFields` refuses [queries over its log](LOG.md#on-a-node).',
   },
   key_not_found: {
     status: 404,
@@ -131,7 +131,7 @@ export const errorTable = {
   position_gone: {
     status: 410,
     title: 'The changes since this position are no longer available',
-    cure: 'Forget all entries, and watch again with `initial=true` and without `Last-Event-ID`.',
+    cure: 'Forget all entries, and watch again with `initial=true` and without `Last-Event-ID`. Send a query over the log again without `after`.',
   },
   headers_gone: {
     status: 410,

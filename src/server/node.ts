@@ -37,6 +37,7 @@ import { exploreHint } from './explore/hint.ts';
 import { membershipOf } from './membership.ts';
 import { MemoryPlan } from './memory-plan.ts';
 import { expectedSql, sqlServiceOf } from './sql-service.ts';
+import { logLimitsOf } from './table-log.ts';
 import { tableOpener } from './table-opener.ts';
 
 /** After a fatal error, the node has this long to leave Kafka and its peers cleanly. */
@@ -132,6 +133,7 @@ export function createNode(
     onFatal,
   });
   const { tables } = keeper;
+  tables.logLimits = logLimitsOf(config, tables, memory, clock);
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
   const names = (): string[] => namesIn(keeper.list);
   const access =

@@ -9,16 +9,20 @@ import type { Opener } from '../node/opener.ts';
 import type { TableSettings } from '../node/table-settings.ts';
 import { defaultTopic } from '../node/table-settings.ts';
 import { type Clock, pause, unlessAborted } from '../runtime/clock.ts';
+import { BitacoraError } from '../runtime/errors.ts';
 import { collectGarbageSoon } from '../runtime/garbage.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
+import { onDemand } from '../runtime/on-demand.ts';
 import { suggestion } from '../runtime/options/read-options.ts';
 import { Share } from '../store/share.ts';
 import { snapshotPath } from '../store/snapshot/snapshot-file.ts';
+import type { TableLog } from '../table/log/log-query.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import { openTable } from '../table/open-table.ts';
 import { SnapshotGuard } from '../table/replica/snapshot-guard.ts';
 import type { Config } from './config/config.ts';
+import { topicLogOf } from './table-log.ts';
 
 export interface OpenerParts {
   readonly config: Config;
@@ -52,11 +56,22 @@ export function tableOpener(parts: OpenerParts): Opener {
       path: snapshotPath(config.dataDir, { topic, nodename, apiPort }),
       keptPath: snapshotPath(config.dataDir, { topic: name, nodename, apiPort }),
     };
+    const openLog = onDemand((): TableLog => {
+      if (keep?.fields !== undefined) {
+        throw new BitacoraError(
+          'topic_unreadable',
+          'The table has "keepFields", and its log has the other fields too.',
+        );
+      }
+      const own = settings.rows === 'records' ? { ageMsMax: settings.since } : { isWrittenByNodes: true };
+      return { ...topicLogOf({ kafka, registry, schemaFiles }, settings), ...own };
+    });
     const table = openTable({
       name,
       topic,
       format: tableFormat({ topic, key, value, registry, schemaFiles, keep, types }),
       log,
+      openLog,
       partitions: settings.kafkaPartitions,
       whyNotCreate: () => whyNotCreate(parts, settings),
       retention,

@@ -2,6 +2,7 @@ import type { NamedView } from '../query/named-view.ts';
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Place } from '../runtime/user-limits.ts';
+import type { LogSource } from './log/source.ts';
 import type { RowTerms } from './protocol/operation.ts';
 import type { Table } from './table.ts';
 import { View, withoutOverlap } from './view.ts';
@@ -100,6 +101,23 @@ export class Rights {
   view(right: Right): View {
     this.checkIsTable();
     return viewOf(this.table, this.#entry, right);
+  }
+
+  /**
+   * Returns the records of the table's log that exist for the client, and a function that throws once that has changed.
+   * Throws `access_denied` if there are none, and `parameter_invalid` for a named view.
+   */
+  get log(): Pick<LogSource, 'view' | 'checkRights'> {
+    const { table, client } = this;
+    this.checkIsTable();
+    this.checkAny('history');
+    if (this.#entry === undefined) return { view: View.all };
+    const { name } = this.view('history');
+    const checkRights = (): void => {
+      if (viewOf(table, client!.latestEntry(), 'history').name === name) return;
+      throw new BitacoraError('access_denied', `The rights to "${table.name}" have changed. Send the query again.`);
+    };
+    return { view: View.ofRecords(this.#prefixes('history')), checkRights };
   }
 
   /** Throws `parameter_invalid` for a named view. */

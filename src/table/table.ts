@@ -26,6 +26,7 @@ import { Keys, RecordKeys } from './keys/keys.ts';
 import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
 import type { TableKind } from './kind.ts';
+import type { TableLog } from './log/source.ts';
 import { Allowance } from './memory/allowance.ts';
 import type { Basics } from './parts.ts';
 import type { HolderAnswer, HolderQuestion, Peeked, Reading } from './peers.ts';
@@ -78,6 +79,8 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
   readonly window?: RecordWindow | undefined;
+  /** Returns the topic for queries over the log. Throws if they may not read it. */
+  readonly openLog?: (() => TableLog) | undefined;
 }
 
 /** The results of reading many keys. Each item is a reading, or the error with which that key's read failed. */
@@ -108,6 +111,7 @@ export class Table implements Service {
   /** The columns. They exist only if `indexes` does. */
   readonly columns: Columns | undefined;
   readonly history: History;
+  readonly openLog: TableParts['openLog'];
   readonly recordsAuthors: boolean;
   readonly splitKeys: SplitKeys;
   readonly queryLog: QueryLog;
@@ -169,6 +173,7 @@ export class Table implements Service {
       allowance: parts.memory?.queries.local ?? new Allowance(),
     };
     this.history = new History({ ...parts, reads, finder: keys, hasGzip: format.names.value === 'gzip' });
+    this.openLog = parts.openLog;
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
     this.viewChecks = new ViewChecks({ store, format, clock, logger: parts.logger });

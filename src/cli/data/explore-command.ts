@@ -44,6 +44,8 @@ export const readerOptions = {
     defaultNote: 'a quarter of what the container or machine allows',
     help: 'Memory for all open tables. When it is short, the least used table is closed. A table of records takes at most half.',
   },
+  logBytesMax: options.logBytesMax,
+  logBytesPerSecond: options.logBytesPerSecond,
   sqlTimeoutMs: options.sqlTimeoutMs,
   sqlMemoryMax: { ...options.sqlMemoryMax, defaultNote: 'a quarter of the machine or container' },
   logLevel: { ...options.logLevel, default: 'error' },

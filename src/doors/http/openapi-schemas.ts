@@ -1,5 +1,6 @@
 import { hintCodes } from '../../query/hints/field-check.ts';
 import { errorTable } from '../../runtime/errors.ts';
+import { gapCodes } from '../../table/log/log-query.ts';
 import { batchKeysMax } from './handlers/batch-body.ts';
 import { liveQueriesMax } from './handlers/live.ts';
 
@@ -189,6 +190,29 @@ const slowQuery = object({
   advice: string,
 });
 
+const queryMembers = {
+  'where?': { type: 'object', additionalProperties: true, description: 'A filter, as in MongoDB.' },
+  'group?': {
+    ...object({ 'by?': listOf({}), 'values?': anyObject }),
+    description:
+      'Return groups in place of entries: `by` has fields, or ranges such as `{"field":"ts","every":"1h","zone":"Europe/Madrid"}` and `{"field":"price","every":10}`. `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
+  },
+  'sort?': { type: 'array', items: string },
+  // Allow null, because generated Java clients otherwise send an empty list when `fields` is unset, and an empty list
+  // asks for no fields at all.
+  'fields?': { type: ['array', 'null'], items: string, minItems: 1, description: 'Return only these fields.' },
+  'limit?': integer,
+  'after?': string,
+};
+const logProgress = {
+  offsetsDone: long,
+  offsetsTotal: long,
+  examined: long,
+  matches: long,
+  ...optional({ bytes: long, bytesEstimate: long, paused: string }),
+};
+const logTotals = optional({ count: long, groups: listOf(anyObject) });
+
 export const schemas = {
   Row: { ...anyObject, description: 'The fields of a row.' },
   WatchEvent: change,
@@ -228,18 +252,7 @@ export const schemas = {
     'completeSince?': completeSince,
   }),
   Query: object({
-    'where?': { type: 'object', additionalProperties: true, description: 'A filter, as in MongoDB.' },
-    'group?': {
-      ...object({ 'by?': listOf({}), 'values?': anyObject }),
-      description:
-        'Return groups in place of entries: `by` has fields, or ranges such as `{"field":"ts","every":"1h","zone":"Europe/Madrid"}` and `{"field":"price","every":10}`. `values` has `$count`, `$sum`, `$avg`, `$min` or `$max` for each name.',
-    },
-    'sort?': { type: 'array', items: string },
-    // Allow null, because generated Java clients otherwise send an empty list when `fields` is unset, and an empty list
-    // asks for no fields at all.
-    'fields?': { type: ['array', 'null'], items: string, minItems: 1, description: 'Return only these fields.' },
-    'limit?': integer,
-    'after?': string,
+    ...queryMembers,
     'prefix?': string,
     'count?': { type: 'boolean' },
     'include?': { description: 'Rows of other tables: an array with names of relations, or an object of includes.' },
@@ -272,6 +285,30 @@ export const schemas = {
   LiveEvent: object({
     name: string,
     'result?': { type: 'object', additionalProperties: true, description: 'A QueryPage.' },
+    'error?': object(problem),
+  }),
+  LogQuery: object({
+    'tables?': { ...listOf(string), description: 'Names of tables, in which `*` stands for any text.' },
+    ...queryMembers,
+    'count?': { type: 'boolean' },
+    'since?': { ...string, description: 'A date, a time, or a duration such as `5d`.' },
+    'until?': { ...string, description: 'Like `since`. Records with this timestamp are left out.' },
+    'readToEnd?': { type: 'boolean', description: 'Do not stop where the records stay beyond `until`.' },
+    'oldestFirst?': { type: 'boolean' },
+    'interim?': { type: 'boolean', description: 'Send the count or the groups so far with each line of progress.' },
+  }),
+  LogLine: object({
+    'entry?': object({ table: string, key: string, value: {}, partition: integer, offset: long, timestamp: long }),
+    'progress?': object(logProgress),
+    ...logTotals,
+    'result?': open({
+      ...logProgress,
+      ...logTotals,
+      complete: { type: 'boolean', description: 'Whether the query has read all its offsets, and has missed nothing.' },
+      gaps: listOf(object({ code: { ...string, enum: gapCodes }, 'table?': string, message: string })),
+      tables: listOf(open({ table: string, covered: listOf(object({ partition: integer, from: long, to: long })) })),
+      'after?': string,
+    }),
     'error?': object(problem),
   }),
   SqlStatement: object({

@@ -41,6 +41,7 @@ export function openApi(version: string, valueBytesMax: number): Json {
     },
     query: { required: true, description: 'What to find.', content: jsonContent('Query') },
     queries: { required: true, description: 'The queries by their names.', content: jsonContent('LiveQueries') },
+    log: { required: true, description: 'What to find, and where.', content: jsonContent('LogQuery') },
     sql: {
       required: true,
       description: 'The statement. A body of text is the statement alone.',
@@ -265,6 +266,14 @@ const results: Readonly<Record<ResultName, Result>> = {
         description:
           'Results as they change: one line of JSON each, or server-sent events. Empty lines are heartbeats.',
         content: { 'application/x-ndjson': schemaOf('LiveEvent'), 'text/event-stream': text },
+      },
+    },
+  },
+  logLines: {
+    responses: {
+      200: {
+        description: 'Lines of entries and of progress, and a last line with the result or an error.',
+        content: { 'application/x-ndjson': schemaOf('LogLine') },
       },
     },
   },

@@ -76,7 +76,17 @@ export interface TableCall<Values = unknown> extends Call<Values> {
   readonly table: TableApi;
 }
 
-export type BodyKind = 'value' | 'patch' | 'batch' | 'groups' | 'question' | 'query' | 'queries' | 'sql' | 'mcp';
+export type BodyKind =
+  | 'value'
+  | 'patch'
+  | 'batch'
+  | 'groups'
+  | 'question'
+  | 'query'
+  | 'queries'
+  | 'log'
+  | 'sql'
+  | 'mcp';
 
 export type ResultName =
   | 'value'
@@ -90,6 +100,7 @@ export type ResultName =
   | 'matches'
   | 'changes'
   | 'results'
+  | 'logLines'
   | 'rows'
   | 'sqlTables'
   | 'rehomed';

@@ -4,6 +4,7 @@ import { runBatch } from './handlers/batch.ts';
 import { batchBodyLimit } from './handlers/batch-body.ts';
 import { showHistory } from './handlers/history.ts';
 import { streamResults } from './handlers/live.ts';
+import { logBodyLimit, streamLog } from './handlers/log.ts';
 import { mcpBodyLimit, serveMcp } from './handlers/mcp.ts';
 import { groupsLimit, holdKeys, writeAsOwner } from './handlers/peers.ts';
 import { queryBodyLimit, queryByBody, queryByParameters } from './handlers/query.ts';
@@ -252,6 +253,27 @@ export const routes: Routes = {
       handle: streamResults,
     }),
   },
+  '/rpc/log': {
+    POST: operation({
+      id: 'queryLog',
+      summary: 'Finds, counts or groups records in Kafka, whether they are in memory or not, and streams the result.',
+      // Any login may send the request. The handler checks the right to each table's history.
+      needs: 'login',
+      query: new Query({ table }),
+      body: 'log',
+      returns: 'logLines',
+      errors: [
+        'too_many_log_queries',
+        'too_many_groups',
+        'topic_unreadable',
+        'position_gone',
+        'log_unavailable',
+        'log_rejected',
+        'request_malformed',
+      ],
+      handle: streamLog,
+    }),
+  },
   '/rpc/sql': {
     GET: operation({
       id: 'sqlTables',
@@ -383,6 +405,7 @@ export function bodyLimitsFor(valueBytesMax: number): Record<BodyKind, BodyLimit
     question: groups,
     query: queryBodyLimit,
     queries: queryBodyLimit,
+    log: logBodyLimit,
     sql: sqlBodyLimit,
     mcp: mcpBodyLimit,
   };

@@ -78,6 +78,25 @@ export const descriptions = {
     required: ['table', 'key'],
     properties: { table, key, keyEncoding, limit, after },
   },
+  search_log: {
+    description:
+      'Finds, counts or groups records in the Kafka topics of tables, also those that are too old to be in memory, and earlier values of keys. Each record is a row, as in a table of records. Matches come newest first. It is slower than "query", so narrow it with "since" and "until". Only a result with "complete" has missed nothing.',
+    required: ['tables'],
+    properties: {
+      tables: strings(
+        'Names from list_tables, in which * stands for any text, as in ["orders","pay*"]. Views have no log.',
+      ),
+      where: { type: 'object', description: 'A filter, as the tool "query" takes it.' },
+      since: string('A date, a time, or a duration such as 5d, which counts back from now.'),
+      until: string('Like "since". Records from this time on are left out.'),
+      readToEnd: { type: 'boolean', description: 'Also finds records that were written long after "until".' },
+      fields: strings('Returns only these fields of each row.'),
+      count: { type: 'boolean', description: 'Returns only the number of matches.' },
+      group: { type: 'object', description: 'Returns groups in place of rows, as the tool "query" does.' },
+      limit,
+      after,
+    },
+  },
   sql: {
     description: `Runs one SELECT in PostgreSQL's dialect, with joins, groups and window functions, and returns up to ${limits.rowsMax} rows. Each top-level field is a column, nested values are json (address->>'city'), and _key and _timestamp are those of the row. A name with capitals, dots or hyphens needs double quotes.`,
     required: ['sql'],

@@ -1,10 +1,11 @@
 import { visitLeaves } from '../../formats/documents/types/leaves.ts';
 import { documentOf } from '../../formats/json/bytes.ts';
 import { withoutSpace } from '../../formats/json/text.ts';
+import { queryLog, withHistory } from '../../node/log-queries.ts';
 import { sqlClientOf } from '../../node/sql-client.ts';
 import type { ClientTables, Tables } from '../../node/tables.ts';
 import { parseQuery } from '../../query/query.ts';
-import { prefixesOf, type Right, sqlRightsOf } from '../../runtime/access.ts';
+import { type Right, sqlRightsOf } from '../../runtime/access.ts';
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, orError, orThrow } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
@@ -13,6 +14,7 @@ import { type SqlService, sqlIsOff } from '../../sql/service.ts';
 import type { FoundIncluding, Key, QueryPage, TableApi } from '../../table/api/table-api.ts';
 import { local } from '../../table/consistency.ts';
 import { historyOf } from '../http/handlers/history.ts';
+import { logQuestionOf } from '../http/handlers/log.ts';
 import { pageOptions, responseOf, textsOf } from '../http/handlers/query.ts';
 import { moreOf } from '../http/handlers/read.ts';
 import { jsonEntry, prepareEntries } from '../http/json.ts';
@@ -46,6 +48,9 @@ interface Tool {
 
 /** How long a call waits for a topic to open. The programs that run agents give up on a call after about a minute. */
 const openWithinMs = 20_000;
+const logWithinMs = 40_000;
+/** The room that a result of `search_log` leaves for its cursor and its gaps. */
+const logReportBytes = 8 * 1024;
 const sample = { rows: 100, shownRows: 3, bytes: 24 * 1024, fieldsBytes: 16 * 1024 } as const;
 const smallPages = { ...pageOptions, lengthMax: 1024 * 1024 };
 const kinds: Readonly<Record<string, string>> = { '"': 'text', t: 'boolean', f: 'boolean', n: 'null' };
@@ -61,8 +66,14 @@ export const tools: Readonly<Record<ToolName, Tool>> = {
   get: { isFor: mayRead, run: onTable('read', get) },
   query: { isFor: mayRead, run: onTable('read', query) },
   history: {
-    isFor: (agent) => agent.tables.unopened !== undefined || withHistory(agent).length > 0,
+    isFor: (agent) =>
+      agent.tables.unopened !== undefined ||
+      withHistory(agent.tables, agent.login).some((name) => !agent.tables.find(name).format.hasRecords),
     run: onTable('history', history),
+  },
+  search_log: {
+    isFor: ({ tables, login }) => tables.unopened !== undefined || withHistory(tables, login).length > 0,
+    run: (call) => searchLog(call, limitIn(call)),
   },
   sql: {
     isFor: ({ login, tables, sql }) =>
@@ -79,17 +90,11 @@ function readable({ tables, login }: Agent): string[] {
   return names.filter((name) => login.named(name, 'login').rights.mayRead);
 }
 
-/** Returns the names of the tables whose history the client may see. */
-function withHistory({ tables, login: { client } }: Agent): string[] {
-  const names = tables.all.filter(({ format }) => !format.hasRecords).map(({ name }) => name);
-  return names.filter((name) => client === undefined || prefixesOf(client.entry, 'history', name).length > 0);
-}
-
 async function listTables(call: ToolCall): Promise<Answer> {
   const contains = textIn(call, 'contains', '').toLowerCase();
   const after = textIn(call, 'after', '');
   const unopened = (await call.tables.unopened?.names()) ?? [];
-  const all = [...new Set([...readable(call), ...withHistory(call), ...unopened])].sort();
+  const all = [...new Set([...readable(call), ...withHistory(call.tables, call.login), ...unopened])].sort();
   const names = all.filter((name) => name > after && name.toLowerCase().includes(contains));
   const read = async (limit: number): Promise<string> =>
     JSON.stringify({ tables: names.slice(0, limit), after: names.length > limit ? names[limit - 1] : undefined });
@@ -245,6 +250,44 @@ function history(table: TableApi, call: ToolCall): Promise<Answer> {
     return `{"versions":[${versions.map(jsonOf)}${closing}`;
   };
   return fittingPage('versions', limitIn(call), read, 'A "limit" of 1 shows more of each.');
+}
+
+/** Ends the query after `logWithinMs`, and once the entries fill a result. The cursor then continues it. */
+async function searchLog({ tables, login, given, signal, clock }: ToolCall, limit: number): Promise<Answer> {
+  const members = given.get('count') === 'true' ? given : new Map([...given, ['limit', String(limit)]]);
+  const question = logQuestionOf(members, () => tables.first.name, clock.nowMs());
+  const entries: string[] = [];
+  let bytes = 0;
+  let hasParts = false;
+  const late = new AbortController();
+  const cancel = clock.after(logWithinMs, () => late.abort());
+  const { count, groups, after, hints, report } = await queryLog(tables, login, question, {
+    signal: AbortSignal.any([signal, late.signal]),
+    isFull: () => bytes + limits.rowBytes > limits.listBytes - logReportBytes,
+    async onMatch(match) {
+      const whole = withoutSpace(await match.json(question.request.query.fields));
+      const shown = partOf(whole, limits.rowBytes);
+      entries.push(shown);
+      bytes += Buffer.byteLength(shown) + 1;
+      hasParts ||= shown !== whole;
+    },
+  }).finally(cancel);
+  const { complete, gaps, examined } = report;
+  const listed =
+    groups === undefined ? { shown: entries, hasParts } : fitting(groups, limits.listBytes - logReportBytes);
+  const hasAllGroups = groups === undefined || listed.shown.length === groups.length;
+  const head = JSON.stringify({ complete, examined, count, after: hasAllGroups ? after : undefined, gaps, hints });
+  return {
+    words: [
+      after !== undefined && hasAllGroups && 'For more, repeat the call with "after" from the data.',
+      !hasAllGroups && `The result is cut after ${listed.shown.length} groups. Ask for fewer.`,
+      late.signal.aborted && `The read was stopped after ${logWithinMs / 1_000} s. Narrow it with "since" and "until".`,
+      gaps.length > 0 && 'The "gaps" in the data say what the result may lack.',
+      hints.length > 0 && 'The "hints" in the data say why the result may be empty, or not what you meant.',
+      listed.hasParts && 'Some rows are too large, so "part" has only the start of their JSON. Name "fields".',
+    ],
+    json: `${head.slice(0, -1)},"${groups === undefined ? 'entries' : 'groups'}":[${listed.shown}]}`,
+  };
 }
 
 async function runSql(call: ToolCall): Promise<Answer> {

@@ -154,6 +154,18 @@ export const options = {
     help: 'Let FLUSHDB and FLUSHALL delete all keys of the default table even if its topic is not the one named bitacora.',
   },
   ...sqlOptions,
+  logBytesMax: {
+    env: 'BITACORA_LOG_BYTES_MAX',
+    type: byteSize(64 * 1024),
+    default: '10GiB',
+    help: 'How many bytes one query over the log may fetch from Kafka. A result that this limit has cut says so.',
+  },
+  logBytesPerSecond: {
+    env: 'BITACORA_LOG_BYTES_PER_SECOND',
+    type: byteSize(64 * 1024),
+    defaultNote: 'no limit',
+    help: 'How many bytes all queries over the log together may fetch from Kafka in a second.',
+  },
   readThreads: {
     env: 'READ_THREADS',
     type: integer(0, 64),

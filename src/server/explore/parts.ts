@@ -9,6 +9,7 @@ import { Metrics } from '../../runtime/metrics.ts';
 import { defaultMemoryMax, MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Config } from '../config/config.ts';
 import { sqlServiceOf } from '../sql-service.ts';
+import { logLimitsOf } from '../table-log.ts';
 import { tableOpener } from '../table-opener.ts';
 import { OpenTables } from './open-tables.ts';
 import { type Opening, Topics, type TopicsOptions } from './topics.ts';
@@ -50,6 +51,7 @@ export function explorerParts(options: PartsOptions) {
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
+  open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock);
   // A node runs a separate SQL process for each set of rights, and divides SQL's memory among them. All clients of
   // `explore` have the same rights, so it needs only one process, which gets all of that memory.
   const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });

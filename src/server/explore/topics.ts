@@ -4,9 +4,11 @@ import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
 import type { TableSettings } from '../../node/table-settings.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { LogSource } from '../../table/log/log-query.ts';
 import type { Config } from '../config/config.ts';
 import { type Guess, guessTopic } from '../guess/guess-topic.ts';
 import { suggestedYaml } from '../guess/suggest.ts';
+import { topicLogOf } from '../table-log.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 
@@ -89,6 +91,15 @@ export class Topics {
     return this.#inTurn(topic, async () => open.about(topic) ?? this.#open(topic, wishesFor?.(topic) ?? {}));
   }
 
+  /** Returns the topic for a query over the log, with the formats of its table if it is open, or else with guessed ones. */
+  async openLog(topic: string, signal: AbortSignal): Promise<LogSource> {
+    const { config, kafka, registry, open, wishesFor } = this.#options;
+    const { since: _since, ...wishes } = wishesFor?.(topic) ?? {};
+    const { settings, notes } = open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
+    const log = topicLogOf({ kafka, registry, schemaFiles: config.schemaFiles }, { topic, ...settings });
+    return { ...log, doubts: notes };
+  }
+
   close(topic: string): Promise<void> {
     return this.#inTurn(topic, async () => this.#options.open.close(topic));
   }
@@ -117,7 +128,7 @@ export class Topics {
     return opening;
   }
 
-  async #guess(topic: string, { since, ...chosen }: Wishes): Promise<Opening> {
+  async #guess(topic: string, { since, ...chosen }: Wishes, signal?: AbortSignal): Promise<Opening> {
     const { config, kafka, registry } = this.#options;
     const { schemaFiles } = config;
     try {
@@ -135,7 +146,7 @@ export class Topics {
     const [listed] = await kafka.listTopics(topic);
     if (listed === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" does not exist.`);
     if (!listed.isReadable) throw new BitacoraError('topic_unreadable', listed.problem!);
-    const guess = await guessTopic({ kafka, topic, registry, schemaFiles, settings: chosen });
+    const guess = await guessTopic({ kafka, topic, registry, schemaFiles, settings: chosen, signal });
     if (since !== undefined && !since.isOnlyForRecords && guess.settings.rows !== 'records') {
       throw invalid('"since" limits a table of records. Set "rows" to "records" too, or leave it out.');
     }

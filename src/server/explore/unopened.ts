@@ -33,6 +33,7 @@ export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): U
       listed = { names, untilMs: clock.monotonicMs() + namesLastMs };
       return names;
     },
+    openLog: (name, signal) => topics.openLog(name, signal),
     doubtsOf: (name) => open.about(name)?.notes ?? [],
     async open(name, signal) {
       if (!/^[\w.-]{1,249}$/.test(name)) return;

@@ -2,6 +2,7 @@ import type { TableFormat } from '../../formats/format.ts';
 import type { NamedView } from '../../query/named-view.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { OtherTables } from '../include/includes.ts';
+import type { NamedSource } from '../log/source.ts';
 import { type Client, Rights } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
@@ -86,6 +87,16 @@ export class TableApi {
 
   get queries(): QueryApi {
     return new QueryApi(this.#rights, this.#others);
+  }
+
+  /** Returns the table's topic for a query over the log. It needs the right `history`, and named views refuse it. */
+  get log(): NamedSource {
+    const { table, log: own } = this.#rights;
+    const open = () => {
+      if (table.openLog === undefined) throw new BitacoraError('topic_unreadable', 'This table has no log to query.');
+      return { ...table.openLog(), ...own };
+    };
+    return { name: this.name, open };
   }
 
   get watches(): WatchApi {

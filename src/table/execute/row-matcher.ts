@@ -105,7 +105,7 @@ export class RowMatcher {
     this.#sought = filter.hasSearch
       ? neededBy(filter.expr).flatMap((each) => (each.op === 'search' ? each.sought : []))
       : [];
-    this.textSieve = TextSieve.of(filter, this.#rowFormat, this.#reader);
+    this.textSieve = TextSieve.of(filter, this.#rowFormat, this.#reader, of === 'log');
     this.passes = filter.passes + (grouping === undefined ? 0 : groupPasses);
     if (format.documents?.comparableAt === undefined) return;
     const paths = [...filter.fields.map(({ path }) => path), ...sink.paths];

@@ -1,6 +1,9 @@
 import type { DocumentReader } from '../../formats/documents/documents.ts';
+import { folded } from '../../formats/documents/fold.ts';
 import { hasVerbatimKeys, type RowFormat, showsStored } from '../../formats/documents/shown-row.ts';
 import { Sought } from '../../formats/documents/sought.ts';
+import { tags } from '../../formats/sort-text.ts';
+import type { Test } from '../../query/expr.ts';
 import { neededBy } from '../../query/expr.ts';
 import { type Filter, searchBytesPerTurn } from '../../query/filter.ts';
 import { isValueField } from '../../query/undecoded.ts';
@@ -24,14 +27,17 @@ export class TextSieve {
 
   /**
    * Creates a pre-filter that rules out rows whose stored bytes lack a text that every match of the filter must
-   * contain. Returns undefined if the filter has no such text, or if the query goes through a named view.
+   * contain. Returns undefined if the filter has no such text, or if the query goes through a named view. With
+   * `takesEquals`, a text that a field must equal counts too, which pays where there are no indexes and columns.
    */
-  static of({ expr, passes, seeksText }: Filter, format: RowFormat, reader: DocumentReader): TextSieve | undefined {
-    if (!seeksText || format.view !== undefined) return undefined;
+  static of(filter: Filter, format: RowFormat, reader: DocumentReader, takesEquals = false): TextSieve | undefined {
+    const { expr, passes, seeksText } = filter;
+    if (!(seeksText || takesEquals) || format.view !== undefined) return undefined;
     const sought = neededBy(expr).flatMap((each) => {
       if (each.op === 'search') return each.sought;
       const isStored = isValueField(each.path) && each.path.typeIn(format.value.types) === undefined;
-      return isStored && each.sought !== undefined ? new Sought(each.sought, true) : [];
+      const text = each.sought ?? (takesEquals ? equalledText(each) : undefined);
+      return isStored && text !== undefined ? new Sought(text, true) : [];
     });
     if (sought.length === 0) return undefined;
     return new TextSieve(sought, format, reader, searchBytesPerTurn / passes);
@@ -69,4 +75,11 @@ export class TextSieve {
       documentIn(this.#reader, entry) !== 'not JSON'
     );
   }
+}
+
+/** Returns the text that the test compares a field with, as a search has it, if that is plain ASCII and nothing else. */
+function equalledText({ condition }: Test): string | undefined {
+  const [point, other] = condition?.points ?? [];
+  const text = point?.[0] === tags.string && other === undefined ? point.slice(1, -2) : '';
+  return /^[ -~]{2,200}$/.test(text) ? folded(text) : undefined;
 }

@@ -16,7 +16,6 @@ export interface LogLimitsOptions {
   readonly clock: Clock;
 }
 
-export const defaultLogBytesMax = 10 * 2 ** 30;
 const queriesMax = 4;
 const pieceBytesMin = 16 * 1024;
 const pieceBytesMax = 4 * 1024 * 1024;

@@ -14,13 +14,13 @@ import { gapsOf, type LogProgress, type LogReport } from './report.ts';
 import type { LogRequest } from './request.ts';
 import type { NamedSource } from './source.ts';
 import { Examined } from './topic-matcher.ts';
-import { TopicScan } from './topic-scan.ts';
+import { TopicScan, type TopicScanParts } from './topic-scan.ts';
 
-export { defaultLogBytesMax, LogLimits } from './limits.ts';
+export { LogLimits } from './limits.ts';
 export type { LogMatch } from './match.ts';
 export { type Gap, gapCodes, type LogProgress, type LogReport } from './report.ts';
 export { boundMsOf, type LogRequest, type LogTexts, parseLogRequest } from './request.ts';
-export type { LogSource, NamedSource } from './source.ts';
+export type { LogSource, NamedSource, TableLog } from './source.ts';
 
 /** The count or the groups of the records that have been read so far. */
 export type Interim = Pick<Collected, 'count' | 'groups'>;
@@ -31,6 +31,8 @@ export interface LogListener {
   onMatch(match: LogMatch): Promise<void> | undefined;
   /** Is called a few times a second. `interim` returns nothing for entries, and for too many groups. */
   onProgress?(progress: LogProgress, interim: () => Promise<Interim>): Promise<void> | undefined;
+  /** Ends a stream's page before its limit, if it returns true. */
+  isFull?(): boolean;
   /** Whether the matches need their raw headers. */
   readonly keepsHeaders?: boolean;
   /** Cancels the query. It then resolves with what it has covered. */
@@ -118,8 +120,7 @@ class LogRun {
     await this.#waitFor(this.#memory.hold(this.#meter.roomBytes));
     await this.#open(sources);
     await this.#read();
-    const isCut =
-      this.#sent < this.#request.matchesMax && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
+    const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
     for (const topic of isCancelled ? [] : this.#topics) {
       if (topic.error === undefined) await this.#guarded(topic, () => this.#waitFor(topic.checkSame()));
@@ -133,7 +134,7 @@ class LogRun {
     const topics = sources.filter(({ name }) => plans?.has(name) ?? true).map((source) => new TopicScan(source));
     if (plans !== undefined && topics.length < plans.size) throw badLogCursor();
     const collector = this.#collector;
-    const sink: Parameters<TopicScan['open']>[0]['sink'] = {
+    const sink: TopicScanParts['sink'] = {
       paths: collector.paths,
       add: (_, document, row) => {
         this.#matches += 1;
@@ -163,25 +164,34 @@ class LogRun {
 
   /** Sends and reads in turn, until the page is full or nothing is left that the query may read. */
   async #read(): Promise<void> {
-    while (this.#sent < this.#request.matchesMax && !this.#signal.aborted) {
+    while (this.#goesOn) {
       const sender = best(this.#lanes, ({ scan }) => (scan.waitingCount > 0 ? scan.rank : undefined));
       const reader = best(this.#lanes, (lane) => (this.#mayRead(lane) ? lane.scan.urgency : undefined));
       // If the waiting matches fill their room, they are sent although another partition may have later ones.
-      if (sender !== undefined && (reader === undefined || this.#isFull || sender.scan.rank >= reader.scan.urgency)) {
-        const match = sender.scan.take();
-        this.#waitingBytes -= match.bytes;
-        await this.#send(sender.topic, match);
+      const isCrowded = this.#waitingBytes > this.#meter.roomBytes / 4;
+      if (sender !== undefined && (reader === undefined || isCrowded || sender.scan.rank >= reader.scan.urgency)) {
+        await this.#sendFirst(sender);
       } else if (reader === undefined) return;
       else await this.#guarded(reader.topic, () => this.#readPiece(reader));
     }
   }
 
-  get #isFull(): boolean {
-    return this.#waitingBytes > this.#meter.roomBytes / 4;
+  get #isPageFull(): boolean {
+    return this.#sent >= this.#request.matchesMax || this.#listener.isFull?.() === true;
+  }
+
+  get #goesOn(): boolean {
+    return !this.#isPageFull && !this.#signal.aborted;
   }
 
   #mayRead({ topic, scan }: Lane): boolean {
     return topic.error === undefined && !scan.isExamined && (scan.ahead !== undefined || !this.#meter.isSpent);
+  }
+
+  #sendFirst({ topic, scan }: Lane): Promise<void> {
+    const match = scan.take();
+    this.#waitingBytes -= match.bytes;
+    return this.#send(topic, match);
   }
 
   async #send(topic: TopicScan, match: LogMatch): Promise<void> {
@@ -221,13 +231,14 @@ class LogRun {
       for (const { bytes } of this.#found) this.#waitingBytes += bytes;
       done += 1;
       await this.#tellProgress();
-      const hasEnough = this.#isFull || scan.waitingCount >= this.#request.matchesMax - this.#sent;
-      opened = hasEnough || this.#signal.aborted ? undefined : upcoming;
+      // Forwards, no other partition can have a match that goes first.
+      while (!scan.isBackward && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
+      const hasEnough =
+        this.#waitingBytes > this.#meter.roomBytes / 2 || scan.waitingCount >= this.#request.matchesMax - this.#sent;
+      opened = hasEnough || !this.#goesOn ? undefined : upcoming;
     }
-    scan.end(
-      piece,
-      batches.slice(0, done).map(({ batch }) => batch),
-    );
+    const examined = batches.slice(0, done).map(({ batch }) => batch);
+    scan.end(piece, examined, this.#waitingBytes < this.#meter.roomBytes / 8);
     await this.#waitFor(this.#memory.hold(this.#meter.roomBytes + this.#collector.bytes));
   }
 
@@ -295,7 +306,7 @@ class LogRun {
     const unexamined = sum(({ partitions }) => partitions.reduce((total, { from, to }) => total + to - from, 0));
     const isOpen = topics.every(({ matcher, error }) => matcher ?? error);
     // The bytes of a read tell how large the records are that the client may not see.
-    const showsBytes = isOpen && !topics.some(({ matcher }) => matcher?.source.view.hidesRows);
+    const showsBytes = isOpen && !topics.some(({ matcher }) => matcher?.query.view.hidesRows);
     return {
       offsetsDone: offsetsTotal - unexamined,
       offsetsTotal,

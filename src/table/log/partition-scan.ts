@@ -2,7 +2,7 @@ import type { StretchBatch } from '../../kafka/log.ts';
 import type { OffsetRange, PartitionReader, Piece } from '../../kafka/read/partition-reader.ts';
 import type { LogMatch } from './match.ts';
 
-/** The first piece of a partition is small, because a page often needs no more. Each later piece is larger. */
+/** The first piece of a partition is small, because a page often needs no more. Later pieces are larger. */
 const firstPieceBytes = 32 * 1024;
 const growth = 4;
 
@@ -86,7 +86,7 @@ export class PartitionScan {
     const range = { from: after && !isBackward ? after.to : this.from, to: after && isBackward ? after.from : this.to };
     if (range.from >= range.to) return undefined;
     const bytes = Math.min(bytesMax, this.#pieceBytes);
-    this.#pieceBytes = growth * bytes;
+    this.#pieceBytes = bytes;
     this.ahead = isBackward ? this.#reader.last(range, bytes) : this.#reader.first(range, bytes);
     // The query may end without this piece.
     this.ahead.catch(() => {});
@@ -123,13 +123,17 @@ export class PartitionScan {
 
   /**
    * Notes that the query is done with a piece. `examined` has the batches that it has examined, in the order of
-   * reading. If those are not all, the rest is fetched again in a smaller piece.
+   * reading. If those are not all, the rest is fetched again in a smaller piece. With `hasRoom`, memory allows
+   * for the matches of a larger one.
    */
-  end(piece: Piece, examined: readonly StretchBatch[]): void {
+  end(piece: Piece, examined: readonly StretchBatch[], hasRoom: boolean): void {
     if (examined.length < piece.batches.length) {
       this.ahead = undefined;
       this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
-    } else this.advance(piece, [], 0);
+    } else {
+      this.advance(piece, [], 0);
+      if (hasRoom) this.#pieceBytes *= growth;
+    }
     // Two batches decide, so that one with an old timestamp does not make the partition wait for all others.
     const timesMs = examined.slice(-2).map(({ maxTimestampMs }) => this.#plausible(maxTimestampMs));
     const latestMs = Math.max(...timesMs);

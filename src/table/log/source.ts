@@ -7,8 +7,8 @@ export interface LogSource {
   readonly log: Pick<Log, 'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch' | 'quotaError'>;
   /** The format that `recordsFormat` has made. */
   readonly format: TableFormat;
-  /** The records that exist for the client, from `View.ofRecords`. */
-  readonly view: View;
+  /** The records that exist for the client, from `View.ofRecords`. By default, all do. */
+  readonly view?: View;
   /** The table's own setting `since`. Older records do not exist for the query. */
   readonly ageMsMax?: number | undefined;
   /** Whether nodes write to the topic. The query then leaves out the records and headers that are the nodes' own. */
@@ -24,3 +24,6 @@ export interface NamedSource {
   readonly name: string;
   open(signal: AbortSignal): LogSource | Promise<LogSource>;
 }
+
+/** The members of a source that are the same for all clients of a table. */
+export type TableLog = Pick<LogSource, 'log' | 'format' | 'ageMsMax' | 'isWrittenByNodes'>;

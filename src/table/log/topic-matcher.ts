@@ -11,7 +11,7 @@ import type { Sink } from '../execute/sinks/sink.ts';
 import { isReserved } from '../protocol/old-records.ts';
 import { isOwnHeader } from '../protocol/records.ts';
 import { RecordRow } from '../records/record-row.ts';
-import type { ViewedQuery } from '../view.ts';
+import { View, type ViewedQuery } from '../view.ts';
 import { LogMatch } from './match.ts';
 import type { LogSource } from './source.ts';
 
@@ -123,7 +123,7 @@ export class TopicMatcher {
   #lacking: StoredValue | undefined;
 
   constructor({ name, source, query, sinceMs, untilMs, row, sink }: TopicMatcherOptions) {
-    const { format, view } = source;
+    const { format, view = View.all } = source;
     this.name = name;
     this.source = source;
     this.query = view.ask(typedQuery(query, format.value.types));

@@ -58,7 +58,7 @@ function textsInBody(body: Buffer, givenPrefix: Buffer | undefined): QueryTexts 
  * is special, because it is also a valid request for values without fields. It is removed only if the query has
  * `"count":true` or a `group`. Even an empty `group` is enough, because it shows that the client sends empty defaults.
  */
-function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+export function withoutUnset(texts: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const takesFields = !texts.has('group') && texts.get('count') !== 'true';
   const isUnset = (name: string, json: string): boolean => {
     if (json === 'null') return name === 'include' || name === 'fields';

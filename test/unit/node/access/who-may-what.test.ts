@@ -54,6 +54,7 @@ describe('access control', () => {
           question,
           query: '{}',
           queries,
+          log: '{"tables":["other"]}',
           sql: 'select 1',
           mcp: '{"jsonrpc":"2.0","id":1,"method":"tools/list"}',
         };

@@ -1,0 +1,98 @@
+import { type LogQuestion, queryLog } from '../../../node/log-queries.ts';
+import { unlessAborted } from '../../../runtime/clock.ts';
+import { BitacoraError } from '../../../runtime/errors.ts';
+import { type Interim, type LogListener, type LogResult, parseLogRequest } from '../../../table/log/log-query.ts';
+import type { BodyLimit } from '../body.ts';
+import { hintsMember } from '../json.ts';
+import { invalid, memberTexts, text } from '../json-members.ts';
+import { drainedOrClosed } from '../long-response.ts';
+import type { Call } from '../operation.ts';
+import { problemOf } from '../problem.ts';
+import { abortWhenClientLeaves } from '../transport/streams.ts';
+import { objectInBody, queryMembers, textsOf, withoutUnset } from './query.ts';
+
+/** The body has room for a cursor, which takes about 40 bytes for each partition. */
+const bodyBytesMax = 1024 * 1024;
+const members = [...queryMembers, 'tables', 'since', 'until', 'readToEnd', 'oldestFirst', 'interim'];
+const fields =
+  'Content-Type: application/x-ndjson\r\nCache-Control: no-store, no-transform\r\nX-Accel-Buffering: no\r\n';
+
+export const logBodyLimit: BodyLimit = {
+  bytesMax: bodyBytesMax,
+  code: 'body_too_large',
+  detail: `The body of a query over the log may have up to ${bodyBytesMax} bytes.`,
+};
+
+/** Serves `POST /rpc/log`. It streams a line for each entry, lines of progress, and a last line with the result. */
+export async function streamLog(call: Call<{ readonly table: string | undefined }>): Promise<void> {
+  const { api, tables, values, body = Buffer.alloc(0), response } = call;
+  const given = withoutUnset(memberTexts(objectInBody(body, '{"where":{"$search":"10643"}}'), members, 'the body'));
+  if (given.has('tables') && values.table !== undefined) {
+    throw new BitacoraError('parameter_repeated', 'The request has "table" in the query and "tables" in the body.');
+  }
+  const question = logQuestionOf(given, () => values.table ?? api.tables.first.name, api.clock.nowMs());
+  const sendsInterim = isSet(given, 'interim');
+  const ending = new AbortController();
+  const { signal } = ending;
+  const send = async (line: string): Promise<void> => {
+    if (!response.headersSent) api.responses.open(response, 200, fields);
+    // Stored JSON may have line breaks between its tokens.
+    const hasRoom = response.write(`${line.replace(/[\r\n]+/g, ' ')}\n`);
+    if (!hasRoom && !response.destroyed) await unlessAborted(drainedOrClosed(response), signal);
+  };
+  const listener: LogListener = {
+    signal,
+    onMatch: async (match) => send(`{"entry":${await match.json(question.request.query.fields)}}`),
+    onProgress: async (progress, interim) =>
+      send(`{"progress":${JSON.stringify(progress)}${sendsInterim ? interimMembers(await interim()) : ''}}`),
+  };
+  const stopListening = abortWhenClientLeaves(call, ending);
+  try {
+    // A node that shuts down cancels the query, and the client gets the part that is done.
+    api.watchers.add(ending);
+    const result = await queryLog(api.tables, tables, question, listener);
+    if (signal.reason instanceof BitacoraError) throw signal.reason;
+    await send(`{"result":${logResultJson(result)}}`);
+  } catch (error) {
+    if (!response.headersSent || !(error instanceof BitacoraError)) throw error;
+    await send(`{"error":${problemOf(error.code, error.detail).body.trimEnd()}}`);
+  } finally {
+    stopListening();
+    api.watchers.remove(ending);
+  }
+  // A client that does not read must not delay the node's shutdown.
+  if (signal.aborted && response.writableNeedDrain) response.destroy();
+  else response.end();
+}
+
+/** Parses the JSON members of a query over the log. `defaultTable` is asked if they name no tables. */
+export function logQuestionOf(
+  given: ReadonlyMap<string, string>,
+  defaultTable: () => string,
+  nowMs: number,
+): LogQuestion {
+  const names: unknown = given.has('tables') ? JSON.parse(given.get('tables')!) : [defaultTable()];
+  if (!Array.isArray(names) || !names.every((name) => typeof name === 'string')) {
+    throw invalid('"tables" must be an array of names, such as ["orders","pay*"].');
+  }
+  const [since, until] = ['since', 'until'].map((name) =>
+    given.has(name) ? text(JSON.parse(given.get(name)!), `"${name}"`).toString() : undefined,
+  );
+  const switches = { readToEnd: isSet(given, 'readToEnd'), oldestFirst: isSet(given, 'oldestFirst') };
+  return { names, request: parseLogRequest({ ...textsOf(given, undefined), since, until, ...switches }, nowMs) };
+}
+
+function isSet(given: ReadonlyMap<string, string>, name: string): boolean {
+  const json = given.get(name) ?? 'false';
+  if (json !== 'true' && json !== 'false') throw invalid(`"${name}" must be true or false.`);
+  return json === 'true';
+}
+
+function interimMembers({ count, groups }: Interim): string {
+  return (count === undefined ? '' : `,"count":${count}`) + (groups === undefined ? '' : `,"groups":[${groups}]`);
+}
+
+function logResultJson(result: LogResult): string {
+  const head = JSON.stringify({ ...result.report, after: result.after });
+  return `${head.slice(0, -1)}${interimMembers(result)}${hintsMember(result.hints)}}`;
+}

@@ -1,0 +1,89 @@
+import { prefixesOf } from '../runtime/access.ts';
+import { BitacoraError } from '../runtime/errors.ts';
+import {
+  type LogListener,
+  type LogRequest,
+  type LogResult,
+  type NamedSource,
+  runLogQuery,
+} from '../table/log/log-query.ts';
+import type { ClientTables, Tables } from './tables.ts';
+
+/** A query over the log, with the names of its tables. A `*` in a name stands for any text. */
+export interface LogQuestion {
+  readonly names: readonly string[];
+  readonly request: LogRequest;
+}
+
+export const logNamesMax = 100;
+const logTablesMax = 1_000;
+const nameLengthMax = 249;
+/** A table counts as lagging once it has not reached, after this time, an end that Kafka has reported. */
+const lagMsMax = 1_000;
+
+/**
+ * Runs a query over the log with a client's rights. `login` is the result of `Access.enter`, or `tables` itself. A name
+ * with `*` passes over the tables whose history the client may not see. Rejects as `runLogQuery` does, and with
+ * `table_unknown` if a name has no table.
+ */
+export async function queryLog(
+  tables: Tables,
+  login: ClientTables,
+  { names, request }: LogQuestion,
+  listener: LogListener,
+): Promise<LogResult> {
+  const { unopened, logLimits } = tables;
+  if (logLimits === undefined) throw new BitacoraError('path_not_found', 'This server runs no queries over the log.');
+  const sources = (await matchingNames(tables, login, names)).map((name): NamedSource => {
+    return unopened ? { name, open: (signal) => unopened.openLog(name, signal) } : login.named(name, 'history').log;
+  });
+  const release = login.client?.hold?.('queries');
+  try {
+    return await runLogQuery(logLimits, sources, request, listener);
+  } finally {
+    release?.();
+  }
+}
+
+/** Returns the names of the tables whose history the client may see. */
+export function withHistory(tables: Tables, { client }: ClientTables): string[] {
+  const names = tables.all.map(({ name }) => name);
+  return names.filter((name) => client === undefined || prefixesOf(client.entry, 'history', name).length > 0);
+}
+
+/** Whether a table that had caught up has fallen behind its topic. */
+export function isLagging(tables: Tables): boolean {
+  return tables.all.some((table) => table.replica.hasCaughtUp && table.status().lagMs > lagMsMax);
+}
+
+async function matchingNames(tables: Tables, login: ClientTables, names: readonly string[]): Promise<string[]> {
+  const isName = (name: string): boolean => /^[\w.*-]+$/.test(name) && name.length <= nameLengthMax;
+  if (names.length === 0 || names.length > logNamesMax || !names.every(isName)) {
+    const detail = `Name 1 to ${logNamesMax} tables, each with up to ${nameLengthMax} of A-Z a-z 0-9 . _ - and *.`;
+    throw new BitacoraError('parameter_invalid', detail);
+  }
+  const hasPattern = names.some((name) => name.includes('*'));
+  const known = !hasPattern ? [] : ((await tables.unopened?.names()) ?? withHistory(tables, login));
+  const found = names.flatMap((name) => {
+    const matching = name.includes('*') ? known.filter((each) => fits(each, name)) : [name];
+    if (matching.length > 0) return matching;
+    throw new BitacoraError('table_unknown', `There is no table that matches "${name}", and whose log you may read.`);
+  });
+  const distinct = [...new Set(found)];
+  if (distinct.length <= logTablesMax) return distinct;
+  throw new BitacoraError('parameter_invalid', `One query may read up to ${logTablesMax} tables. Name fewer.`);
+}
+
+/** Whether the name fits a pattern that has a `*`. A regular expression could take exponential time. */
+function fits(name: string, pattern: string): boolean {
+  const [first, ...middle] = pattern.split('*');
+  const last = middle.pop()!;
+  if (!name.startsWith(first!)) return false;
+  let at = first!.length;
+  for (const part of middle) {
+    const found = name.indexOf(part, at);
+    if (found < 0) return false;
+    at = found + part.length;
+  }
+  return name.slice(at).endsWith(last);
+}

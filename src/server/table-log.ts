@@ -1,0 +1,41 @@
+import type { SchemaFiles } from '../formats/formats.ts';
+import { recordsFormat } from '../formats/records/record-format.ts';
+import type { SchemaRegistry } from '../formats/registry.ts';
+import type { KafkaClient } from '../kafka/client.ts';
+import { isLagging } from '../node/log-queries.ts';
+import type { TableSettings } from '../node/table-settings.ts';
+import type { Tables } from '../node/tables.ts';
+import type { Clock } from '../runtime/clock.ts';
+import { LogLimits, type TableLog } from '../table/log/log-query.ts';
+import type { MemoryBudget } from '../table/memory/memory-budget.ts';
+import type { Config } from './config/config.ts';
+
+interface TopicParts {
+  readonly kafka: KafkaClient;
+  readonly registry: SchemaRegistry | undefined;
+  readonly schemaFiles: SchemaFiles | undefined;
+}
+
+type Formats = Pick<TableSettings, 'topic' | 'rows' | 'keyFormat' | 'valueFormat'> &
+  Partial<Pick<TableSettings, 'types'>>;
+
+/** Returns a topic as queries over the log read it, given the settings of a table on it. */
+export function topicLogOf({ kafka, registry, schemaFiles }: TopicParts, settings: Formats): TableLog {
+  const { topic, rows, keyFormat: key, valueFormat } = settings;
+  // A deletion has no row, so the log of a table that follows a database shows whole change events. The table's types
+  // name the fields of rows, and do not fit those.
+  const showsEvents = valueFormat === 'debezium' && rows === 'keys';
+  const value = showsEvents ? 'connect' : valueFormat;
+  const types = showsEvents ? undefined : settings.types;
+  return { log: kafka.topic(topic), format: recordsFormat({ topic, key, value, registry, schemaFiles, types }) };
+}
+
+export function logLimitsOf(config: Config, tables: Tables, memory: MemoryBudget, clock: Clock): LogLimits {
+  return new LogLimits({
+    bytesMax: config.logBytesMax,
+    bytesPerSecond: config.logBytesPerSecond,
+    allowance: memory.queries.local,
+    isLagging: () => isLagging(tables),
+    clock,
+  });
+}
