@@ -157,6 +157,13 @@ export interface Documents {
    * see (`isAsStored`). See docs/adr/0049-field-readers.md.
    */
   fieldReader?(root: Field): FieldReader | undefined;
+  /**
+   * Returns a quick test for values that need decoding. If it returns true, the value's decoded form can contain the
+   * sought text only where its stored bytes contain it as UTF-8, so a search may look at those. It returns false if the
+   * text could be part of something that decoding makes up, such as a number, a time, base64 or a name from the schema,
+   * or if the schema has not been fetched. The test must be replaced when a schema of the format changes.
+   */
+  verbatimTest?(sought: Sought): FieldReader | undefined;
 }
 
 /** The result of encoding a value: its bytes, together with headers if the record must name its schema in headers. */
