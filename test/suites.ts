@@ -33,6 +33,7 @@ const nightlyOnly = [
 const onKafka = named(
   'integration',
   'node',
+  'log',
   'quotas',
   'records',
   'rehome',

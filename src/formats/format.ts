@@ -85,11 +85,8 @@ export interface Format {
    * whole value.
    */
   searchedParts?(bytes: Buffer, start: number, end: number, contentType: string | undefined): ShownPart[];
-  /**
-   * Returns true if the stored bytes alone show that the row does not contain the search text. A format with
-   * `searchedParts` must implement this too.
-   */
-  surelyLacks?(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean;
+  /** Returns a sieve for one run of a query. A format with `searchedParts` must implement this too. */
+  sieveFor?(sought: Sought): RecordSieve;
   /**
    * Whether a schema may make the field a time. Without this method, any field may be a time if the format has
    * `documents`.
@@ -101,6 +98,15 @@ export interface Format {
   rawOf?(stored: Buffer): Buffer;
   /** The ways in which one key can be written as bytes. If it is absent, keys are compared only as bytes. */
   readonly spellings?: Spellings | undefined;
+}
+
+/** Each method returns true if the bytes alone show that they do not contain a search's text. */
+export interface RecordSieve {
+  /** Judges a whole row of a table of records. The other methods judge the parts of a record as Kafka has them. */
+  rulesOutRow(stored: WordBytes, start: number, end: number, contentType: string | undefined): boolean;
+  valueLacks(chunk: WordBytes, start: number, end: number, contentType: string | undefined): boolean;
+  keyLacks(chunk: WordBytes, start: number, end: number): boolean;
+  headerLacks(value: Buffer): boolean;
 }
 
 /**

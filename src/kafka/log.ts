@@ -204,9 +204,10 @@ export interface StretchBatch {
   readonly maxTimestampMs: number;
   /**
    * Returns the batch's records. Those of one stretch share their arrays, so iterate over one batch at a time. The
-   * promise and the iterator throw a `DamagedBatchError` if the batch cannot be read.
+   * promise and the iterator throw a `DamagedBatchError` if the batch cannot be read. With `freesBytes`, the
+   * records' buffer may be freed at the end of the iteration, without waiting for the garbage collector.
    */
-  open(): Promise<Iterable<RecordSlices>>;
+  open(options?: { readonly freesBytes?: boolean }): Promise<Iterable<RecordSlices>>;
 }
 
 /** A fetched batch has a wrong checksum, or its records cannot be unpacked or parsed. */

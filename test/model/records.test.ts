@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Message } from 'kafkajs';
 import { EventStream } from '../support/clients/event-stream.ts';
 import { LiveStream } from '../support/clients/live-stream.ts';
+import { allOfLog, logAnswerOf } from '../support/clients/log-lines.ts';
 import { isShortForm } from '../support/generators/counts.ts';
 import { allRows, ask, entryOf, keyAndValue, type RecordEntry } from '../support/judges/records.ts';
 import {
@@ -24,7 +25,10 @@ import { until } from '../support/until.ts';
 // what it would get from a topic with only its records. The prefix `0` and the byte 0 begin the keys of rows, and must
 // give no right to them.
 
-const rights = { app: ['read', 'write', 'sql'], part: ['read:*/eu:', 'read:*/0', 'read:*/%00', 'sql'] };
+const rights = {
+  app: ['read', 'write', 'history', 'sql'],
+  part: [...['read', 'history'].flatMap((right) => ['eu:', '0', '%00'].map((prefix) => `${right}:*/${prefix}`)), 'sql'],
+};
 const scenarios = [
   { indexes: false, threads: 0 },
   { indexes: true, threads: 1 },
@@ -102,6 +106,18 @@ async function run(
           newest,
         );
         same(`${at}, groups`, (await ask(door, byKey)).groups, groupsOf(own));
+        const askLog = async (body: object) => {
+          const response = await door.fetch('/rpc/log', { method: 'POST', body: JSON.stringify(body) });
+          return logAnswerOf(response.status, await response.text());
+        };
+        const { entries } = await allOfLog(askLog, { limit: 700 });
+        entries.sort((a, b) => a.partition - b.partition || a.offset - b.offset);
+        same(
+          `${at}, the log`,
+          entries.map(({ key, value }) => ({ key, value })),
+          own,
+        );
+        same(`${at}, groups of the log`, (await askLog(byKey)).groups, groupsOf(own));
         const seconds = own.map(({ value }) => `${value.$record.time.slice(0, 19)}.000Z`).sort();
         const bySecond = { by: [{ field: '$record.time', every: '1s' }], values: byKey.group.values };
         same(

@@ -26,6 +26,21 @@ const unusualBits = (word: number): number => (word | ((word ^ 0x5c5c5c5c) - 0x0
  */
 const gramSlot = (word: number, factor: number): number => Math.imul(word | 0x20202020, factor) >>> 18;
 
+/**
+ * Returns a position up to which the bytes are ASCII without a backslash. It is `end` if all are, unless they are fewer
+ * than four.
+ */
+function plainEndOf(view: DataView, start: number, end: number): number {
+  let at = start;
+  for (const last = (end - 16) | 0; at <= last; at = (at + 16) | 0) {
+    const first = unusualBits(view.getInt32(at, true)) | unusualBits(view.getInt32((at + 4) | 0, true));
+    const second = unusualBits(view.getInt32((at + 8) | 0, true)) | unusualBits(view.getInt32((at + 12) | 0, true));
+    if ((first | second) !== 0) return at;
+  }
+  for (; at + 4 <= end; at += 4) if (unusualBits(view.getInt32(at, true)) !== 0) return at;
+  return end - start >= 4 && unusualBits(view.getInt32(end - 4, true)) === 0 ? end : at;
+}
+
 /** Gives access to one buffer both byte by byte and in words of four bytes. */
 export interface WordBytes {
   readonly bytes: Buffer;
@@ -69,7 +84,7 @@ export class Sought {
     this.text = text;
     this.isInField = isInField;
     this.#gramLength = Math.min(4, (text.length >> 1) + 1);
-    this.#stride = Math.min(4, text.length - this.#gramLength + 1);
+    this.#stride = text.length - this.#gramLength + 1;
     this.#factor = 0x1e3779b1 << (32 - 8 * this.#gramLength);
     const end = text.slice(-bitsMax);
     this.#lastPlace = 1 << (end.length - 1);
@@ -98,6 +113,31 @@ export class Sought {
   }
 
   /**
+   * Returns false if no text within binary data, such as Avro, can contain the sought text. Unlike `mayBeIn`, it takes
+   * invalid UTF-8 for a byte between texts.
+   */
+  mayBeInBinary(bytes: Buffer, start: number, end: number): boolean {
+    if (this.text === '') return true;
+    const places = this.#places;
+    const lastPlace = this.#lastPlace;
+    for (let at = start, matched = 0; at < end; at += 1) {
+      const byte = bytes[at]!;
+      if (byte < 0x80) {
+        if (byte === backslash && (escapes.has(bytes[at + 1]!) || bytes[at + 1] === 0x75)) {
+          return this.#mayBeInRest(bytes, at, end, matched);
+        }
+        matched = ((matched << 1) | 1) & places[byte]!;
+      } else {
+        const size = byte < 0xc2 ? 0 : characterBytesAt(bytes, at, end);
+        matched = size === 0 ? 0 : this.#stateAfter(matched, codeAt(bytes, at, end));
+        at += Math.max(0, size - 1);
+      }
+      if ((matched & lastPlace) !== 0) return true;
+    }
+    return false;
+  }
+
+  /**
    * Returns false if the bytes surely lack the sought text. It is faster than `mayBeIn`, because it reads ASCII without
    * escapes four bytes at a time.
    */
@@ -108,23 +148,22 @@ export class Sought {
     const grams = this.#grams;
     const stride = this.#stride;
     const factor = this.#factor;
-    const last = (end - 4) | 0;
-    let at = start | 0;
+    const plainEnd = plainEndOf(view, start | 0, end | 0);
+    const last = (plainEnd - 4) | 0;
+    let at = (start + stride - 1) | 0;
     for (; at <= last; at = (at + stride) | 0) {
       // This inner loop only skips ahead to the next possible match. It halves the time, because it makes no calls and
       // reads two words in each round.
       for (const lastPair = (last - 2 * stride) | 0; at <= lastPair; at = (at + 2 * stride) | 0) {
         const a = view.getInt32(at, true);
         const b = view.getInt32((at + stride) | 0, true);
-        if ((unusualBits(a) | unusualBits(b) | grams[gramSlot(a, factor)]! | grams[gramSlot(b, factor)]!) !== 0) break;
+        if ((grams[gramSlot(a, factor)]! | grams[gramSlot(b, factor)]!) !== 0) break;
       }
-      const word = view.getInt32(at, true);
-      if (unusualBits(word) !== 0) break;
-      if (grams[gramSlot(word, factor)] === 0) continue;
-      if (this.mayBeIn(bytes, Math.max(start, at - length), Math.min(end, at + length))) return true;
+      if (grams[gramSlot(view.getInt32(at, true), factor)] === 0) continue;
+      if (this.mayBeIn(bytes, Math.max(start, at - stride + 1), Math.min(plainEnd, at + length))) return true;
     }
-    const isDone = start <= last && at > last && at + this.#gramLength > end && !unusualBits(view.getInt32(last, true));
-    return !isDone && this.mayBeIn(bytes, Math.max(start, at - length), end);
+    const isDone = plainEnd === end && at + this.#gramLength > end;
+    return !isDone && this.mayBeIn(bytes, Math.max(start, Math.min(at, plainEnd) - length), end);
   }
 
   #allGrams(): Uint8Array {
@@ -186,6 +225,15 @@ export class Sought {
  */
 function slotOf(code: number): number {
   return code < 0x80 ? code : 0x80 | (code & 0x7f);
+}
+
+/** Returns the size of the character that begins with the lead byte at `at`, or 0 if its other bytes do not follow. */
+function characterBytesAt(bytes: Buffer, at: number, end: number): number {
+  const first = bytes[at]!;
+  const size = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+  if (first > 0xf4 || at + size > end) return 0;
+  for (let i = at + 1; i < at + size; i += 1) if ((bytes[i]! & 0xc0) !== 0x80) return 0;
+  return size;
 }
 
 /**

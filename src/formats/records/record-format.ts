@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import type { DeclaredFields } from '../declared.ts';
 import type { Path } from '../documents/path.ts';
-import { showsStored } from '../documents/shown-row.ts';
-import type { Sought, WordBytes } from '../documents/sought.ts';
+import type { Sought } from '../documents/sought.ts';
 import { withTypes } from '../documents/types/types.ts';
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { jsonReader, readJson } from '../fields/json-fields.ts';
 import { scratch } from '../fields/scratch.ts';
 import { addTime } from '../fields/times.ts';
+import type { RecordSieve } from '../format.ts';
 import {
   asItIs,
   base64Member,
@@ -36,9 +36,6 @@ import {
 } from '../json/bytes.ts';
 import { comparableTimeJson } from '../times/time.ts';
 import {
-  headBytes,
-  headersBytesAt,
-  keyBytesAt,
   noRowKey,
   offsetAt,
   partitionAt,
@@ -48,6 +45,7 @@ import {
   rowKeyIn,
   rowParts,
 } from './record-row.ts';
+import { isVerbatim, RawRecordSieve } from './record-sieve.ts';
 
 type DecodedForm = 'shown' | 'comparable';
 
@@ -172,22 +170,8 @@ class RecordFormat implements Format {
     return parts;
   }
 
-  surelyLacks(sought: Sought, stored: WordBytes, start: number, end: number, type: string | undefined): boolean {
-    const { bytes } = stored;
-    const keyStart = start + headBytes;
-    const keyBytes = keyBytesAt(stored.view, start);
-    const headersStart = keyStart + Math.max(0, keyBytes);
-    const valueStart = headersStart + headersBytesAt(stored.view, start);
-    const hasKey = keyBytes >= 0;
-    if (!isVerbatim(this.#values, bytes, valueStart, end, type)) return false;
-    // Do not skip a value that is not a complete JSON object. The query must read it, so that it can warn of
-    // undecodable values in a hint.
-    if (sought.isInField && (bytes[valueStart] !== openBrace || bytes[end - 1] !== closeBrace)) return false;
-    if (sought.mayBeInWords(stored, valueStart, end)) return false;
-    if (sought.isInField) return true;
-    if (hasKey && !isVerbatim(this.#keys, bytes, keyStart, headersStart, undefined)) return false;
-    if (hasKey && sought.mayBeInWords(stored, keyStart, headersStart)) return false;
-    return headersStart === valueStart || !sought.mayBeInWords(stored, headersStart, valueStart);
+  sieveFor(sought: Sought): RecordSieve {
+    return new RawRecordSieve(sought, this.#keys, this.#values);
   }
 
   #text(latin1: string, contentType: string | undefined, view: DecodedForm): string | undefined {
@@ -409,10 +393,6 @@ function shownPart(
     return isKey ? documentOf(`"${stored.toString('base64')}"`) : undefined;
   };
   return { bytes, start, end, isVerbatim: isVerbatim(format, bytes, start, end, contentType), read };
-}
-
-function isVerbatim(format: TableFormat, bytes: Buffer, start: number, end: number, type: string | undefined): boolean {
-  return format.names.value !== 'bytes' && showsStored(format.value, start < end ? bytes[start]! : -1, type);
 }
 
 function jsonOf({ bytes, start, end }: Document): string {

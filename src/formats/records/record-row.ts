@@ -17,9 +17,19 @@ const word = 2 ** 32;
 
 /** Writes a row's key, which is its partition and offset. A stored value begins with the same bytes. */
 export function writeRowKey(to: Buffer, partition: number, offset: number): void {
-  to.writeUInt32BE(partition, 0);
-  to.writeUIntBE(Math.floor(offset / word), 4, 3);
-  to.writeUInt32BE(offset % word, 7);
+  const high = Math.floor(offset / word);
+  // The offset has seven bytes, so the partition overwrites the first byte of this word.
+  putWord(to, 3, high);
+  putWord(to, 0, partition);
+  putWord(to, 7, offset - high * word);
+}
+
+/** Writes four bytes, big-endian. Buffer's own methods check their arguments, which takes longer than the writing. */
+function putWord(to: Buffer, at: number, value: number): void {
+  to[at] = value >>> 24;
+  to[at + 1] = value >>> 16;
+  to[at + 2] = value >>> 8;
+  to[at + 3] = value;
 }
 
 /**

@@ -1,4 +1,5 @@
-import { Worker } from 'node:worker_threads';
+import { MessageChannel, Worker } from 'node:worker_threads';
+import { onDemand } from '../../runtime/on-demand.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 import { type Codec, CodecError, decompress } from './codecs.ts';
 
@@ -18,6 +19,14 @@ export type UnpackedRecords =
  */
 const packedSyncBytesMax = 128 * 1024;
 const unpackedSyncBytesMax = 1024 * 1024;
+
+const fromThread = new WeakSet<ArrayBufferLike>();
+/** A closed port discards each message, together with the buffers that were transferred with it. */
+const closedPort = onDemand(() => {
+  const { port1 } = new MessageChannel();
+  port1.close();
+  return port1;
+});
 
 let thread: Worker | undefined;
 /** The latest request to the thread. Requests run one at a time, so that results do not pile up. */
@@ -42,8 +51,17 @@ export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Pr
   const answer = await unpacked.catch(() => undefined);
   // Unpack here if the thread cannot run, as in a program that was bundled into one file.
   if (answer === undefined) return decompress(codec, packed, bytesMax);
-  if ('records' in answer) return Buffer.from(answer.records.buffer);
-  throw new CodecError(answer.reason, answer.message);
+  if (!('records' in answer)) throw new CodecError(answer.reason, answer.message);
+  fromThread.add(answer.records.buffer);
+  return Buffer.from(answer.records.buffer);
+}
+
+/**
+ * Frees the memory of records at once, if the thread has unpacked them. Their buffer is empty afterwards. V8 would free
+ * it only by a full collection, and a reader that keeps nothing would cause one for every few batches.
+ */
+export function freeUnpacked({ buffer }: Buffer): void {
+  if (fromThread.delete(buffer)) closedPort().postMessage(undefined, [buffer as ArrayBuffer]);
 }
 
 /**

@@ -3,6 +3,7 @@ import { DamagedBatchError, type RecordSlices, type Stretch, type StretchBatch, 
 import { CodecError } from '../protocol/codecs.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { type BatchHeader, hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
+import { freeUnpacked } from '../protocol/unpack.ts';
 import { WireError } from '../protocol/wire.ts';
 import { BatchColumns } from './batch-columns.ts';
 import { type IsolationLevel, nextBatches, unpackedBytesMax } from './single-fetch.ts';
@@ -68,17 +69,17 @@ class PackedBatch implements StretchBatch {
     this.#header = header;
   }
 
-  async open(): Promise<Iterable<RecordSlices>> {
+  async open({ freesBytes = false } = {}): Promise<Iterable<RecordSlices>> {
     const { bytes } = this.#origin;
     if (!hasSoundCrc(bytes, this.#at, this.#header.bytes)) throw this.#damage('it has a wrong CRC');
     try {
-      return this.#slicesOf(await recordBytes(bytes, this.#at, this.#header, unpackedBytesMax));
+      return this.#slicesOf(await recordBytes(bytes, this.#at, this.#header, unpackedBytesMax), freesBytes);
     } catch (error) {
       throw error instanceof CodecError ? this.#damage(error.message) : error;
     }
   }
 
-  *#slicesOf(records: Buffer): Generator<RecordSlices, void> {
+  *#slicesOf(records: Buffer, freesBytes: boolean): Generator<RecordSlices, void> {
     this.#origin.columns ??= new BatchColumns();
     const { columns, partition } = this.#origin;
     columns.start(partition, records, this.#header, this.baseOffset);
@@ -87,6 +88,7 @@ class PackedBatch implements StretchBatch {
     } catch (error) {
       throw error instanceof WireError ? this.#damage(error.message) : error;
     }
+    if (freesBytes) freeUnpacked(records);
   }
 
   #damage(detail: string): DamagedBatchError {

@@ -2,6 +2,7 @@ import type { DocumentReader } from '../../formats/documents/documents.ts';
 import { folded } from '../../formats/documents/fold.ts';
 import { hasVerbatimKeys, type RowFormat, showsStored } from '../../formats/documents/shown-row.ts';
 import { Sought } from '../../formats/documents/sought.ts';
+import type { RecordSieve } from '../../formats/format.ts';
 import { tags } from '../../formats/sort-text.ts';
 import type { Test } from '../../query/expr.ts';
 import { neededBy } from '../../query/expr.ts';
@@ -15,6 +16,8 @@ import { documentIn, typeFor } from '../row-bytes.ts';
  * decodes nothing.
  */
 export class TextSieve {
+  /** In a table of records, there is one for each text. Any of them can rule out a record. */
+  readonly ofRecords: readonly RecordSieve[] | undefined;
   readonly #sought: readonly Sought[];
   readonly #format: RowFormat;
   readonly #reader: DocumentReader;
@@ -46,6 +49,7 @@ export class TextSieve {
   private constructor(sought: Sought[], format: RowFormat, reader: DocumentReader, rowBytesMax: number) {
     // The longest text is tried first, because it is rarer and faster to search for.
     this.#sought = sought.sort((a, b) => b.text.length - a.text.length);
+    this.ofRecords = format.value.sieveFor && sought.map((each) => format.value.sieveFor!(each));
     this.#format = format;
     this.#reader = reader;
     this.#hasVerbatimKeys = hasVerbatimKeys(format);
@@ -55,14 +59,19 @@ export class TextSieve {
   rulesOut(entry: PlacedRow & { readonly bytes: number }): boolean {
     if (entry.bytes > this.#rowBytesMax) return false;
     const type = typeFor(this.#reader, entry);
-    for (let i = 0; i < this.#sought.length; i += 1) if (this.#lacks(this.#sought[i]!, entry, type)) return true;
+    const { ofRecords } = this;
+    for (let i = 0; i < this.#sought.length; i += 1) {
+      const lacks = ofRecords
+        ? ofRecords[i]!.rulesOutRow(entry.chunk, entry.valueStart, entry.valueEnd, type)
+        : this.#lacks(this.#sought[i]!, entry, type);
+      if (lacks) return true;
+    }
     return false;
   }
 
   #lacks(sought: Sought, entry: PlacedRow, type: string | undefined): boolean {
     const { value } = this.#format;
     const { chunk, keyStart, valueStart, valueEnd } = entry;
-    if (value.surelyLacks !== undefined) return value.surelyLacks(sought, chunk, valueStart, valueEnd, type);
     const firstByte = valueStart < valueEnd ? chunk.bytes[valueStart]! : -1;
     const isStored = sought.isInField
       ? value.documents?.isAsStored(firstByte, type) !== false
@@ -77,7 +86,9 @@ export class TextSieve {
   }
 }
 
-/** Returns the text that the test compares a field with, as a search has it, if that is plain ASCII and nothing else. */
+/**
+ * Returns the text that the test compares a field with, as a search has it, if that is plain ASCII and nothing else.
+ */
 function equalledText({ condition }: Test): string | undefined {
   const [point, other] = condition?.points ?? [];
   const text = point?.[0] === tags.string && other === undefined ? point.slice(1, -2) : '';

@@ -208,22 +208,17 @@ class LogRun {
     if (piece === undefined) return;
     const matcher = topic.matcher!;
     matcher.source.checkRights?.();
-    scan.ahead = undefined;
     const hadEstimate = this.#hasEstimate;
     topic.arrived(piece);
     if (!hadEstimate && this.#hasEstimate) this.#progressAtMs = 0;
-    this.#fetchAhead(lane, piece);
     const batches = scan.begin(piece);
-    // The next batch is opened early, because another thread may unpack it.
-    const open = (i: number) => {
-      const opened = batches[i]?.batch.open();
-      opened?.catch(() => {});
-      return opened;
-    };
+    this.#fetchAhead(lane, piece);
+    const open = (i: number) => batches[i] && scan.open(batches[i].batch);
     let done = 0;
     for (let opened = open(0); opened !== undefined; ) {
       const { batch, earlierMs } = batches[done]!;
       const upcoming = open(done + 1);
+      if (upcoming === undefined) this.#nextAhead(lane)?.scan.openAhead();
       const range = { from: Math.max(piece.from, batch.baseOffset), to: Math.min(piece.to, batch.nextOffset) };
       this.#found = [];
       await matcher.examine(opened, range);
@@ -255,6 +250,12 @@ class LogRun {
       idle.delete(lane);
       void lane.scan.fetch(this.#meter.pieceBytes, lane === current ? piece : undefined);
     }
+  }
+
+  /** Returns the lane that will probably be read after this one, among those that have fetched ahead. */
+  #nextAhead(current: Lane): Lane | undefined {
+    const others = best(this.#lanes, (lane) => (lane !== current && lane.scan.ahead ? lane.scan.urgency : undefined));
+    return others ?? current;
   }
 
   /** Runs a step of one topic. If it fails, the query gives up the topic, and goes on with the others. */

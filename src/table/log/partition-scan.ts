@@ -1,4 +1,4 @@
-import type { StretchBatch } from '../../kafka/log.ts';
+import type { RecordSlices, StretchBatch } from '../../kafka/log.ts';
 import type { OffsetRange, PartitionReader, Piece } from '../../kafka/read/partition-reader.ts';
 import type { LogMatch } from './match.ts';
 
@@ -26,6 +26,9 @@ export class PartitionScan {
   /** A timestamp from this one on comes from a wrong clock, and says nothing about the record's place. */
   readonly #futureMs: number;
   #pieceBytes = firstPieceBytes;
+  /** The batch of `ahead` that will be examined first, once that piece has arrived. */
+  #firstAhead: StretchBatch | undefined;
+  #opened: { readonly batch: StretchBatch; readonly records: Promise<Iterable<RecordSlices>> } | undefined;
   /** The matches that have not been sent, from the index `#sent` on, in the order of reading. */
   #waiting: Waiting[] = [];
   #sent = 0;
@@ -88,13 +91,40 @@ export class PartitionScan {
     const bytes = Math.min(bytesMax, this.#pieceBytes);
     this.#pieceBytes = bytes;
     this.ahead = isBackward ? this.#reader.last(range, bytes) : this.#reader.first(range, bytes);
-    // The query may end without this piece.
-    this.ahead.catch(() => {});
-    return this.ahead;
+    this.#firstAhead = undefined;
+    const { ahead } = this;
+    const note = ({ batches }: Piece): void => {
+      if (this.ahead === ahead) this.#firstAhead = batches.at(isBackward ? -1 : 0);
+    };
+    // The query may end without this piece, so its error is ignored here.
+    ahead.then(note, () => {});
+    return ahead;
   }
 
-  /** Returns the piece's batches in the order of reading, each with the latest timestamp of the batches before it. */
+  /**
+   * Begins to unpack a batch, unless that has begun. Another thread may do it while the query examines earlier ones.
+   */
+  open(batch: StretchBatch): Promise<Iterable<RecordSlices>> {
+    const records = this.#opened?.batch === batch ? this.#opened.records : batch.open({ freesBytes: true });
+    if (this.#opened?.batch === batch) this.#opened = undefined;
+    records.catch(() => {});
+    return records;
+  }
+
+  /** Begins to unpack the first batch of the piece that was fetched ahead, if that has arrived. */
+  openAhead(): void {
+    const batch = this.#firstAhead;
+    if (batch !== undefined) this.#opened = { batch, records: this.open(batch) };
+    this.#firstAhead = undefined;
+  }
+
+  /**
+   * Takes the piece that `fetch` has brought. Returns its batches in the order of reading, each with the latest
+   * timestamp of the batches before it.
+   */
   begin(piece: Piece): { readonly batch: StretchBatch; readonly earlierMs: number }[] {
+    this.ahead = undefined;
+    this.#firstAhead = undefined;
     let latestMs = Number.NEGATIVE_INFINITY;
     const batches = piece.batches.map((batch) => {
       const earlierMs = latestMs;
@@ -129,6 +159,8 @@ export class PartitionScan {
   end(piece: Piece, examined: readonly StretchBatch[], hasRoom: boolean): void {
     if (examined.length < piece.batches.length) {
       this.ahead = undefined;
+      this.#firstAhead = undefined;
+      this.#opened = undefined;
       this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
     } else {
       this.advance(piece, [], 0);

@@ -1,5 +1,8 @@
 import { awaitSchema } from '../../formats/documents/documents.ts';
+import type { WordBytes } from '../../formats/documents/sought.ts';
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
+import type { RecordSieve } from '../../formats/format.ts';
+import type { RecordHeaders } from '../../kafka/log.ts';
 import { copyOfHeaderList, DamagedBatchError, excessiveHeaders, type RecordSlices } from '../../kafka/log.ts';
 import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
 import { type Query, typedQuery } from '../../query/query.ts';
@@ -9,7 +12,7 @@ import type { StoredValue } from '../../store/store.ts';
 import { type Candidate, RowMatcher } from '../execute/row-matcher.ts';
 import type { Sink } from '../execute/sinks/sink.ts';
 import { isReserved } from '../protocol/old-records.ts';
-import { isOwnHeader } from '../protocol/records.ts';
+import { contentTypeOf, isOwnHeader } from '../protocol/records.ts';
 import { RecordRow } from '../records/record-row.ts';
 import { View, type ViewedQuery } from '../view.ts';
 import { LogMatch } from './match.ts';
@@ -18,6 +21,7 @@ import type { LogSource } from './source.ts';
 /** A query runs for this long before it yields to the event loop. */
 const sliceMs = 2;
 const bytesPerClockCheck = 32 * 1024;
+const sievedBytesMax = 16 * 1024;
 /** Limits the rows of each topic that are kept to explain an empty result. */
 const sampleMax = { rows: 100, bytes: 32 * 1024 } as const;
 
@@ -174,20 +178,25 @@ export class TopicMatcher {
   };
 
   /** Examines records until the query has to wait. Returns the index at which to go on. */
-  #examineFrom(slices: RecordSlices, first: number, { from, to }: OffsetRange): number {
+  #examineFrom(slices: RecordSlices, first: number, range: OffsetRange): number {
     const { count, offsets, timestampsMs } = slices;
     const { view } = this.query;
     const row = this.#row;
     const matcher = this.#matcher;
+    // A client with prefixes may count only its own records, which only the row tells apart.
+    const sieves = view.hasAllRows ? matcher.textSieve?.ofRecords : undefined;
     row.partition = slices.partition;
     for (let i = first; i < count; i += 1) {
-      const offset = offsets[i]!;
-      const timestampMs = timestampsMs[i]!;
-      if (offset < from || offset >= to || timestampMs < this.#sinceMs || timestampMs >= this.#untilMs) continue;
-      if (this.source.isWrittenByNodes && isOfNodes(slices, i)) continue;
+      if (sieves !== undefined && this.examined >= sampleMax.rows) {
+        const next = this.#passOver(sieves, slices, i, range);
+        if (!row.goesOn(slices.keyStarts[Math.min(next, count - 1)]! - slices.keyStarts[i]!) && next > i) return next;
+        if (next === count) return count;
+        i = next;
+      }
+      if (!this.#exists(slices, i, range)) continue;
       row.load(slices, i, this.#hidesHeader);
-      row.offset = offset;
-      row.timestampMs = timestampMs;
+      row.offset = offsets[i]!;
+      row.timestampMs = timestampsMs[i]!;
       if (view.hasAllRows || view.sees(row)) {
         this.#lacking = matcher.match(0, row);
         if (this.#lacking !== undefined) return i;
@@ -199,11 +208,60 @@ export class TopicMatcher {
     return count;
   }
 
+  /**
+   * Passes over the records that a sieve rules out by their bytes in the batch, so that they are never copied into a
+   * row. That is the fate of most records in a search. Returns the index of the next record to examine.
+   */
+  #passOver(sieves: readonly RecordSieve[], slices: RecordSlices, first: number, range: OffsetRange): number {
+    const { count, keyStarts } = slices;
+    const batch = this.#row.batchOf(slices);
+    const bytesEnd = keyStarts[first]! + bytesPerClockCheck / sieves.length;
+    let examined = 0;
+    let i = first;
+    for (; i < count && keyStarts[i]! < bytesEnd; i += 1) {
+      if (!this.#exists(slices, i, range)) continue;
+      if (!rulesOut(sieves, batch, slices, i)) break;
+      examined += 1;
+    }
+    this.examined += examined;
+    return i;
+  }
+
+  #exists(slices: RecordSlices, i: number, { from, to }: OffsetRange): boolean {
+    const offset = slices.offsets[i]!;
+    const timestampMs = slices.timestampsMs[i]!;
+    const isInRange = offset >= from && offset < to && timestampMs >= this.#sinceMs && timestampMs < this.#untilMs;
+    return isInRange && !(this.#hidesHeader !== undefined && isOfNodes(slices, i));
+  }
+
   #keepInSample(row: Examined): void {
     if (this.#sampleBytes + row.bytes > sampleMax.bytes) return;
     this.#sampleBytes += row.bytes;
     this.sample.push(row.copy());
   }
+}
+
+function rulesOut(sieves: readonly RecordSieve[], batch: WordBytes, slices: RecordSlices, i: number): boolean {
+  const keyStart = slices.keyStarts[i]!;
+  const keyLength = slices.keyLengths[i]!;
+  const valueStart = slices.valueStarts[i]!;
+  const valueLength = Math.max(0, slices.valueLengths[i]!);
+  // The matcher searches a large record in steps.
+  if (keyLength + valueLength > sievedBytesMax) return false;
+  const headers = slices.headers?.get(i);
+  const contentType = headers && contentTypeOf(headers);
+  for (let number = 0; number < sieves.length; number += 1) {
+    const sieve = sieves[number]!;
+    if (!sieve.valueLacks(batch, valueStart, valueStart + valueLength, contentType)) continue;
+    if (keyLength >= 0 && !sieve.keyLacks(batch, keyStart, keyStart + keyLength)) continue;
+    if (headers === undefined || headersLack(sieve, headers)) return true;
+  }
+  return false;
+}
+
+function headersLack(sieve: RecordSieve, headers: RecordHeaders): boolean {
+  for (const [, value] of headers.list ?? headers) if (value !== null && !sieve.headerLacks(value)) return false;
+  return true;
 }
 
 function isOfNodes({ buffer, keyStarts, keyLengths }: RecordSlices, i: number): boolean {

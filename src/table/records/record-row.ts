@@ -2,6 +2,7 @@ import type { WordBytes } from '../../formats/documents/sought.ts';
 import { headerMembers } from '../../formats/records/record-headers.ts';
 import { headBytes, rowKeyBytes, writeHead, writeRowKey } from '../../formats/records/record-row.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
+import { copyBytes } from '../../store/chunk-arena.ts';
 import { contentTypeOf } from '../protocol/records.ts';
 import type { PlacedRow } from '../row-bytes.ts';
 
@@ -20,7 +21,8 @@ export class RecordRow implements PlacedRow {
   contentType: string | undefined;
   headers: RecordHeaders | undefined;
   /** A reusable buffer in which rows are assembled, unless they are too large for it. */
-  readonly #scratch = chunkOf(64 * 1024);
+  readonly #scratch = withView(Buffer.allocUnsafeSlow(64 * 1024));
+  #batch: WordBytes | undefined;
   #headersJson: Buffer = noBytes;
 
   constructor() {
@@ -29,7 +31,8 @@ export class RecordRow implements PlacedRow {
 
   /** Makes this the row of a record. The row leaves out the headers for which `hidesHeader` returns true. */
   load(slices: RecordSlices, i: number, hidesHeader?: (name: string) => boolean): void {
-    const { buffer, keyLengths, valueLengths } = slices;
+    const { keyLengths, valueLengths } = slices;
+    const { view } = this.batchOf(slices);
     const headers = slices.headers?.get(i);
     // The headers are converted only when they change. Records with the same headers share one object, so comparing
     // identities is enough.
@@ -44,37 +47,37 @@ export class RecordRow implements PlacedRow {
     const valueLength = Math.max(0, valueLengths[i]!);
     const end = headBytes + keyLength + json.length + valueLength;
     const size = end + (contentType?.length ?? 0);
-    this.chunk = size <= this.#scratch.bytes.length ? this.#scratch : chunkOf(size);
+    this.chunk = size <= this.#scratch.bytes.length ? this.#scratch : withView(Buffer.allocUnsafe(size));
     this.valueEnd = end;
     this.contentTypeStart = contentType === undefined ? -1 : end;
     this.contentTypeEnd = size;
     const row = this.chunk.bytes;
     writeRowKey(row, slices.partition, slices.offsets[i]!);
     writeHead(row, slices.timestampsMs[i]!, keyLengths[i]!, json.length, valueLengths[i]! < 0);
-    copy(buffer, slices.keyStarts[i]!, keyLength, row, headBytes);
-    copy(json, 0, json.length, row, headBytes + keyLength);
-    copy(buffer, slices.valueStarts[i]!, valueLength, row, end - valueLength);
+    copyBytes(this.chunk, headBytes, view, slices.keyStarts[i]!, keyLength);
+    if (json.length > 0) row.set(json, headBytes + keyLength);
+    copyBytes(this.chunk, end - valueLength, view, slices.valueStarts[i]!, valueLength);
     if (contentType !== undefined) row.write(contentType, end, 'latin1');
+  }
+
+  /** Returns the buffer of the records, with a view that reads it in words. */
+  batchOf({ buffer }: RecordSlices): WordBytes {
+    if (this.#batch?.bytes !== buffer) this.#batch = withView(buffer);
+    return this.#batch;
   }
 
   /** Drops the references to the last record's batch, and to the buffer of a large row. */
   release(): void {
     this.chunk = this.#scratch;
+    this.#batch = undefined;
     this.headers = undefined;
     this.contentType = undefined;
     this.#headersJson = noBytes;
   }
 }
 
-function chunkOf(size: number): WordBytes {
-  const bytes = Buffer.allocUnsafeSlow(size);
-  return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, size) };
-}
-
-/** Copies short ranges in a loop, because one call of `Buffer.copy` costs as much as looping over a few dozen bytes. */
-function copy(from: Buffer, start: number, length: number, to: Buffer, at: number): void {
-  if (length > 48) from.copy(to, at, start, start + length);
-  else for (let i = 0; i < length; i += 1) to[at + i] = from[start + i]!;
+function withView(bytes: Buffer): WordBytes {
+  return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
 }
 
 /** The headers as a row stores them. */

@@ -5,6 +5,7 @@ import { colorGroups, rangeGroups, rowSearches, searches } from './groups.ts';
 import { compareHistories } from './histories.ts';
 import { includeReaders } from './includes.ts';
 import type { Row } from './key-kinds.ts';
+import { compareLog } from './logs.ts';
 import { rowNodeReaders } from './row-nodes.ts';
 import type { Value } from './value-kinds.ts';
 import { readViews } from './view-readers.ts';
@@ -174,6 +175,7 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   GET: (reading) => getEach(reading, reading.doors),
   batch: ({ world, compare, doors }) => getInBatch(compare, doors, world.keys.rows),
   history: ({ world, number }) => compareHistories(world, number),
+  log: ({ world, number }) => compareLog(world, number),
   scan: scan('bytes', false),
   'scan with prefix': scan('bytes', true),
   'scan by key': scan('key', false),

@@ -1,6 +1,8 @@
+import type { LogAnswer } from '../clients/log-lines.ts';
 import type { Random } from '../protocol/mutations.ts';
 import type { Doors, Request } from './doors.ts';
 import { historyAt } from './histories.ts';
+import { logAt } from './logs.ts';
 import { collected } from './readers.ts';
 import type { KeySpace } from './rights-cases.ts';
 import { pages, type Response, redisPages, respond } from './rights-responses.ts';
@@ -226,6 +228,28 @@ export function groupings(random: Random, people?: number): Probe[] {
     ]),
     hinted({ age: { $contains: 'secret' } }, false),
   ];
+}
+
+/**
+ * Queries over the log, before anybody has written. The law leaves out positions, and with them the order between
+ * partitions and the counts of offsets.
+ */
+export function logQueries(random: Random, keep: boolean): Probe[] {
+  const group = { by: ['city'], values: { rows: { $count: {} }, pay: { $sum: 'salary' } } };
+  const probeOf = (query: object): Probe => ({
+    name: `the log for ${label(query)}`,
+    async send(doors) {
+      const { entries, offsetsDone, offsetsTotal, tables, ...rest } = await logAt(doors, query);
+      const values = entries.map(({ value: { $record, ...value } }) => JSON.stringify(value)).sort();
+      return { ...rest, values, tables: tables?.map(({ covered, ...others }) => others) };
+    },
+  });
+  const [what, holds] = keep
+    ? (['a refusal', ({ code }: LogAnswer) => code === 'topic_unreadable'] as const)
+    : (['some records', ({ examined = 0 }: LogAnswer) => examined > 0] as const);
+  const filters = [{}, anyFilter(random), { $search: 'secret' }, { $search: 'a@' }, { salary: { $gt: 0 } }];
+  const queries = [...filters.flatMap((where) => [{ where }, { where, count: true }]), { group }];
+  return queries.map((query) => expecting(probeOf(query), what, holds));
 }
 
 export function statusPages(rows?: number): Probe[] {

@@ -13,6 +13,7 @@ import {
   http,
   keyReads,
   listings,
+  logQueries,
   type Probe,
   statusPages,
   writes,
@@ -53,6 +54,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       ...listings(random, keys, rows, keep),
       ...groupings(random, rows - 1),
       ...includes(keys, rightsCase, true),
+      ...logQueries(random, keep),
     ];
     await run.groupForeignRows();
     // With SHARD, /tables counts what the node keeps.

@@ -145,6 +145,7 @@ export function closedDoors(table: string, key: string): Probe[] {
     http('PUT', '/rpc', { query, body: {} }),
     http('PATCH', '/rpc', { query, headers: patch, body: { total: 1 } }),
     http('DELETE', '/rpc', { query, headers: { 'If-Match': '*' } }),
+    ...[table, 'orders', '*'].map((name) => http('POST', '/rpc/log', { body: { tables: [name] } })),
     http('POST', '/rpc/rehome', { query: { table } }),
     ...['orders', 'links'].map((table) => http('GET', '/rpc/query', { query: { table } }, 403)),
   ];
@@ -210,6 +211,7 @@ export function toolCalls(
     ),
     fails(call('query', { table, where: { company: 'rival' } })),
     fails(call('history', { table, key: key.text })),
+    fails(call('search_log', { tables: [table] })),
     fails(call('get', { table: 'orders', key: key.text })),
   ];
 }

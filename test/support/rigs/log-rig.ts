@@ -18,8 +18,8 @@ import {
 import { Allowance } from '../../../src/table/memory/allowance.ts';
 import { openTable } from '../../../src/table/open-table.ts';
 import type { Table } from '../../../src/table/table.ts';
+import { ScriptedCluster } from '../fakes/kafka/scripted-cluster.ts';
 import { until } from '../until.ts';
-import { ScriptedCluster } from '../wire/scripted-cluster.ts';
 import { silentLogger } from './kafka-log.ts';
 
 export const minuteMs = 60_000;

@@ -63,6 +63,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
   store: [
     'store.ts',
     'arena-store.ts',
+    'chunk-arena.ts',
     'copies.ts',
     'key-hash.ts',
     'entry-layout.ts',

@@ -34,6 +34,33 @@ describe('the shortcut of $search over stored bytes', () => {
     }
   });
 
+  it('finds a text at any place among plain bytes, escapes and accents, and within binary data', () => {
+    const missed: string[] = [];
+    for (const word of ['a', 'ab', 'abc', 'abcd', 'order-17', 'ord-00012345', 'x'.repeat(40)]) {
+      const sought = new Sought(word);
+      const upper = word.toUpperCase();
+      for (const spelling of [
+        upper,
+        `${upper[0]}\u0301${upper.slice(1)}`,
+        `${word.slice(0, -1)}\\u00${Buffer.from(word.at(-1)!).toString('hex')}`,
+      ]) {
+        for (let before = 0; before < 45; before += 1) {
+          for (const after of ['', '.', '...é', '.'.repeat(19)]) {
+            const bytes = Buffer.from(`${'.'.repeat(before)}${spelling}${after}`);
+            const chunk = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+            const binary = Buffer.concat([Buffer.from('ffe2800ac3', 'hex'), Buffer.of(2), bytes, Buffer.of(0xe2)]);
+            const isFound =
+              sought.mayBeInWords(chunk, 0, bytes.length) && sought.mayBeInBinary(binary, 0, binary.length);
+            if (!isFound) missed.push(bytes.toString());
+          }
+        }
+      }
+    }
+    expect(missed.slice(0, 5)).to.deep.equal([]);
+    const binary = Buffer.from('ff5c00e280c3a96e656564806c65', 'hex');
+    expect(new Sought('needle').mayBeInBinary(binary, 0, binary.length)).to.equal(false);
+  });
+
   it('lets bytes pass that are not UTF-8, so that a hint can tell of them', () => {
     for (const hex of ['ff', 'd0', 'd041', 'c080', 'e08080', 'eda080', '80']) {
       expect(mayBeIn(Buffer.from(hex, 'hex'), 'needle'), hex).to.equal(true);
