@@ -70,6 +70,7 @@ function protobufCodec(codec: Codec, inHeader: string | undefined): Codec {
     fieldsOf: (bytes, hasEvents) => codec.fieldsOf!(indexesOf(open(bytes)[0]), hasEvents),
     headLength: (bytes) => bytes.length - open(bytes)[1].length,
     fieldReader: (root, bytes) => codec.fieldReader!(root, indexesOf(open(bytes)[0])),
+    mayMakeUp: (text, bytes) => codec.mayMakeUp!(text, indexesOf(open(bytes)[0])),
     read: (bytes) => codec.read(indexed(bytes)),
     comparable: (bytes) => codec.comparable!(indexed(bytes)),
     queried: (bytes) => codec.queried!(indexed(bytes)),

@@ -35,6 +35,12 @@ export interface Codec {
    */
   fieldReader?(root: Field, bytes: Buffer): FieldReader | undefined;
   /**
+   * Whether the folded text may be part of a value that the schema makes up, such as an enum's symbol, in values of the
+   * same type as `bytes`. It leaves numbers and times to `anySchemaMayMakeUp`. Without this method, any text may be
+   * made up. Throws a `MalformedError`.
+   */
+  mayMakeUp?(text: string, bytes: Buffer): boolean;
+  /**
    * Returns the length of the value's head: the leading bytes that name its type. Without this method, there is no
    * head. Throws a `MalformedError`.
    */

@@ -59,6 +59,7 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
     ...declared(false),
     forConnect: () => (forConnect ??= connectCodec(converterOf(parsed))),
     fieldReader: (fields) => readerOf(fields, timesType),
+    mayMakeUp: () => false,
     read: jsonText,
     comparable: (bytes) => viewed(jsonText(bytes).trim(), 'comparable'),
     queried: (bytes) => viewed(jsonText(bytes).trim(), 'queried'),
@@ -137,6 +138,7 @@ function withConnectTypes(
   };
   return {
     names: codec.names!,
+    mayMakeUp: () => false,
     read: reader('shown'),
     comparable: reader('comparable'),
     queried: reader('queried'),

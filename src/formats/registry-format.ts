@@ -28,6 +28,7 @@ import { type Choice, type Target, written, writtenAsOne } from './registry-writ
 import { confluentHeaderIn, framed, framingBytesMax, framingOf, type SchemaName, schemaIdIn } from './schema-id.ts';
 import { firstMessage, UnframedKeys } from './unframed-keys.ts';
 import { UsedSchemas } from './used-schemas.ts';
+import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from './verbatim.ts';
 
 /** The size limit for decoding. A larger value would block other requests for too long. */
 export const decodedBytesMax = 1024 * 1024;
@@ -85,6 +86,8 @@ interface Decoded {
   readonly candidate: Candidate;
 }
 
+type ReaderFor = (example: Omit<Decoded, 'json'>) => FieldReader | undefined;
+
 /** The format for bytes that were written with the schemas of a registry. */
 export class RegistryFormat implements Format {
   readonly spellings: RegistrySpellings | undefined;
@@ -99,9 +102,10 @@ export class RegistryFormat implements Format {
     },
     fieldReader: (root) => {
       const readerOf = (field: Field): FieldReader =>
-        framedReader(decodedBytesMax, (value, contentType) => this.#framingOf(field, value, contentType));
+        this.#framedReader(({ codec, candidate }) => codec.fieldReader?.(field, candidate.data));
       return this.#options.dialect === 'debezium' ? rowReader(root, readerOf) : readerOf(root);
     },
+    verbatimTest: ({ text }) => (anySchemaMayMakeUp(text) ? undefined : this.#verbatimTest(text)),
   };
   readonly #options: RegistryFormatOptions;
   readonly #latest: string;
@@ -201,12 +205,26 @@ export class RegistryFormat implements Format {
     return undefined;
   }
 
+  #verbatimTest(text: string): FieldReader {
+    return this.#framedReader(({ schema, codec, candidate }) => {
+      // The next key without framing may have another version of the schema.
+      const mayHaveOtherSchema = this.#unframed !== undefined && candidate.path === this.#latest;
+      if (mayHaveOtherSchema || codec.mayMakeUp?.(text, candidate.data) !== false) return undefined;
+      return this.#options.dialect === 'debezium' && schema.type === 'JSON' ? verbatimWithoutEscapes : alwaysVerbatim;
+    });
+  }
+
+  /** Returns a reader for values of any schema. It calls `readerFor` once for each schema and type. */
+  #framedReader(readerFor: ReaderFor): FieldReader {
+    return framedReader(decodedBytesMax, (value, contentType) => this.#framingOf(readerFor, value, contentType));
+  }
+
   /**
    * Returns the leading bytes that name this value's schema, together with a field reader for the data after them. The
    * caller reuses the result for all values that name the same schema. Returns undefined if the schema is not
    * available. The plain decoder then reads the value, and may fall back to the subject's latest schema.
    */
-  #framingOf(root: Field, value: Buffer, contentType: string | undefined): Framing | undefined {
+  #framingOf(readerFor: ReaderFor, value: Buffer, contentType: string | undefined): Framing | undefined {
     const beginning = value.toString('latin1', 0, typeBytesMax);
     const [given] = this.#candidates(beginning, contentType);
     // Keys without framing may have several schemas, which no leading bytes tell apart.
@@ -220,7 +238,11 @@ export class RegistryFormat implements Format {
       const isBare = path === this.#latest;
       if (headLength < 0 || (isBare && headLength > 0)) return undefined;
       const firstByteMin = !isBare ? 0 : schema.type === 'PROTOBUF' ? protobufTagMin : unframedByteMin;
-      return { head: Buffer.from(value.subarray(0, headLength)), firstByteMin, read: codec.fieldReader?.(root, data) };
+      return {
+        head: Buffer.from(value.subarray(0, headLength)),
+        firstByteMin,
+        read: readerFor({ schema, codec, candidate }),
+      };
     });
   }
 

@@ -1,6 +1,7 @@
 import { attempt, type Codec, isUnsafeInteger, parseJson } from '../codec.ts';
 import { parseNumbersAsText } from '../json/text.ts';
 import { declaring } from '../schema-fields.ts';
+import { avroMayMakeUp } from '../verbatim.ts';
 import { MalformedError, Walk } from './bounds.ts';
 import { avroReader } from './fields.ts';
 import { base64Json, bytesOf, primitives } from './scalars.ts';
@@ -65,6 +66,7 @@ export function avroCodec(schema: string, references: readonly string[], isConne
       types.queried ??= compiled('queried');
       return type === primitives.bytes ? undefined : avroReader(types.queried, root);
     },
+    mayMakeUp: (text) => avroMayMakeUp(type, text),
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
     typeOf: (bytes) => typeNames[branchOf(bytes)],
     fieldsOf: (bytes, hasEvents) => declared[branchOf(bytes)]?.(hasEvents),

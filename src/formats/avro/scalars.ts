@@ -38,7 +38,7 @@ export const primitives = {
   double: real(64),
   bytes: {
     label: 'text in base64',
-    layout: { kind: 'bytes' },
+    layout: { kind: 'bytes', mayShowBase64: true },
     read: (walk) => base64Json(walk.bytes.subarray(walk.lengthPrefixed(), walk.at)),
     write: (value, draft, path) => {
       const bytes = draft.isDefault ? Buffer.from(String(value), 'latin1') : bytesOf(value);
@@ -146,7 +146,7 @@ export function fixed(schema: Json, names: Names): Type {
   const accepts = (value: unknown): boolean => bytesOf(value)?.length === size;
   return {
     label,
-    layout: { kind: 'bytes', size },
+    layout: { kind: 'bytes', size, mayShowBase64: true },
     read: (walk) => {
       const start = walk.at;
       walk.pass(size);
@@ -196,7 +196,7 @@ export function connectDecimal(schema: Json, { reading }: Names): Type {
     bytesOf(value) !== undefined && !/^[-+]?\d+(e[-+]?\d+)?$/i.test(`${value}`);
   return {
     label: `a decimal number as text, with the scale ${scale}`,
-    layout: { kind: 'decimal', scale },
+    layout: { kind: 'decimal', scale, mayShowBase64: true },
     read: (walk) => type.show(bytes.read(walk), reading === 'named' ? 'shown' : reading),
     write: (value, draft, path) =>
       bytes.write(
@@ -216,7 +216,7 @@ export function decimalRecord(type: Type, { reading }: Names): Type {
   const isUsual = String(names) === 'scale,value' && inner![0] === primitives.int && inner![1] === primitives.bytes;
   return {
     label: 'a decimal number as text',
-    layout: isUsual && names!.length === 2 ? { kind: 'variableDecimal' } : undefined,
+    layout: isUsual && names!.length === 2 ? { kind: 'variableDecimal', mayShowBase64: true } : undefined,
     read: (walk) => variableDecimal.show(type.read(walk), reading === 'named' ? 'shown' : reading),
     write: (value, draft, path) => type.write(stored(value, path), draft, path),
     accepts: (value) => /^-?\d+(\.\d+)?$/.test(String(value)),

@@ -38,6 +38,8 @@ export interface Layout {
   readonly constants?: readonly string[];
   /** The size of a value in bytes, if all values have the same size. */
   readonly size?: number | undefined;
+  /** Whether a value's JSON may be its bytes in base64. Connect's decimals are shown so if they are too long. */
+  readonly mayShowBase64?: true;
   readonly scale?: number;
   readonly time?: NumberedTime;
 }

@@ -23,6 +23,7 @@ import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';
 import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
 import type { UsedSchemas } from '../used-schemas.ts';
+import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from '../verbatim.ts';
 import { isSurelyRow, recordKindOf, rowOf } from './change-events.ts';
 import { converterReader } from './converter-fields.ts';
 import { type Envelope, Envelopes } from './envelopes.ts';
@@ -55,6 +56,11 @@ export class ConnectFormat implements Format {
     shown: (latin1, contentType) => this.#document(latin1, contentType, 'shown'),
     comparable: (latin1, contentType) => this.#document(latin1, contentType, 'queried'),
     fieldReader: (root) => this.#fieldReader(root),
+    verbatimTest: (sought) => {
+      if (anySchemaMayMakeUp(sought.text)) return undefined;
+      const { isDebezium, framed } = this.#options;
+      return byFraming(framed?.documents.verbatimTest?.(sought), isDebezium ? verbatimWithoutEscapes : alwaysVerbatim);
+    },
   };
   readonly #options: ConnectFormatOptions;
   readonly #envelopes = new Envelopes();
@@ -226,17 +232,7 @@ export class ConnectFormat implements Format {
   #fieldReader(root: Field): FieldReader {
     const readerOf = (field: Field): FieldReader => converterReader(field, this.#envelopes);
     const readUnframed = this.#options.isDebezium ? rowReader(root, readerOf) : readerOf(root);
-    const readFramed = this.#options.framed?.documents.fieldReader?.(root);
-    let lastType: string | undefined;
-    let namesSchema = false;
-    return (bytes, start, end, contentType) => {
-      if (contentType !== lastType) {
-        lastType = contentType;
-        namesSchema = schemaIdIn(contentType) !== undefined;
-      }
-      const read = namesSchema || bytes[start]! < 2 ? readFramed : readUnframed;
-      return start < end && end - start <= decodedBytesMax && (read?.(bytes, start, end, contentType) ?? false);
-    };
+    return byFraming(this.#options.framed?.documents.fieldReader?.(root), readUnframed);
   }
 
   /** Returns the JSON of bytes that name no schema of the registry. Throws if they cannot be decoded. */
@@ -259,4 +255,18 @@ export class ConnectFormat implements Format {
  */
 export function isFramed(first: number | undefined, contentType: string | undefined): boolean {
   return first! < 2 || schemaIdIn(contentType) !== undefined;
+}
+
+/** Returns a reader that passes each value to one of two readers, depending on whether the value names a schema. */
+function byFraming(readFramed: FieldReader | undefined, readUnframed: FieldReader): FieldReader {
+  let lastType: string | undefined;
+  let namesSchema = false;
+  return (bytes, start, end, contentType) => {
+    if (contentType !== lastType) {
+      lastType = contentType;
+      namesSchema = schemaIdIn(contentType) !== undefined;
+    }
+    const read = namesSchema || bytes[start]! < 2 ? readFramed : readUnframed;
+    return start < end && end - start <= decodedBytesMax && (read?.(bytes, start, end, contentType) ?? false);
+  };
 }

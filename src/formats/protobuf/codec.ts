@@ -12,6 +12,7 @@ import {
 import { replaceTokens } from '../json/text.ts';
 import { fitsFloat, isSameNumber, shortFloat } from '../numbers.ts';
 import { zonedKeyJson } from '../times/time.ts';
+import { protobufMayMakeUp } from '../verbatim.ts';
 import { comparableJson } from './comparable.ts';
 import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
 import { declaredFields } from './declared.ts';
@@ -134,6 +135,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
         isConnect,
         jsonOf: (type, message) => messageJson(type, message, queriedText),
       }),
+    mayMakeUp: (text, bytes) => protobufMayMakeUp(typeAt(messageIndexes(new Walk(bytes, 0))), text),
     write(json, { name, like, isEdit, key } = {}) {
       const indexes = name === undefined ? [0] : places.get(name)!;
       const type = typeAt(indexes);
@@ -180,6 +182,7 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
     onlyField: onlyFieldOf(type),
     fieldsOf: () => declaredFields(type, false, false),
     fieldReader: (root) => codec.fieldReader!(root, Buffer.from(indexes)),
+    mayMakeUp: (text) => protobufMayMakeUp(type, text),
     read,
     comparable: (bytes) => {
       // A key with unknown fields is refused. Otherwise two keys that differ only in those fields would become one row.

@@ -5,6 +5,7 @@ import { type Bytes, type Form, type Format, jsonMember, type Likeness, type Mis
 import { decodedBytesMax } from '../registry-format.ts';
 import { written } from '../registry-writer.ts';
 import { spellingOf } from '../spelling.ts';
+import { alwaysVerbatim, anySchemaMayMakeUp } from '../verbatim.ts';
 import type { FileType } from './schema-files.ts';
 
 /** Decodes bytes of this type to JSON. Throws an error with a reason for users. */
@@ -67,6 +68,8 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
         const read = codec.fieldReader?.(root, Buffer.alloc(0));
         return read && ((bytes, start, end) => end - start <= decodedBytesMax && read(bytes, start, end, undefined));
       },
+      verbatimTest: ({ text }) =>
+        anySchemaMayMakeUp(text) || codec.mayMakeUp?.(text, Buffer.alloc(0)) !== false ? undefined : alwaysVerbatim,
     },
     spellings: { of: () => spelling },
   };
