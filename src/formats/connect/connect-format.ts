@@ -258,7 +258,7 @@ export function isFramed(first: number | undefined, contentType: string | undefi
 }
 
 /** Returns a reader that passes each value to one of two readers, depending on whether the value names a schema. */
-function byFraming(readFramed: FieldReader | undefined, readUnframed: FieldReader): FieldReader {
+function byFraming(readFramed: FieldReader | undefined, readUnframed: FieldReader | undefined): FieldReader {
   let lastType: string | undefined;
   let namesSchema = false;
   return (bytes, start, end, contentType) => {
