@@ -16,6 +16,7 @@ import { importBench } from './import.ts';
 import { KafkaProcess } from './kafka-process.ts';
 import { live } from './live.ts';
 import { load } from './load.ts';
+import { log } from './log.ts';
 import { lookup } from './lookup.ts';
 import { nodes } from './nodes.ts';
 import { partitions } from './partitions.ts';
@@ -63,6 +64,7 @@ const benches: readonly Bench[] = [
   live,
   views,
   explore,
+  log,
   sql,
   nodes,
   broker,
