@@ -96,7 +96,7 @@ describe('POST /rpc/log', function () {
     const found = await ask({ where, fields: ['number'] });
     expect(found.entries.map(({ table, value }) => [table, value])).to.deep.equal([[topic, { number: 'ORD-7.' }]]);
     expect(found).to.include({ complete: true, examined: 20_000 });
-    expect((await ask({ tables: ['log*', topic], count: true, until: '6d' })).count).to.be.closeTo(2_857, 5);
+    expect((await ask({ tables: ['*-log-*', topic], count: true, until: '6d' })).count).to.be.closeTo(2_857, 5);
   });
 
   it('counts what an open transaction hides, also if Kafka finds no offset for the time', async () => {
