@@ -59,10 +59,11 @@ const avroSchema = JSON.stringify(
     note: 'string',
   }),
 );
+const protobufEnum = `enum Status { ${statuses.map((status, number) => `${status} = ${number};`).join(' ')} }`;
 const protobufSchema = `syntax = "proto3";
 import "google/protobuf/timestamp.proto";
 message Order {
-  enum Status { ${statuses.map((status, number) => `${status} = ${number};`).join(' ')} }
+  ${protobufEnum}
   message Address { string city = 1; string zip = 2; }
   int64 id = 1; string number = 2; int32 customer = 3; Status status = 4; double total = 5;
   google.protobuf.Timestamp at = 6; Address address = 7; string trace = 8; string note = 9;
