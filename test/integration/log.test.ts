@@ -79,8 +79,9 @@ describe('POST /rpc/log', function () {
       text += value;
       return !done;
     };
-    while (!text.includes(part))
+    while (!text.includes(part)) {
       if (!(await more())) throw new Error(`The response lacks ${part}: ${text.slice(-500)}`);
+    }
     return async () => {
       while (await more());
       return logAnswerOf(response.status, text);
@@ -141,8 +142,9 @@ describe('POST /rpc/log', function () {
       { readToEnd: 'yes' },
       { after: 'nonsense' },
     ];
-    for (const body of bodies)
+    for (const body of bodies) {
       expect(await ask(body), JSON.stringify(body)).to.include({ status: 400, code: 'parameter_invalid' });
+    }
     for (const name of ['other', 'other*']) expect(await ask({ tables: [name] })).to.include({ code: 'table_unknown' });
   });
 
@@ -168,8 +170,9 @@ describe('POST /rpc/log', function () {
     await fill(2_000);
     await start({ ROWS: 'records', BITACORA_LOG_BYTES_PER_SECOND: '64KiB' });
     const leaving = new AbortController();
-    for (let i = 0; i < 4; i += 1)
+    for (let i = 0; i < 4; i += 1) {
       await readUntil(await send({ count: true }, { signal: leaving.signal }), '"progress"');
+    }
     expect(await ask({ count: true })).to.include({ status: 503, code: 'too_many_log_queries' });
     leaving.abort();
     await until(async () => (await node.metric('bitacora_watchers')) === 0);

@@ -91,7 +91,9 @@ export class Topics {
     return this.#inTurn(topic, async () => open.about(topic) ?? this.#open(topic, wishesFor?.(topic) ?? {}));
   }
 
-  /** Returns the topic for a query over the log, with the formats of its table if it is open, or else with guessed ones. */
+  /**
+   * Returns the topic for a query over the log, with the formats of its table if it is open, or else with guessed ones.
+   */
   async openLog(topic: string, signal: AbortSignal): Promise<LogSource> {
     const { config, kafka, registry, open, wishesFor } = this.#options;
     const { since: _since, ...wishes } = wishesFor?.(topic) ?? {};

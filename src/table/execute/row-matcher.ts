@@ -50,7 +50,9 @@ export class RowMatcher {
   readonly textSieve: TextSieve | undefined;
   /** How many of the tested values were found not to be JSON. */
   notJson = 0;
-  /** How many records might have matched, but could not be decoded. For a table, it tells only whether there are any. */
+  /**
+   * How many records might have matched, but could not be decoded. For a table, it tells only whether there are any.
+   */
   undecoded = 0;
   readonly #query: ViewedQuery;
   readonly #format: Format;

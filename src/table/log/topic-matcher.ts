@@ -18,8 +18,10 @@ import { View, type ViewedQuery } from '../view.ts';
 import { LogMatch } from './match.ts';
 import type { LogSource } from './source.ts';
 
-/** A query runs for this long before it yields to the event loop. */
-const sliceMs = 2;
+/**
+ * A query runs for this long before it yields to the event loop. It may last for minutes, so look-ups must not wait.
+ */
+const sliceMs = 0.5;
 const bytesPerClockCheck = 32 * 1024;
 const sievedBytesMax = 16 * 1024;
 /** Limits the rows of each topic that are kept to explain an empty result. */

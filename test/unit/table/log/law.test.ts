@@ -17,7 +17,9 @@ const stepMs = 10_000;
 const words = ['Málaga', 'M\\u00c1LAGA', 'malaga', 'Ma\u0301laga', 'Lyon', 'ly\\u006fn', 'a\\nb', 'failed', 'FAILED'];
 const damaged = ['{"city":"Málaga"', 'plain Malaga', '{"a":tru}', '\xff\xfe', '17', '', '{"$record":1,"city":"Lyon"}'];
 
-/** Fills a partition with transactions, holes of compaction, odd values, and timestamps that are late or in the future. */
+/**
+ * Fills a partition with transactions, holes of compaction, odd values, and timestamps that are late or in the future.
+ */
 async function fill(topic: ScriptedTopic, number: number, random: Random, queries: RandomQueries): Promise<number> {
   const partition = topic.cluster.partitions[number]!;
   const count = random.pick([0, 30, 900, 2_500]);

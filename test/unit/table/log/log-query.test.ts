@@ -184,8 +184,9 @@ describe('a query over the log', () => {
         '2026-03-01T08:00:00.000Z',
       ]);
       expect(bound('2026-07-01 10:00', Zone.named('Europe/Madrid'))).to.equal('2026-07-01T08:00:00.000Z');
-      for (const text of ['', '5', '10:00', 'yesterday', 'infinity'])
+      for (const text of ['', '5', '10:00', 'yesterday', 'infinity']) {
         expect(() => bound(text), text).to.throw('"since" cannot be');
+      }
     });
   });
 
@@ -313,7 +314,16 @@ describe('a query over the log', () => {
       let fetches = 0;
       let paused: string | undefined;
       beforeFetch(topic, () => (fetches += 1), { quotaError: () => throttle });
-      const asking = askLog([topic], { count: true }, { onProgress: (each) => void ({ paused } = each) });
+      const asking = askLog(
+        [topic],
+        { count: true },
+        {
+          onProgress: (each) => {
+            paused = each.paused;
+            return undefined;
+          },
+        },
+      );
       await until(() => paused?.includes('consumer_byte_rate'));
       expect(fetches).to.equal(0);
       throttle = undefined;
@@ -385,7 +395,10 @@ describe('a query over the log', () => {
         if (sent >= 3) throw new BitacoraError('access_denied', 'The rights have changed.');
       };
       topic.source = { checkRights };
-      const onMatch = () => void (sent += 1);
+      const onMatch = () => {
+        sent += 1;
+        return undefined;
+      };
       expect([await failureOf(askLog([topic], {}, { onMatch })), sent]).to.deep.equal(['access_denied', 3]);
     });
   });
