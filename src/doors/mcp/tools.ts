@@ -49,8 +49,8 @@ interface Tool {
 /** How long a call waits for a topic to open. The programs that run agents give up on a call after about a minute. */
 const openWithinMs = 20_000;
 const logWithinMs = 40_000;
-/** The room that a result of `search_log` leaves for its cursor and its gaps. */
-const logReportBytes = 8 * 1024;
+/** A result of `search_log` leaves `bytes` for its report. These limits keep the cursor and the gaps within them. */
+const logReport = { bytes: 8 * 1024, afterLength: 6 * 1024, gapsBytes: 4 * 1024 } as const;
 const sample = { rows: 100, shownRows: 3, bytes: 24 * 1024, fieldsBytes: 16 * 1024 } as const;
 const smallPages = { ...pageOptions, lengthMax: 1024 * 1024 };
 const kinds: Readonly<Record<string, string>> = { '"': 'text', t: 'boolean', f: 'boolean', n: 'null' };
@@ -263,7 +263,7 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
   const cancel = clock.after(logWithinMs, () => late.abort());
   const { count, groups, after, hints, report } = await queryLog(tables, login, question, {
     signal: AbortSignal.any([signal, late.signal]),
-    isFull: () => bytes + limits.rowBytes > limits.listBytes - logReportBytes,
+    isFull: () => bytes + limits.rowBytes > limits.listBytes - logReport.bytes,
     async onMatch(match) {
       const whole = withoutSpace(await match.json(question.request.query.fields));
       const shown = partOf(whole, limits.rowBytes);
@@ -274,19 +274,27 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
   }).finally(cancel);
   const { complete, gaps, examined } = report;
   const listed =
-    groups === undefined ? { shown: entries, hasParts } : fitting(groups, limits.listBytes - logReportBytes);
+    groups === undefined ? { shown: entries, hasParts } : fitting(groups, limits.listBytes - logReport.bytes);
   const hasAllGroups = groups === undefined || listed.shown.length === groups.length;
-  const head = JSON.stringify({ complete, examined, count, after: hasAllGroups ? after : undefined, gaps, hints });
+  const isAfterLong = after !== undefined && after.length > logReport.afterLength;
+  const next = hasAllGroups && !isAfterLong ? after : undefined;
+  const shownGaps = fitting(
+    gaps.map((gap) => JSON.stringify(gap)),
+    logReport.gapsBytes,
+  ).shown;
+  const head = JSON.stringify({ complete, examined, count, after: next, hints });
   return {
     words: [
-      after !== undefined && hasAllGroups && 'For more, repeat the call with "after" from the data.',
+      next !== undefined && 'For more, repeat the call with "after" from the data.',
+      isAfterLong && 'There may be more, but a search in so many topics has no next page. Name fewer "tables".',
+      shownGaps.length < gaps.length && `The data has only the first ${shownGaps.length} of ${gaps.length} gaps.`,
       !hasAllGroups && `The result is cut after ${listed.shown.length} groups. Ask for fewer.`,
       late.signal.aborted && `The read was stopped after ${logWithinMs / 1_000} s. Narrow it with "since" and "until".`,
       gaps.length > 0 && 'The "gaps" in the data say what the result may lack.',
       hints.length > 0 && 'The "hints" in the data say why the result may be empty, or not what you meant.',
       listed.hasParts && 'Some rows are too large, so "part" has only the start of their JSON. Name "fields".',
     ],
-    json: `${head.slice(0, -1)},"${groups === undefined ? 'entries' : 'groups'}":[${listed.shown}]}`,
+    json: `${head.slice(0, -1)},"gaps":[${shownGaps}],"${groups === undefined ? 'entries' : 'groups'}":[${listed.shown}]}`,
   };
 }
 

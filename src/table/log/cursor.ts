@@ -1,3 +1,4 @@
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { attempt } from '../../formats/codec.ts';
 import { invalid } from '../../formats/documents/path.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
@@ -21,26 +22,35 @@ export interface LogCursor {
   readonly sinceMs: number | undefined;
   readonly untilMs: number | undefined;
   readonly topics: readonly (TopicPlan & { readonly name: string })[];
+  /** The topics that earlier pages could not read. */
+  readonly givenUp: readonly string[];
 }
+
+/** These limits are far above what a query can need. They bound the cost of a forged cursor. */
+const unpackedBytesMax = 4 * 1024 * 1024;
+const givenUpMax = 10_000;
 
 const versionOf = (isOldestFirst: boolean): string => `log1${isOldestFirst ? 'a' : 'd'}.`;
 
 export function formatLogCursor(cursor: LogCursor, isOldestFirst: boolean): string {
-  return versionOf(isOldestFirst) + Buffer.from(JSON.stringify(cursor)).toString('base64url');
+  return versionOf(isOldestFirst) + deflateRawSync(JSON.stringify(cursor)).toString('base64url');
 }
 
 /** Throws `parameter_invalid`. */
 export function parseLogCursor(text: string, isOldestFirst: boolean): LogCursor {
   const version = versionOf(isOldestFirst);
   const cursor = attempt(() => {
-    const given = JSON.parse(Buffer.from(text.slice(version.length), 'base64url').toString()) as LogCursor;
+    const packed = Buffer.from(text.slice(version.length), 'base64url');
+    const given = JSON.parse(inflateRawSync(packed, { maxOutputLength: unpackedBytesMax }).toString()) as LogCursor;
+    const areNames = given.givenUp.length <= givenUpMax && given.givenUp.every((name) => typeof name === 'string');
     const areBounds = [given.sinceMs ?? 0, given.untilMs ?? 0].every(
       (ms) => Number.isInteger(ms) && Math.abs(ms) < 8.64e15,
     );
-    return areBounds && given.topics.every(isPlan) ? given : undefined;
+    return areBounds && areNames && given.topics.every(isPlan) ? given : undefined;
   });
   if (cursor === undefined || !text.startsWith(version)) throw badLogCursor();
-  return { sinceMs: cursor.sinceMs ?? undefined, untilMs: cursor.untilMs ?? undefined, topics: cursor.topics };
+  const { sinceMs, untilMs, topics, givenUp } = cursor;
+  return { sinceMs: sinceMs ?? undefined, untilMs: untilMs ?? undefined, topics, givenUp };
 }
 
 function isPlan({ name, topicId, ranges, hidden, stoppedAtUntil }: LogCursor['topics'][number]): boolean {

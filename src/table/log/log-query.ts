@@ -1,9 +1,10 @@
 import type { Piece } from '../../kafka/read/partition-reader.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
 import { passedOverHints } from '../../query/hints/passed-over.ts';
-import { type Clock, unlessAborted, withDeadline } from '../../runtime/clock.ts';
+import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Reservation } from '../memory/allowance.ts';
+import { BatchMatches } from './batch-matches.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
 import { sampleHints } from './hints.ts';
@@ -52,6 +53,7 @@ interface Lane {
 }
 
 const progressEveryMs = 250;
+const lookForRoomEveryMs = 20;
 /** The most topics that are opened at a time, and the most pieces that are fetched before they are needed. */
 const opensMax = 4;
 const aheadMax = 2;
@@ -96,7 +98,7 @@ class LogRun {
   #topics: readonly TopicScan[] = [];
   #lanes: readonly Lane[] = [];
   /** The matches of a stream in the batch that is being examined. */
-  #found: LogMatch[] = [];
+  #found: BatchMatches | undefined;
   #waitingBytes = 0;
   #matches = 0;
   #sent = 0;
@@ -111,13 +113,13 @@ class LogRun {
     this.#memory = memory;
     this.#meter = new Meter(limits, signal);
     this.#row = new Examined(clock, listener.keepsHeaders ?? false);
-    const onMatch = (match: LogMatch): void => void this.#found.push(match);
+    const onMatch = (match: LogMatch): void => this.#found!.add(match);
     this.#collector = collectorOf(request, this.#row, { clock, pageBytesMax: this.#meter.roomBytes / 2, onMatch });
     this.#progressAtMs = clock.monotonicMs() + progressEveryMs;
   }
 
   async run(sources: readonly NamedSource[]): Promise<LogResult> {
-    await this.#waitFor(this.#memory.hold(this.#meter.roomBytes));
+    await this.#waitForRoom();
     await this.#open(sources);
     await this.#read();
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
@@ -126,6 +128,14 @@ class LogRun {
       if (topic.error === undefined) await this.#guarded(topic, () => this.#waitFor(topic.checkSame()));
     }
     return this.#result(isCancelled ? 'cancelled' : isCut ? 'bytes_limit' : undefined);
+  }
+
+  /** Waits for the query's share of the pool. It does not take the turn for that, which other queries need. */
+  async #waitForRoom(): Promise<void> {
+    while (!this.#memory.take(this.#meter.roomBytes) && !this.#signal.aborted) {
+      await pause(this.#clock, lookForRoomEveryMs, this.#signal);
+      await this.#tellProgress();
+    }
   }
 
   async #open(sources: readonly NamedSource[]): Promise<void> {
@@ -165,10 +175,11 @@ class LogRun {
   /** Sends and reads in turn, until the page is full or nothing is left that the query may read. */
   async #read(): Promise<void> {
     while (this.#goesOn) {
+      if (this.#isCrowded) this.#dropSurplus();
       const sender = best(this.#lanes, ({ scan }) => (scan.waitingCount > 0 ? scan.rank : undefined));
       const reader = best(this.#lanes, (lane) => (this.#mayRead(lane) ? lane.scan.urgency : undefined));
-      // If the waiting matches fill their room, they are sent although another partition may have later ones.
-      const isCrowded = this.#waitingBytes > this.#meter.roomBytes / 4;
+      // If the page's own matches fill their room, they are sent although another partition may have later ones.
+      const isCrowded = this.#isCrowded;
       if (sender !== undefined && (reader === undefined || isCrowded || sender.scan.rank >= reader.scan.urgency)) {
         await this.#sendFirst(sender);
       } else if (reader === undefined) return;
@@ -176,8 +187,27 @@ class LogRun {
     }
   }
 
+  /** Drops the waiting matches with the lowest ranks, as far as the page has no place for them. */
+  #dropSurplus(): void {
+    if (this.#placesLeft === Number.POSITIVE_INFINITY) return;
+    const scans = this.#lanes.flatMap(({ scan }) => (scan.waitingCount > 0 ? scan : []));
+    const waitingCount = scans.reduce((sum, scan) => sum + scan.waitingCount, 0);
+    for (let surplus = waitingCount - this.#placesLeft; surplus > 0; surplus -= 1) {
+      const lowest = best(scans, (scan) => (scan.waitingCount > 0 ? -scan.lastRank : undefined))!;
+      this.#waitingBytes -= lowest.dropLast().bytes;
+    }
+  }
+
+  get #isCrowded(): boolean {
+    return this.#waitingBytes > this.#meter.roomBytes / 4;
+  }
+
+  get #placesLeft(): number {
+    return this.#request.matchesMax - this.#sent;
+  }
+
   get #isPageFull(): boolean {
-    return this.#sent >= this.#request.matchesMax || this.#listener.isFull?.() === true;
+    return this.#placesLeft <= 0 || this.#listener.isFull?.() === true;
   }
 
   get #goesOn(): boolean {
@@ -185,7 +215,8 @@ class LogRun {
   }
 
   #mayRead({ topic, scan }: Lane): boolean {
-    return topic.error === undefined && !scan.isExamined && (scan.ahead !== undefined || !this.#meter.isSpent);
+    const isNeeded = topic.error === undefined && !scan.isExamined && scan.waitingCount < this.#placesLeft;
+    return isNeeded && (scan.ahead !== undefined || !this.#meter.isSpent);
   }
 
   #sendFirst({ topic, scan }: Lane): Promise<void> {
@@ -215,26 +246,30 @@ class LogRun {
     this.#fetchAhead(lane, piece);
     const open = (i: number) => batches[i] && scan.open(batches[i].batch);
     let done = 0;
+    let isWhole = true;
     for (let opened = open(0); opened !== undefined; ) {
       const { batch, earlierMs } = batches[done]!;
       const upcoming = open(done + 1);
       if (upcoming === undefined) this.#nextAhead(lane)?.scan.openAhead();
       const range = { from: Math.max(piece.from, batch.baseOffset), to: Math.min(piece.to, batch.nextOffset) };
-      this.#found = [];
-      await matcher.examine(opened, range);
-      scan.advance(range, this.#found, earlierMs);
-      for (const { bytes } of this.#found) this.#waitingBytes += bytes;
+      const found = new BatchMatches(range, scan.isBackward, this.#placesLeft);
+      this.#found = found;
+      await matcher.examine(opened, range, scan.isNew(range));
+      this.#found = undefined;
+      scan.advance(found.range, found.kept, earlierMs);
+      this.#waitingBytes += found.bytes;
+      isWhole = found.range === range;
       done += 1;
       await this.#tellProgress();
       // Forwards, no other partition can have a match that goes first.
       while (!scan.isBackward && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
-      const hasEnough =
-        this.#waitingBytes > this.#meter.roomBytes / 2 || scan.waitingCount >= this.#request.matchesMax - this.#sent;
-      opened = hasEnough || !this.#goesOn ? undefined : upcoming;
+      const hasEnough = this.#waitingBytes > this.#meter.roomBytes / 2 || scan.waitingCount >= this.#placesLeft;
+      opened = hasEnough || !isWhole || !this.#goesOn ? undefined : upcoming;
     }
     const examined = batches.slice(0, done).map(({ batch }) => batch);
-    scan.end(piece, examined, this.#waitingBytes < this.#meter.roomBytes / 8);
-    await this.#waitFor(this.#memory.hold(this.#meter.roomBytes + this.#collector.bytes));
+    const { roomBytes } = this.#meter;
+    scan.end(piece, examined, { isWhole, hasRoom: this.#waitingBytes < roomBytes / 8 });
+    await this.#waitFor(this.#memory.hold(roomBytes + this.#collector.bytes));
   }
 
   /** Begins to fetch the pieces that will probably be needed next, so that Kafka works while this piece is examined. */
@@ -330,7 +365,8 @@ class LogRun {
     this.#checkRights();
     const tables = this.#topics.map(({ report }) => report);
     const rest = isStream ? this.#topics.flatMap((topic) => topic.rest ?? []) : [];
-    const gaps = gapsOf(tables, cut);
+    const gaps = gapsOf(tables, cut, cursor?.givenUp ?? []);
+    const givenUp = [...(cursor?.givenUp ?? []), ...tables.flatMap(({ table, error }) => (error ? table : []))];
     const complete = gaps.length === 0 && tables.every(({ offsetsLeft }) => offsetsLeft === 0);
     // A sorted page or a page of groups that was cut has no next one, which would skip what this one has missed.
     const next = after && cut === undefined ? query.order.format(after) : undefined;
@@ -339,7 +375,7 @@ class LogRun {
     return {
       count,
       groups,
-      after: mayGoOn ? formatLogCursor({ sinceMs, untilMs, topics: rest }, isOldestFirst) : next,
+      after: mayGoOn ? formatLogCursor({ sinceMs, untilMs, topics: rest, givenUp }, isOldestFirst) : next,
       hints,
       report: { ...this.#progress(), paused: undefined, complete, gaps, tables },
     };

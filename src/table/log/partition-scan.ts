@@ -34,6 +34,8 @@ export class PartitionScan {
   #sent = 0;
   /** The unexamined records are probably no later than this. */
   #frontierMs = Number.POSITIVE_INFINITY;
+  /** The offsets that have never been examined. Unlike `from` and `to`, they do not return with dropped matches. */
+  #unseen: OffsetRange;
 
   constructor(reader: PartitionReader, planned: OffsetRange, isBackward: boolean, futureMs: number) {
     this.partition = reader.partition;
@@ -42,6 +44,7 @@ export class PartitionScan {
     this.isBackward = isBackward;
     this.from = planned.from;
     this.to = planned.to;
+    this.#unseen = planned;
     this.#futureMs = futureMs;
   }
 
@@ -80,6 +83,19 @@ export class PartitionScan {
     const first = this.#waiting[this.#sent];
     if (first === undefined) return Number.NEGATIVE_INFINITY;
     return this.isBackward ? first.rankMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** The rank of the waiting match that would be sent last. */
+  get lastRank(): number {
+    return this.#waiting.at(-1)!.rankMs;
+  }
+
+  /** Returns whether a batch's range is examined for the first time, and notes that it has been. */
+  isNew(range: OffsetRange): boolean {
+    const { from, to } = this.#unseen;
+    if (range.from >= to || range.to <= from) return false;
+    this.#unseen = this.isBackward ? { from, to: range.from } : { from: range.to, to };
+    return true;
   }
 
   /** Begins to fetch the next piece, unless that has begun. `after` is a piece that is still being examined. */
@@ -153,14 +169,16 @@ export class PartitionScan {
 
   /**
    * Notes that the query is done with a piece. `examined` has the batches that it has examined, in the order of
-   * reading. If those are not all, the rest is fetched again in a smaller piece. With `hasRoom`, memory allows
-   * for the matches of a larger one.
+   * reading, and `isWhole` says whether it has kept all their matches. Any rest is fetched again in a smaller piece.
+   * With `hasRoom`, memory allows for the matches of a larger one.
    */
-  end(piece: Piece, examined: readonly StretchBatch[], hasRoom: boolean): void {
-    if (examined.length < piece.batches.length) {
-      this.ahead = undefined;
-      this.#firstAhead = undefined;
-      this.#opened = undefined;
+  end(
+    piece: Piece,
+    examined: readonly StretchBatch[],
+    { isWhole, hasRoom }: Record<'isWhole' | 'hasRoom', boolean>,
+  ): void {
+    if (examined.length < piece.batches.length || !isWhole) {
+      this.#forgetAhead();
       this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
     } else {
       this.advance(piece, [], 0);
@@ -170,6 +188,7 @@ export class PartitionScan {
     const timesMs = examined.slice(-2).map(({ maxTimestampMs }) => this.#plausible(maxTimestampMs));
     const latestMs = Math.max(...timesMs);
     if (Number.isFinite(latestMs)) this.#frontierMs = latestMs;
+    else if (examined.length > 0) this.#frontierMs = Math.min(this.#frontierMs, this.#futureMs);
   }
 
   /** Removes and returns the first waiting match. */
@@ -181,6 +200,24 @@ export class PartitionScan {
       this.#sent = 0;
     }
     return match;
+  }
+
+  /**
+   * Removes and returns the last match that waits in a backward scan, because other matches fill the page. Its offset
+   * counts as not examined again, and the scan has no urgency any more.
+   */
+  dropLast(): LogMatch {
+    const { match } = this.#waiting.pop()!;
+    this.to = match.stored.offset + 1;
+    this.#frontierMs = Number.NEGATIVE_INFINITY;
+    this.#forgetAhead();
+    return match;
+  }
+
+  #forgetAhead(): void {
+    this.ahead = undefined;
+    this.#firstAhead = undefined;
+    this.#opened = undefined;
   }
 
   #plausible(timestampMs: number): number {

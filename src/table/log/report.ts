@@ -70,11 +70,22 @@ export interface LogReport extends LogProgress {
   readonly tables: readonly TopicReport[];
 }
 
-/** Returns all reasons why the result may lack matches. A page that is merely full has none. */
-export function gapsOf(topics: readonly TopicReport[], cut: 'bytes_limit' | 'cancelled' | undefined): Gap[] {
+/**
+ * Returns all reasons why the result may lack matches. A page that is merely full has none. `givenUp` names the topics
+ * that earlier pages could not read.
+ */
+export function gapsOf(
+  topics: readonly TopicReport[],
+  cut: 'bytes_limit' | 'cancelled' | undefined,
+  givenUp: readonly string[],
+): Gap[] {
   const left = topics.reduce((sum, { offsetsLeft }) => sum + offsetsLeft, 0);
   const how = cut === 'cancelled' ? 'was cancelled' : 'reached its limit on bytes';
   const gaps: Gap[] = cut ? [{ code: cut, message: `The read ${how}, with ${counted(left, 'offset')} left.` }] : [];
+  for (const table of givenUp) {
+    const message = `An earlier page could not read "${table}", so this one leaves it out. Begin again to include it.`;
+    gaps.push({ code: 'unreadable', table, message });
+  }
   for (const { table, error, undecoded, damaged, hidden, lost, since } of topics) {
     const add = (code: Gap['code'], message: string): void => void gaps.push({ code, table, message });
     if (error) add('unreadable', `"${table}" could not be read. ${error.detail}`);

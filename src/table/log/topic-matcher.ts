@@ -120,6 +120,8 @@ export class TopicMatcher {
   examined = 0;
   /** The number of records in batches that could not be read. */
   damaged = 0;
+  /** The number of records that might have matched, but could not be decoded. */
+  undecoded = 0;
   readonly #sinceMs: number;
   readonly #untilMs: number;
   readonly #row: Examined;
@@ -140,17 +142,13 @@ export class TopicMatcher {
     this.#hidesHeader = source.isWrittenByNodes ? (header) => isOwnHeader(header, {}) : undefined;
   }
 
-  /** The number of records that might have matched, but could not be decoded. */
-  get undecoded(): number {
-    return this.#matcher.undecoded;
-  }
-
   /**
    * Examines the records of a batch that lie in the range, which must be within the batch. A damaged batch is counted.
-   * Rejects with `schema_unavailable`, or as the sink throws.
+   * Without `isNew`, the records have been counted before. Rejects with `schema_unavailable`, or as the sink throws.
    */
-  async examine(opened: Promise<Iterable<RecordSlices>>, range: OffsetRange): Promise<void> {
+  async examine(opened: Promise<Iterable<RecordSlices>>, range: OffsetRange, isNew: boolean): Promise<void> {
     const row = this.#row;
+    const before = { examined: this.examined, undecoded: this.#matcher.undecoded };
     let reached = range.from;
     row.topic = this;
     try {
@@ -167,8 +165,10 @@ export class TopicMatcher {
       }
     } catch (error) {
       if (!(error instanceof DamagedBatchError)) throw error;
-      this.damaged += Math.max(1, range.to - reached);
+      if (isNew) this.damaged += Math.max(1, range.to - reached);
     } finally {
+      if (isNew) this.undecoded += this.#matcher.undecoded - before.undecoded;
+      else this.examined = before.examined;
       row.release();
     }
     // Unpacking a batch may have taken long, even if it has few records.

@@ -12,6 +12,8 @@ export type Fits = (bytes: number) => boolean;
 
 /** The memory of a query that cannot begin again, because it runs for long. */
 export interface Reservation {
+  /** Takes this many bytes if the pool has them, and returns whether it did. */
+  take(bytes: number): boolean;
   /** Reports that the query holds this many bytes. If it gets a promise, it must wait for that before it goes on. */
   hold(bytes: number): Promise<void> | undefined;
   release(): void;
@@ -73,33 +75,40 @@ export class Allowance {
 
   /**
    * Returns a reservation in the pool. If it outgrows the pool, its query keeps what it has and waits for the turn,
-   * however long that takes.
+   * however long that takes. It passes the turn on once it fits into the pool again.
    */
   reserve(): Reservation {
-    const turn = deferred();
     let held = 0;
-    let wantsTurn = false;
-    const change = (bytes: number): void => {
+    /** It is defined while the reservation has the turn or waits for it. */
+    let turn: { readonly promise: Promise<void>; give(): void } | undefined;
+    const take = (bytes: number): boolean => {
+      if (bytes - held > this.#freeBytes) return false;
       this.#freeBytes += held - bytes;
       held = bytes;
+      if (turn !== undefined && !this.#waiting.delete(turn.give)) this.#passTurn();
+      turn = undefined;
+      return true;
     };
-    const give = (): void => {
-      change(0);
-      turn.resolve();
+    const askForTurn = (): NonNullable<typeof turn> => {
+      const { promise, resolve } = deferred();
+      const give = (): void => {
+        this.#freeBytes += held;
+        held = 0;
+        resolve();
+      };
+      if (this.#isTurnTaken) this.#waiting.add(give);
+      else give();
+      this.#isTurnTaken = true;
+      return { promise, give };
     };
     return {
+      take,
       hold: (bytes) => {
-        if (!wantsTurn && bytes - held <= this.#freeBytes) return void change(bytes);
-        if (!wantsTurn && this.#isTurnTaken) this.#waiting.add(give);
-        else if (!wantsTurn) give();
-        wantsTurn = true;
-        this.#isTurnTaken = true;
+        if (take(bytes)) return undefined;
+        turn ??= askForTurn();
         return turn.promise;
       },
-      release: () => {
-        change(0);
-        if (wantsTurn && !this.#waiting.delete(give)) this.#passTurn();
-      },
+      release: () => void take(0),
     };
   }
 

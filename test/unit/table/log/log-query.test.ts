@@ -93,6 +93,64 @@ describe('a query over the log', () => {
       expect((await askLog([topic], { limit: 2 })).entries.map(({ value }) => value.n)).to.deep.equal([199, 198]);
     });
 
+    it('keeps the order of a small page, although each batch has more matches than memory holds', async () => {
+      const topic = await start('orders', 3, 0);
+      for (const day of [0, 1, 2]) {
+        const records = Array.from({ length: 3_000 }, (_, i) => recordOf({ padding }, startMs + day * 24 * hourMs + i));
+        await topic.append(day, { records }, 'gzip');
+      }
+      const first = await askLog([topic], { limit: 2 });
+      const second = await askLog([topic], { limit: 2, after: first.after });
+      const keys = [...first.entries, ...second.entries].map(({ key }) => key);
+      expect(keys).to.deep.equal(['2:2999', '2:2998', '2:2997', '2:2996']);
+    });
+
+    it('keeps the order of a page among so many partitions that their first matches fill the memory', async () => {
+      const topic = await start('orders', 40, 0);
+      for (let partition = 0; partition < 40; partition += 1) {
+        await topic.fill(partition, 40, (i) => recordOf({ padding }, startMs + partition * hourMs + i));
+      }
+      const pages = [await askLog([topic], { limit: 50 })];
+      pages.push(await askLog([topic], { limit: 50, after: pages[0]!.after }));
+      const keys = pages.flatMap(({ entries }) => entries.map(({ key }) => key));
+      expect(keys).to.deep.equal(Array.from({ length: 100 }, (_, i) => `${39 - Math.floor(i / 40)}:${39 - (i % 40)}`));
+    });
+
+    for (const oldestFirst of [false, true]) {
+      it(`reads a batch with too many matches in parts, and counts it once, with oldestFirst ${oldestFirst}`, async () => {
+        const topic = await start('orders', 1, 0);
+        const large = 'x'.repeat(100_000);
+        const records = Array.from({ length: 400 }, (_, n) => recordOf(n === 200 ? '{"n":' : { n, large }, startMs));
+        await topic.append(0, { records }, 'gzip');
+        let fetches = 0;
+        beforeFetch(topic, () => (fetches += 1));
+        const asked = { where: { n: { $gte: 0 } }, fields: ['n'], limit: 1_000, oldestFirst };
+        const { entries, report } = await askLog([topic], asked);
+        const offsets = [...Array(400).keys()].filter((offset) => offset !== 200);
+        expect(entries.map(({ offset }) => offset)).to.deep.equal(oldestFirst ? offsets : offsets.reverse());
+        expect([fetches, report.examined, report.tables[0]!.undecoded]).to.deep.equal([3, 400, 1]);
+      });
+    }
+
+    it('stops early in a partition whose clock is ahead of the present', async () => {
+      const topic = await start('orders', 1, 0);
+      await topic.fill(0, 4_000, (n) => recordOf({ n, padding }, Date.now() + hourMs + n));
+      const { entries, report } = await askLog([topic], { where: { n: { $gte: 3_998 } }, limit: 2 });
+      const single = await askLog([topic], { where: { n: 3_999 }, limit: 1 });
+      expect([entries.length, single.entries.length]).to.deep.equal([2, 1]);
+      expect(Math.max(report.examined, single.report.examined)).to.be.below(500);
+    });
+
+    it('says on each later page that an earlier one has given up a topic', async () => {
+      const sources = [await start('good', 1, 30), await start('failing', 1, 30)];
+      const first = await askLog(sources, { limit: 10 });
+      beforeFetch(sources[1]!, () => Promise.reject(new BitacoraError('log_unavailable', 'Kafka is away.')));
+      const second = await askLog(sources, { limit: 10, after: first.after });
+      const last = await askLog(sources, { after: second.after });
+      expect([last.after, last.report.complete]).to.deep.equal([undefined, false]);
+      expect(last.report.gaps.map(({ code, table }) => [code, table])).to.deep.equal([['unreadable', 'failing']]);
+    });
+
     it('goes on below the ends of its first page, and refuses a cursor of another topic or query', async () => {
       const topic = await start('orders', 2, 30);
       const { after } = await askLog([topic], { limit: 58 });
@@ -351,6 +409,34 @@ describe('a query over the log', () => {
       expect((await askLog([topic], { count: true }, { limits })).count).to.equal(100);
       const { allowance } = limits.options;
       expect(allowance.reserve().hold(allowance.poolBytes)).to.equal(undefined);
+    });
+
+    it('waits for its share of a full pool, and leaves the turn to other queries', async () => {
+      const topic = await start('orders', 1, 100);
+      const allowance = new Allowance(0);
+      const holder = allowance.reserve();
+      holder.take(allowance.poolBytes);
+      const told: LogProgress[] = [];
+      const listener = { limits: logLimits({ allowance }), onProgress: (each: LogProgress) => void told.push(each) };
+      const asking = askLog([topic], { count: true }, listener);
+      await until(() => told.length > 0);
+      const heavy = allowance.run(new Deadline(systemClock, 0), async (fits) => fits(2 ** 30) || undefined);
+      expect([await heavy, told[0]!.examined]).to.deep.equal([true, 0]);
+      holder.release();
+      expect((await asking).count).to.equal(100);
+    });
+
+    it('passes the turn on as soon as it fits into the pool again', async () => {
+      const allowance = new Allowance(0);
+      const holder = allowance.reserve();
+      const reservation = allowance.reserve();
+      holder.take(allowance.poolBytes);
+      await reservation.hold(1_000);
+      holder.release();
+      expect(reservation.hold(1_000)).to.equal(undefined);
+      expect(await allowance.run(new Deadline(systemClock, 0), async (fits) => fits(2 ** 30) || undefined)).to.equal(
+        true,
+      );
     });
 
     it('waits for the turn if its groups outgrow the pool, and passes the turn on', async () => {
