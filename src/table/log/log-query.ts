@@ -18,7 +18,8 @@ import { TopicScan, type TopicScanParts } from './topic-scan.ts';
 
 export { LogLimits } from './limits.ts';
 export type { LogMatch } from './match.ts';
-export { type Gap, gapCodes, type LogProgress, type LogReport } from './report.ts';
+export { planTopic } from './plan.ts';
+export { type Gap, gapCodes, gapsOf, type LogProgress, type LogReport } from './report.ts';
 export { boundMsOf, type LogRequest, type LogTexts, parseLogRequest } from './request.ts';
 export type { LogSource, NamedSource, TableLog } from './source.ts';
 
