@@ -1,11 +1,9 @@
 import { DocumentReader } from '../../formats/documents/documents.ts';
 import type { Path } from '../../formats/documents/path.ts';
-import { visitLeaves } from '../../formats/documents/types/leaves.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
-import { timeMarkAt } from '../../formats/documents/value-text.ts';
 import type { Document } from '../../formats/json/bytes.ts';
-import { isClock, timeForms } from '../../formats/times/time.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
+import { timesIn } from '../../query/hints/time-fields.ts';
 import { type TypeCheck, textTimeCheck, unfitCheck } from '../../query/hints/type-checks.ts';
 import { cutDocument } from '../../query/named-view.ts';
 import { parseQuery } from '../../query/query.ts';
@@ -46,18 +44,7 @@ export function timeFieldsOf(
   view: View,
   rows: Iterable<Document> = sampleOf(table, view, limits.timeRows),
 ): TimeFields {
-  const { types } = table.format.value;
-  const hasOnlyDates = new Map<string, boolean>();
-  for (const row of rows) {
-    visitLeaves(row, (field, document, at) => {
-      const converted = types?.get(field)?.convert(document, at);
-      const mark = converted === undefined ? timeMarkAt(document, at) : timeMarkAt(converted, 0);
-      const form = timeForms[mark - 1];
-      if (form !== undefined && !isClock(form)) {
-        hasOnlyDates.set(field, form === 'date' && hasOnlyDates.get(field) !== false);
-      }
-    });
-  }
+  const hasOnlyDates = timesIn(rows, table.format.value.types);
   if (table.format.hasRecords && !view.isEmpty && view.shows(recordTime)) {
     hasOnlyDates.delete(recordTime);
     hasOnlyDates.set(recordTime, false);
