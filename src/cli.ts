@@ -23,17 +23,26 @@ function interrupted(): AbortSignal {
   return controller.signal;
 }
 
+/**
+ * Loads the commands among which the first word chooses. Those that do not use kafkajs are loaded without the others,
+ * because loading kafkajs takes longer than a whole `bitacora get`.
+ */
+async function commandsFor(word: string | undefined) {
+  const lightCommands = [startCommand, brokerCommand, ...dataCommands];
+  if (lightCommands.some(({ path }) => path[0] === word)) return lightCommands;
+  if (word === 'search') return [(await import('./cli/data/search/search-command.ts')).searchCommand];
+  if (word === 'query') return [(await import('./cli/data/query/query-command.ts')).queryCommand];
+  return (await import('./cli/commands.ts')).commands;
+}
+
 try {
   const words = withDefault(process.argv.slice(2));
-  // These commands do not use kafkajs. The others are imported only when needed, because loading kafkajs takes longer
-  // than a whole `bitacora get`.
-  const lightCommands = [startCommand, brokerCommand, ...dataCommands];
-  const isLightCommand = lightCommands.some(({ path }) => path[0] === words[0]);
-  const code = await dispatch(isLightCommand ? lightCommands : (await import('./cli/commands.ts')).commands, words, {
+  const code = await dispatch(await commandsFor(words[0]), words, {
     environment: process.env,
     stdin: process.stdin,
     output,
     note: (line) => void process.stderr.write(`${line}\n`),
+    terminal: process.stderr.isTTY && process.env.TERM !== 'dumb' ? process.stderr : undefined,
     interrupted,
   });
   await output.flush().catch((error: unknown) => {

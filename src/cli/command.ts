@@ -7,6 +7,7 @@ import { type Options, readOptions, takesValue, type ValuesOf } from '../runtime
 import { type ConfigFile, fileOptions } from '../server/config/config-file.ts';
 import { options } from '../server/config/options.ts';
 import type { Output } from './print/output.ts';
+import type { Terminal } from './print/progress-bar.ts';
 
 /**
  * The value of `takes` for a command whose optional argument is the path of a configuration file. The argument then
@@ -24,6 +25,8 @@ export interface CliContext {
   readonly output: Output;
   /** Writes a line to stderr, for text that is meant for people and not for pipes. */
   note(line: string): void;
+  /** Standard error, if it is a terminal that can redraw a line. */
+  readonly terminal?: Terminal | undefined;
   /** Returns a signal that aborts at the first SIGINT or SIGTERM. A second SIGINT or SIGTERM ends the process. */
   interrupted(): AbortSignal;
 }
@@ -44,13 +47,18 @@ export interface Command<O = Options, Input = CommandInput<O>> {
   readonly path: readonly string[];
   readonly summary: string;
   /**
-   * The arguments other than flags. `NAME` means one, `NAME...` one or more, `[NAME]` one or none, and `KEY [VALUE]`
-   * one or two. A command without `takes` accepts no arguments.
+   * The arguments other than flags. `NAME` means one, `NAME...` one or more, `[NAME]` one or none, `[NAME...]` any
+   * number, and `KEY [VALUE]` one or two. A command without `takes` accepts no arguments.
    */
   readonly takes?: string;
   readonly flags: O;
   /** Flags that the help does not list one by one, because one of the command's `notes` mentions them as a group. */
   readonly unlistedFlags?: Options;
+  /**
+   * Returns the names of the options that do not apply, given the names of those that have a flag. Their variables are
+   * not read. It throws a `UsageError` if the flags do not combine.
+   */
+  unusedFlags?(given: readonly string[]): readonly string[];
   /** Whether the command is a server, which runs until it is stopped. */
   readonly isServer?: true;
   /** Paragraphs of the help that a user should read before using the command. */

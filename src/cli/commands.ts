@@ -7,6 +7,7 @@ import { dataCommands } from './data/key-commands.ts';
 import { loadCommand } from './data/load/load-command.ts';
 import { mcpCommand } from './data/mcp-command.ts';
 import { queryCommand } from './data/query/query-command.ts';
+import { searchCommand } from './data/search/search-command.ts';
 import { sqlCommand } from './data/sql/sql-command.ts';
 import { typesCommand } from './data/types-command.ts';
 import { consumeCommand } from './kafka/consume-command.ts';
@@ -40,6 +41,7 @@ const tools: readonly Command[] = [
   rehomeCommand,
   ...dataCommands,
   queryCommand,
+  searchCommand,
   sqlCommand,
   historyCommand,
   typesCommand,

@@ -1,5 +1,11 @@
 import { FatalError } from '../runtime/errors.ts';
-import { readPositionals, suggestion, UsageError, withoutDashedValues } from '../runtime/options/read-options.ts';
+import {
+  givenFlags,
+  readPositionals,
+  suggestion,
+  UsageError,
+  withoutDashedValues,
+} from '../runtime/options/read-options.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { packageVersion } from '../runtime/version.ts';
 import { readWithFile } from '../server/config/config-file.ts';
@@ -68,13 +74,15 @@ function unknownCommand(commands: readonly Command[], group: readonly string[], 
 async function run(command: Command, argv: readonly string[], context: CliContext): Promise<void> {
   const [path] = command.takes === configFileArgument ? readPositionals(command.flags, argv) : [];
   const words = path === undefined ? argv : [`--config-file=${path}`, ...argv];
-  const read = readWithFile(command.flags, words, context.environment);
+  const unused = command.unusedFlags?.(givenFlags(command.flags, words)) ?? [];
+  const used = Object.fromEntries(Object.entries(command.flags).filter(([name]) => !unused.includes(name)));
+  const read = readWithFile(used, words, context.environment);
   const { values: flags, positionals, warnings, variables, file, sources } = read;
   for (const warning of warnings) context.note(`bitacora: warning: ${warning}`);
   const { takes = '' } = command;
   const name = command.path.join(' ');
   if (/^[^[]/.test(takes) && positionals.length === 0) throw new UsageError(`"${name}" needs ${takes}`);
-  const surplus = takes.endsWith('...') ? undefined : positionals[takes.split(' ').filter(Boolean).length];
+  const surplus = takes.includes('...') ? undefined : positionals[takes.split(' ').filter(Boolean).length];
   if (surplus !== undefined) throw new UsageError(`"${name}" does not take ${JSON.stringify(surplus)}`);
   await command.run({ flags, positionals, file, sources }, { ...context, environment: variables });
 }

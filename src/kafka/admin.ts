@@ -217,19 +217,15 @@ export class TopicAdmin {
     return this.#retry('read a record of', () => headersAt(brokers, { topic, partition, offset }, key));
   }
 
-  fetchStretch(request: StretchRequest): Promise<Stretch | undefined> {
+  fetchStretch(request: StretchRequest, isolation?: IsolationLevel): Promise<Stretch | undefined> {
     const { brokers, topic } = this.#options;
-    return this.#retry('read', () => fetchStretch(brokers, topic, request));
+    return this.#retry('read', () => fetchStretch(brokers, topic, request, isolation));
   }
 
   /** Whether the partition has a record that a consumer can read, at an offset of at least `from` and below `to`. */
   async hasRecords(partition: number, from: number, to: number, isolation: IsolationLevel): Promise<boolean> {
-    const { brokers, topic } = this.#options;
     let isFound = false;
-    const log = {
-      fetchStretch: (request: StretchRequest) =>
-        this.#retry('read', () => fetchStretch(brokers, topic, request, isolation)),
-    };
+    const log = { fetchStretch: (request: StretchRequest) => this.fetchStretch(request, isolation) };
     const onRecords = ({ offsets, count }: RecordSlices): void => {
       isFound ||= offsets.subarray(0, count).some((offset) => offset >= from && offset < to);
     };

@@ -1,5 +1,6 @@
 import { prefixesOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import { fits } from '../runtime/wildcards.ts';
 import {
   type LogListener,
   type LogRequest,
@@ -72,18 +73,4 @@ async function matchingNames(tables: Tables, login: ClientTables, names: readonl
   const distinct = [...new Set(found)];
   if (distinct.length <= logTablesMax) return distinct;
   throw new BitacoraError('parameter_invalid', `One query may read up to ${logTablesMax} tables. Name fewer.`);
-}
-
-/** Whether the name fits a pattern that has a `*`. A regular expression could take exponential time. */
-function fits(name: string, pattern: string): boolean {
-  const [first, ...middle] = pattern.split('*');
-  const last = middle.pop()!;
-  if (!name.startsWith(first!)) return false;
-  let at = first!.length;
-  for (const part of middle) {
-    const found = name.indexOf(part, at);
-    if (found < 0) return false;
-    at = found + part.length;
-  }
-  return name.slice(at).endsWith(last);
 }

@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { runWell } from '../support/conformance/program.ts';
-import { codeBlocks } from '../support/judges/code-blocks.ts';
-import { sharedKafka } from '../support/kafka/kafka.ts';
-import { freshTopicName } from '../support/kafka/topics.ts';
+import { codeBlocks, stepsOf } from '../support/judges/code-blocks.ts';
+import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
+import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
+import { program as cli } from '../support/nodes/cli-process.ts';
 import { NodeProcess } from '../support/nodes/node-process.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -44,11 +45,12 @@ await Promise.all([forgetting, copying]);
 `;
 
 describe('docs/RECIPES.md', () => {
+  let kafka: Kafka;
   let node: NodeProcess;
   let folder: string;
 
   before(async function () {
-    const kafka = await sharedKafka(this);
+    kafka = await sharedKafka(this);
     folder = await mkdtemp(join(tmpdir(), 'bitacora-recipes-'));
     node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: freshTopicName('recipes') });
     await node.ready();
@@ -58,6 +60,18 @@ describe('docs/RECIPES.md', () => {
   after(async () => {
     await node?.kill();
     if (folder !== undefined) await rm(folder, { recursive: true });
+  });
+
+  it('replays a dead letter without the headers of its failure', async () => {
+    const topic = freshTopicName('replay');
+    const steps = stepsOf('docs/RECIPES.md', 'Replay dead letters').map(({ command }) => command);
+    const script = ['bitacora() { "$NODE" "$CLI" "$@"; }', ...steps].join('\n').replaceAll('orders', topic);
+    const env = { NODE: process.execPath, CLI: cli, BROKER_LIST: kafka.brokerList };
+    await runWell('sh', ['-ec', script], { cwd: folder, env });
+    const records = await rawRecords(kafka, topic);
+    expect(records.map(({ key, value, headers }) => [`${key}`, `${value}`, headers])).to.deep.equal([
+      ['10643', '{"id":10643}', { trace: Buffer.from('7f3a') }],
+    ]);
   });
 
   it('has TypeScript that works as it stands there', async () => {

@@ -208,14 +208,11 @@ describe('a Kafka that asks for TLS and a login', () => {
     const rule = { ...carol, resourcePatternType: ResourcePatternTypes.PREFIXED };
     const acl = Object.entries(topics).flatMap(([command, topic]) => {
       const row = page.split('\n').find((line) => line.startsWith(`| \`bitacora ${command}\` |`))!;
-      const [, , operations, group] = row.split(/ *\| */);
-      return [
-        ...operations!.split(', ').map((name) => ({ type: AclResourceTypes.TOPIC, resourceName: topic, name })),
-        { type: AclResourceTypes.GROUP, resourceName: group!.split('`')[1]!, name: group!.split(' ')[0]! },
-      ].map(({ type, resourceName, name }) => ({
+      const [, , operations] = row.split(/ *\| */);
+      return operations!.split(', ').map((name) => ({
         ...rule,
-        resourceType: type,
-        resourceName,
+        resourceType: AclResourceTypes.TOPIC,
+        resourceName: topic,
         operation: aclOperation(name),
       }));
     });

@@ -33,7 +33,7 @@ const viewAddress: OptionType<string> = {
     /^#?(\/(?:keys|changes|sql)\/.+)$/s.exec(text)?.[1]?.replace(/[^!-~]+/g, (other) => percentEncoded(other)),
 };
 
-/** The options of the commands that read topics without a node: `explore`, `mcp` and `sql`. */
+/** The options of the commands that read topics without a node: `explore`, `mcp`, `search` and `sql`. */
 export const readerOptions = {
   ...kafkaOptions,
   kafkaClientId: { ...kafkaOptions.kafkaClientId, defaultNote: 'bitacora-explore' },
@@ -122,7 +122,11 @@ export function noteLogger(level: Parameters<typeof jsonLogger>[0], note: CliCon
  * Returns the settings and connections for reading topics. The returned function `explain` rethrows an error, and adds
  * advice if the login caused it.
  */
-export function readerSetUp(values: ValuesOf<typeof readerOptions>, { environment, note }: CliContext, logger: Logger) {
+export function readerSetUp(
+  values: Omit<ValuesOf<typeof readerOptions>, `sql${string}`>,
+  { environment, note }: CliContext,
+  logger: Logger,
+) {
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
   const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };

@@ -6,7 +6,7 @@ import { Output, progressTo } from '../print/output.ts';
 import { anyText } from '../value-types.ts';
 import { ExportEncoder } from './export-format.ts';
 import type { LoggedRecord } from './record-json.ts';
-import { readTopic } from './record-reader.ts';
+import { readTopics } from './topic-reader.ts';
 import { exportedTopic } from './topics.ts';
 
 export const exportCommand = kafkaCommand({
@@ -33,24 +33,20 @@ export const exportCommand = kafkaCommand({
     const progress = progressTo(note);
     await output.write(encoder.header(header));
 
-    const positions = new Map<number, number>();
     const sink = (records: readonly LoggedRecord[]): Promise<void> => {
-      for (const { partition, offset } of records) {
+      for (const { partition } of records) {
         if (partition >= header.partitions) {
           throw new FatalError(`topic "${topic}" got more partitions during the export. Export it again`);
         }
-        positions.set(partition, offset + 1);
       }
       const text = encoder.add(records);
       progress(`${encoder.records} records exported`);
       return output.write(text);
     };
-    const start = { kind: 'positions', positions } as const;
     const stop = AbortSignal.any([interrupted(), output.closed]);
-    if (follow) await readTopic(connection, topic, { start, stopsAtEnd: false }, sink, stop);
-    // Export up to the topic's current end. With --follow, this runs after Ctrl-C, and exports the records that had
-    // been written but not read by then.
-    await readTopic(connection, topic, { start, stopsAtEnd: true }, sink, follow ? output.closed : stop);
+    // With --follow, Ctrl-C does not end the export at once. The records that were written before it still follow.
+    const request = { topics: [topic], start: { kind: 'beginning' }, stopsAtEnd: !follow, finish: stop, note } as const;
+    await readTopics(connection, request, sink, follow ? output.closed : stop);
     await output.flush();
     if (output.closed.aborted) throw new FatalError('the export is incomplete: its reader has stopped');
     if (stop.aborted && !follow) throw new FatalError('the export is incomplete: it was interrupted');

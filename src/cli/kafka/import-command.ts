@@ -7,8 +7,8 @@ import { progressTo } from '../print/output.ts';
 import { anyText } from '../value-types.ts';
 import { ExportDecoder, type ExportedRecord, type ExportHeader, fingerprint } from './export-format.ts';
 import type { LoggedRecord } from './record-json.ts';
-import { readTopic, type Start } from './record-reader.ts';
 import { RecordWriter } from './record-writer.ts';
+import { readTopics, type Start } from './topic-reader.ts';
 import { ensureTopic, topicEnds } from './topics.ts';
 
 /**
@@ -236,11 +236,11 @@ class ImportTarget {
 
 /** Calls `visit` for each record from `start` to the current end of the topic. */
 function readToEnd(
-  { connection, topic }: ImportOptions,
+  { connection, topic, note }: ImportOptions,
   start: Start,
   visit: (record: LoggedRecord) => void,
 ): Promise<void> {
   const never = new AbortController().signal;
   const sink = async (records: readonly LoggedRecord[]): Promise<void> => records.forEach(visit);
-  return readTopic(connection, topic, { start, stopsAtEnd: true }, sink, never);
+  return readTopics(connection, { topics: [topic], start, stopsAtEnd: true, note }, sink, never);
 }

@@ -27,6 +27,20 @@ export interface LoggedRecord {
   readonly headers: ReadonlyMap<string, ReadonlyArray<Buffer | null>>;
 }
 
+/** A callback that processes records. A reader waits for its promise before it commits them or passes further ones. */
+export type RecordSink = (records: readonly LoggedRecord[]) => Promise<void>;
+
+/** Groups a record's headers by their names. The values of a name keep their order. */
+export function headersByName(list: Iterable<readonly [string, Buffer | null]>): LoggedRecord['headers'] {
+  const headers = new Map<string, (Buffer | null)[]>();
+  for (const [name, value] of list) {
+    const values = headers.get(name);
+    if (values === undefined) headers.set(name, [value]);
+    else values.push(value);
+  }
+  return headers;
+}
+
 /** The error for a line that is not a valid record. Its message is printed after the number of the line. */
 export class RecordError extends Error {
   /** Advice for the person who wrote the line. */
@@ -41,7 +55,8 @@ export class RecordError extends Error {
 /** The JSON form of bytes: a string if they are valid UTF-8, and base64 otherwise, so that nothing is lost. */
 type JsonBytes = string | null | { readonly base64: string };
 
-export function recordToJson(record: LoggedRecord): string {
+/** Returns the record as a line of JSON. Members that the record lacks are left out. */
+export function recordToJson(record: Partial<LoggedRecord> & Pick<LoggedRecord, 'key' | 'value' | 'headers'>): string {
   const headers = Object.create(null) as Record<string, JsonBytes | JsonBytes[]>;
   for (const [name, values] of record.headers) {
     const texts = values.map(toJson);
@@ -58,6 +73,9 @@ export function recordToJson(record: LoggedRecord): string {
   });
   return printable(json);
 }
+
+/** The last line of a replay that lacks records. It is no valid record, so `produce` fails when it reaches the line. */
+export const incompleteLine = '{"incomplete":"The search did not finish, so records are missing."}';
 
 /** These fields are accepted and ignored, so that `produce` can read the output of `consume`. */
 const ignored = new Set(['topic', 'offset']);
@@ -83,6 +101,12 @@ export function recordFromJson(text: string): NewRecord {
   if (!isObject(json)) throw new RecordError('it is not a JSON object', adviceFor(text));
   for (const name in json) {
     if (known.has(name) || ignored.has(name)) continue;
+    if (text === incompleteLine) {
+      throw new RecordError(
+        'the search that printed the input did not finish',
+        'Search again into a file, and mind the records that were written already',
+      );
+    }
     throw new RecordError(
       `unknown field ${JSON.stringify(name)}: expected ${[...known].join(', ')}`,
       'To write each line as a value, leave out --format json',

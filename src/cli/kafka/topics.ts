@@ -308,6 +308,18 @@ export async function boundsIfAny(
     : new Map();
 }
 
+/** Returns the topic's metadata. If a partition has no leader, it retries for a while before it rejects. */
+export function ledMetadata(brokers: Brokers, topic: string): Promise<TopicMetadata> {
+  return untilReady(() => checkedMetadata(brokers, topic));
+}
+
+async function checkedMetadata(brokers: Brokers, topic: string): Promise<TopicMetadata> {
+  const [metadata] = await topicMetadata(brokers, [topic]);
+  const lacking = metadata!.partitions.find(({ leader }) => leader < 0);
+  if (lacking !== undefined) throw noLeader(topic, lacking.partition);
+  return metadata!;
+}
+
 /** Returns the bounds of each partition. If a partition has no leader, it retries for a while before it rejects. */
 export async function partitionBounds(
   admin: Admin,
@@ -315,9 +327,7 @@ export async function partitionBounds(
   topic: string,
 ): Promise<Map<number, PartitionBounds>> {
   const offsets = await untilReady(async () => {
-    const [metadata] = await topicMetadata(brokers, [topic]);
-    const lacking = metadata!.partitions.find(({ leader }) => leader < 0);
-    if (lacking !== undefined) throw noLeader(topic, lacking.partition);
+    await checkedMetadata(brokers, topic);
     return admin.fetchTopicOffsets(topic);
   });
   return new Map(

@@ -8,8 +8,8 @@ import { SnapshotFile } from '../../store/snapshot/snapshot-file.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { kafkaCommand } from '../command.ts';
 import type { NewRecord } from '../kafka/record-json.ts';
-import { readTopic } from '../kafka/record-reader.ts';
 import { RecordWriter } from '../kafka/record-writer.ts';
+import { readTopics } from '../kafka/topic-reader.ts';
 import { ensureTopic } from '../kafka/topics.ts';
 import { anyText } from '../value-types.ts';
 import { withSnapshot } from './snapshot-commands.ts';
@@ -62,7 +62,8 @@ export const snapshotLoadCommand = kafkaCommand({
           if (kept !== undefined && timestampMs >= kept.timestampMs) newer.add(key!.toString('latin1'));
         }
       };
-      await readTopic(connection, topic, { start: { kind: 'beginning' }, stopsAtEnd: true }, compare, signal);
+      const request = { topics: [topic], start: { kind: 'beginning' }, stopsAtEnd: true, note } as const;
+      await readTopics(connection, request, compare, signal);
 
       const writer = await RecordWriter.open({ connection, topic, partitioner: 'murmur2' });
       try {

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
 import { FatalError } from '../../runtime/errors.ts';
@@ -30,6 +31,11 @@ export class Output {
 
   get isTerminal(): boolean {
     return (this.#stream as Partial<WriteStream>).isTTY === true;
+  }
+
+  /** Whether the stream is a terminal, or a pipe whose reader may print to one. A file is neither. */
+  get mayReachTerminal(): boolean {
+    return this.isTerminal || this.#stream instanceof Socket;
   }
 
   /** The current size of the terminal, or 80 columns and 24 rows if the terminal does not report it. */

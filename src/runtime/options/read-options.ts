@@ -71,6 +71,11 @@ export function readPositionals(options: Options, argv: readonly string[]): read
   return readFlags(options, argv).positionals;
 }
 
+/** Returns the names of the options that the arguments set by a flag. It reads no variable and parses no value. */
+export function givenFlags(options: Options, argv: readonly string[]): string[] {
+  return [...readFlags(options, argv).flagTexts.keys()];
+}
+
 /**
  * Reads a single option that is needed before the others can be read. Returns its value and the flag or variable that
  * set it, or undefined if it is unset.

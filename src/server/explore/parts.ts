@@ -1,76 +1,20 @@
-import { type RegistryConnection, SchemaRegistry } from '../../formats/registry.ts';
-import { KafkaClient } from '../../kafka/client.ts';
-import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
-import type { KafkaConnection } from '../../kafka/options.ts';
-import { systemClock } from '../../runtime/clock.ts';
-import { FatalError } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
-import { Metrics } from '../../runtime/metrics.ts';
-import { defaultMemoryMax, MemoryBudget } from '../../table/memory/memory-budget.ts';
-import type { Config } from '../config/config.ts';
 import { sqlServiceOf } from '../sql-service.ts';
-import { logLimitsOf } from '../table-log.ts';
 import { tableOpener } from '../table-opener.ts';
-import { OpenTables } from './open-tables.ts';
-import { type Opening, Topics, type TopicsOptions } from './topics.ts';
-import { unopenedTopics } from './unopened.ts';
+import { type PartsOptions, topicParts } from './topic-parts.ts';
 
-export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
-  /**
-   * A node's configuration, from which `explore` takes its connection settings and limits. The node's ports, list of
-   * tables and cluster settings do not apply.
-   */
-  readonly config: Config;
-  readonly connection: KafkaConnection;
-  readonly registry: RegistryConnection | undefined;
-  readonly logger: Logger;
-}
-
-/**
- * By default, `explore` gets this fraction of the memory that a node would get, because it shares its machine with a
- * browser and other programs.
- */
-const shareOfNode = 1 / 3;
+export type { PartsOptions };
 
 /**
  * Creates all parts of `explore` except its servers. They change nothing in Kafka, because their client is read-only.
  */
 export function explorerParts(options: PartsOptions) {
-  const { connection, logger, wishesFor } = options;
-  const clock = systemClock;
-  const [first] = options.config.tables;
-  const config: Config = { ...options.config, snapshotIntervalMs: 0, tables: [{ ...first, readOnly: true }] };
-  const metrics = new Metrics();
-  const kafka = new KafkaClient({ connection, isReadOnly: true, writeTimeoutMs: config.writeTimeoutMs, clock, logger });
-  kafka.register(metrics);
-  const registry = options.registry && new SchemaRegistry(options.registry, { clock, logger });
-  const memory = new MemoryBudget(config.memoryMax ?? Math.floor(defaultMemoryMax() * shareOfNode));
-  memory.register(metrics);
-  const parts = { config, kafka, registry, memory, clock, logger, metrics };
-  const opener = tableOpener({ ...parts, broker: undefined, cluster: undefined });
-  const open = new OpenTables<Opening>({ open: opener, memory, logger });
-  const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
-  open.tables.unopened = unopenedTopics({ topics, open, kafka, clock });
-  open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock);
+  const parts = topicParts(options, tableOpener);
   // A node runs a separate SQL process for each set of rights, and divides SQL's memory among them. All clients of
   // `explore` have the same rights, so it needs only one process, which gets all of that memory.
-  const sql = sqlServiceOf({ ...parts, config: { ...config, sqlProcessesMax: 1 } });
-  /**
-   * Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an
-   * example of how to name a broker.
-   */
-  const topicNames = (usage: string): Promise<readonly string[]> =>
-    kafka.topicNames().catch((error: unknown) => {
-      const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);
-      const hasResponded = code === 'log_rejected' || (error instanceof WireClientError && error.kind === 'too-large');
-      const advice = hasResponded ? '' : `. Name a broker or a client.properties: ${usage}`;
-      throw new FatalError(detail + advice, { cause: error });
-    });
+  const sql = sqlServiceOf({ ...parts, config: { ...parts.config, sqlProcessesMax: 1 } });
   const stop = async (): Promise<void> => {
     await sql.stop();
-    await open.stop();
-    registry?.stop();
-    await kafka.stop();
+    await parts.stop();
   };
-  return { ...parts, open, topics, sql, topicNames, stop };
+  return { ...parts, sql, stop };
 }

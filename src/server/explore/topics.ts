@@ -1,4 +1,4 @@
-import { invalid } from '../../doors/http/json-members.ts';
+import { invalid } from '../../formats/documents/path.ts';
 import { fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
@@ -141,9 +141,7 @@ export class Topics {
       throw invalid(`A format cannot be used: ${(error as Error).message}.`);
     }
     if (registry === undefined && [chosen.keyFormat, chosen.valueFormat].includes('registry')) {
-      throw invalid(
-        'The format "registry" needs a schema registry. Run "bitacora explore" with --schema-registry-url.',
-      );
+      throw invalid('The format "registry" needs a schema registry. Run the command with --schema-registry-url.');
     }
     const [listed] = await kafka.listTopics(topic);
     if (listed === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" does not exist.`);

@@ -10,11 +10,13 @@ import { run } from '../../support/conformance/program.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
   abortedTransaction,
+  addPartitions,
   createTopic,
   freshTopicName,
   keepsOldRecords,
   produceRaw,
   rawRecords,
+  withAdmin,
 } from '../../support/kafka/topics.ts';
 import { CliProcess, failureOf, outputOf, runCli } from '../../support/nodes/cli-process.ts';
 import { until } from '../../support/until.ts';
@@ -104,6 +106,54 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     await outputOf(kafka, ['import', '--verify', file]);
     expect(await outputOf(kafka, ['export', '--topic', target])).to.include(lines);
   });
+
+  it('keep headers of more than 256 KiB', async () => {
+    const headers = { large: ['x'.repeat(300_000), 'y'], small: 'z' };
+    await produceRaw(kafka, source, [{ key: 'a', value: null, headers }]);
+    await outputOf(kafka, ['export', '--topic', source, file]);
+    expect((await importTo(target, '--verify', file)).code).to.equal(0);
+    expect(await contents(target)).to.deep.equal(await contents(source));
+  });
+
+  it('go on, and say so, if Kafka deletes records before they are exported', async () => {
+    await createTopic(kafka, target);
+    for (let batch = 0; batch < 12; batch += 1) {
+      await produceRaw(kafka, target, [{ key: `${batch}`, value: 'x'.repeat(900_000) }]);
+    }
+    const reader = new CliProcess(kafka, ['export', '--topic', target]);
+    await reader.shows('"key":"0"');
+    reader.child.stdout!.pause();
+    await withAdmin(kafka, async (admin) => {
+      // kafkajs needs the topic's metadata first.
+      await admin.fetchTopicOffsets(target);
+      await admin.deleteTopicRecords({ topic: target, partitions: [{ partition: 0, offset: '11' }] });
+    });
+    reader.child.stdout!.resume();
+    const { code, stdout, stderr } = await reader.result();
+    expect([code, stdout.includes('"key":"10"'), stdout.includes('"key":"11"')]).to.deep.equal([0, false, true]);
+    expect(stderr).to.match(/Kafka deleted the offsets \d+ to 10 of partition 0/);
+  });
+
+  for (const [change, complaint] of [
+    ['gets more partitions', 'got more partitions'],
+    ['is created again', 'was replaced or truncated'],
+  ] as const) {
+    it(`fail if the topic ${change} while they follow it`, async () => {
+      await produceRaw(kafka, source, numbered(0, 1));
+      const reader = new CliProcess(kafka, ['export', '--topic', source, '--follow']);
+      await reader.shows('"value":"0"');
+      if (change === 'gets more partitions') {
+        await addPartitions(kafka, source, 4);
+        await produceRaw(kafka, source, [{ key: 'a', value: '1', partition: 3 }]);
+      } else {
+        await outputOf(kafka, ['topics', 'delete', source]);
+        await createTopic(kafka, source, { partitions: 3 });
+      }
+      const { code, stderr } = await reader.result();
+      expect(code).to.equal(1);
+      expect(stderr).to.include(complaint);
+    });
+  }
 
   it('say which record differs if the topic has changed it', async () => {
     await produceRaw(kafka, source, [{ key: 'a', value: '1', partition: 1, timestamp: '1000' }]);

@@ -4,6 +4,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { kafkaTools } from '../../support/kafka/tools.ts';
 import {
   abortedTransaction,
+  addPartitions,
   createTopic,
   freshTopicName,
   keepsOldRecords,
@@ -197,14 +198,28 @@ describe(`bitacora produce and consume on ${kafkaName}`, function () {
     expect(await outputOf(kafka, ['consume', topic, '--group', group, '--exit'])).to.equal('');
   });
 
-  it('leave no group behind without one', async () => {
+  it('join no group without one', async () => {
     await produce([], 'a\n');
     const reader = new CliProcess(kafka, ['consume', topic, '--from-beginning']);
     await reader.shows('a');
-    expect(await outputOf(kafka, ['groups', 'list'])).to.match(/^bitacora-cli-/m);
+    expect(await outputOf(kafka, ['groups', 'list'])).not.to.match(/^bitacora-cli-/m);
     reader.child.kill('SIGINT');
     expect((await reader.result()).code).to.equal(0);
-    expect(await outputOf(kafka, ['groups', 'list'])).not.to.match(/^bitacora-cli-/m);
+  });
+
+  it('follow a partition that is added, and a topic that is created again', async () => {
+    await produce(['--partition', '0'], 'first\nsecond\n');
+    const reader = new CliProcess(kafka, ['consume', topic, '--from-beginning']);
+    await reader.shows('second');
+    await addPartitions(kafka, topic, 4);
+    await produce(['--partition', '3'], 'added\n');
+    await reader.shows('added');
+    await outputOf(kafka, ['topics', 'delete', topic]);
+    await createTopic(kafka, topic);
+    await produce([], 'again\n');
+    await reader.shows('again');
+    reader.child.kill('SIGINT');
+    expect((await reader.result()).stdout.toString()).to.equal('first\nsecond\nadded\nagain\n');
   });
 
   it('follow the topic until Ctrl-C', async () => {

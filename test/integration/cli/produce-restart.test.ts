@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { freePort } from '../../support/kafka/ports.ts';
 import { CliProcess, outputOf } from '../../support/nodes/cli-process.ts';
 
-describe('bitacora produce while the broker restarts', function () {
+describe('bitacora produce and export while the broker restarts', function () {
   this.timeout(120_000);
   const processes: CliProcess[] = [];
   let folder: string;
@@ -20,7 +20,7 @@ describe('bitacora produce while the broker restarts', function () {
     await rm(folder, { recursive: true });
   });
 
-  it('waits for the broker, and writes each record once', async () => {
+  it('wait for the broker, and write and read each record once', async () => {
     const port = String(await freePort());
     const kafka = { brokerList: `127.0.0.1:${port}` };
     const start = (...argv: string[]): CliProcess => processes[processes.push(new CliProcess(kafka, argv)) - 1]!;
@@ -31,6 +31,8 @@ describe('bitacora produce while the broker restarts', function () {
     const producer = start('produce', 'lines', '--key', 'k');
     producer.child.stdin!.write('before\n');
     await outputOf(kafka, ['consume', 'lines', '--from-beginning', '--max-messages', '1']);
+    const exporter = start('export', '--topic', 'lines', '--follow');
+    await exporter.shows('before');
 
     broker.child.kill('SIGKILL');
     await broker.result();
@@ -40,5 +42,7 @@ describe('bitacora produce while the broker restarts', function () {
     const { code, stderr } = await producer.result();
     expect([code, stderr]).to.deep.equal([0, '2 records written to lines\n']);
     expect(await outputOf(kafka, ['consume', 'lines', '--from-beginning', '--exit'])).to.equal('before\nafter\n');
+    exporter.child.kill('SIGINT');
+    expect(await exporter.result()).to.deep.include({ code: 0, stderr: '2 records exported from lines\n' });
   });
 });

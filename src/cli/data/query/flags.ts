@@ -59,7 +59,7 @@ export const queryFlags = {
   },
   zone: {
     type: text(/^.+$/, 'the name of a time zone', 'ZONE'),
-    help: 'The time zone of the ranges of --every, and of the times without an offset in --filter and --where, such as Europe/Madrid. Default: UTC.',
+    help: 'The time zone of the ranges of --every, and of the times without an offset in --filter, --where, --since and --until, such as Europe/Madrid. Default: UTC.',
   },
   count: { help: 'Print how many entries match, in all or in each group.' },
   sum: { type: fieldList, many: true, help: 'Print the exact sum of the numbers in each of these fields.' },

@@ -17,7 +17,8 @@ const retryMs = 250;
  * Prints all pages up to the limit. JSON is printed page by page. A table or CSV is printed at the end, because its
  * columns depend on all rows.
  */
-export async function printOnce(flags: QueryFlags, question: Question, { output, note }: CliContext): Promise<void> {
+export async function printOnce(flags: QueryFlags, question: Question, context: CliContext): Promise<void> {
+  const { output, note } = context;
   const { kind, limit } = question;
   const kept: string[] = [];
   const work: Pick<Answer, 'index' | 'examined'>[] = [];
@@ -40,16 +41,26 @@ export async function printOnce(flags: QueryFlags, question: Question, { output,
     hasNotJson ||= page.hasNotJson;
     if (after !== undefined && page.after === after) throw new NodeError(`${flags.node} returned the same page twice`);
   } while (page.after !== undefined && found <= limit && !output.closed.aborted);
+  await printKept(flags, question, kept, context);
+  if (found === 0 && !flags.json) note('No entry matches.');
+  if (found > limit) note(`Stopped after ${limit}; more ${kind} match. Raise --limit, or write --limit all.`);
+  for (const line of [...cutNotes(cut), ...notesOn({ ...page, hasNotJson, hints: [...hints.values()] })]) note(line);
+  if (!flags.json && !flags.csv) note(workNote(work));
+}
+
+/** Prints the items of all pages as CSV or as a table. */
+export async function printKept(
+  flags: QueryFlags,
+  question: Question,
+  kept: readonly string[],
+  { output, note }: CliContext,
+): Promise<void> {
   if (flags.csv) await printCsv(csvOf(question, kept), output);
   else if (kept.length > 0) {
     const { lines, notes } = tableOf(question, kept, output.isTerminal);
     for (const line of lines) await output.write(`${line}\n`);
     for (const line of notes) note(line);
   }
-  if (found === 0 && !flags.json) note('No entry matches.');
-  if (found > limit) note(`Stopped after ${limit}; more ${kind} match. Raise --limit, or write --limit all.`);
-  for (const line of [...cutNotes(cut), ...notesOn({ ...page, hasNotJson, hints: [...hints.values()] })]) note(line);
-  if (!flags.json && !flags.csv) note(workNote(work));
 }
 
 async function printCsv(lines: readonly string[], output: Output): Promise<void> {

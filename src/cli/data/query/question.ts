@@ -6,7 +6,7 @@ import { withCommas } from '../../../runtime/with-commas.ts';
 import { includeOf } from '../includes.ts';
 import { filterOf, notJsonNote, sinceNotes } from '../where.ts';
 import { defaultLimit, type QueryFlags } from './flags.ts';
-import { filterInZone, groupInZone, zoneOf } from './zoned.ts';
+import { filterInZone, groupInZone, type TableTimes, timesOnNode, zoneOf } from './zoned.ts';
 
 /** The query that the flags describe. */
 export interface Question {
@@ -47,21 +47,31 @@ export interface Answer {
 
 const operators = ['sum', 'avg', 'min', 'max'] as const;
 
+/** The facts about the source of the rows that --zone needs. */
+interface ZoneFacts {
+  timesOf(): Promise<TableTimes | undefined>;
+  /** Whether --since or --until is given. */
+  readonly hasBounds: boolean;
+}
+
 /** Builds the query that the flags describe. Rejects with a `UsageError` if they cannot be combined. */
-export async function questionOf(flags: QueryFlags): Promise<Question> {
+export async function questionOf(
+  flags: QueryFlags,
+  { timesOf, hasBounds }: ZoneFacts = { timesOf: () => timesOnNode(flags), hasBounds: false },
+): Promise<Question> {
   const { limit = defaultLimit, prefix } = flags;
   if (flags.csv && flags.json) throw new UsageError('--csv and --json exclude each other');
   if (flags.csv && flags.live) throw new UsageError('CSV holds one result, so --live goes without --csv. Use --json');
   if (flags.live && limit > queryLimitMax) throw new UsageError(`with --live, --limit may be up to ${queryLimitMax}`);
   const searches = flags.search.map(($search) => JSON.stringify({ $search }));
   const given = filterOf([...flags.where, ...searches], flags.filter);
-  if (flags.zone !== undefined) zoneOf(flags.zone);
-  const { kind, columns, members } = shapeOf(flags);
+  const zone = flags.zone === undefined ? undefined : zoneOf(flags.zone);
+  const { kind, columns, members } = shapeOf(flags, hasBounds);
   const include = includeOf(flags.include);
   if (include !== undefined && kind !== 'entries') {
     throw new UsageError('--include adds rows to entries, so it goes without --count, --group, --sum and the like');
   }
-  const where = await filterInZone(flags, given);
+  const where = await filterInZone(zone, given, timesOf);
   const included = include === undefined ? '' : `"include":${include.json},`;
   const body = (found: number, more: object): string => {
     // Ask for one item more than --limit allows. If it arrives, the command can tell the user that the result was cut
@@ -73,11 +83,14 @@ export async function questionOf(flags: QueryFlags): Promise<Question> {
   return { kind, columns, limit, body, shown: (item) => (kind === 'groups' ? groupInZone(flags, item) : item) };
 }
 
-function shapeOf(flags: QueryFlags): Pick<Question, 'kind' | 'columns'> & { readonly members: object } {
+function shapeOf(
+  flags: QueryFlags,
+  hasBounds: boolean,
+): Pick<Question, 'kind' | 'columns'> & { readonly members: object } {
   const sort = flags.sort.flat();
   const fields = flags.fields.flat();
   const order = sort.length > 0 ? { sort } : {};
-  const hasFilter = flags.where.length + flags.filter.length > 0;
+  const hasFilter = hasBounds || flags.where.length + flags.filter.length > 0;
   if (flags.zone !== undefined && !hasFilter && flags.every.every(({ every }) => typeof every === 'number')) {
     throw new UsageError('--zone goes with a length of time in --every, such as --every ts=1d, or with a filter');
   }
@@ -146,11 +159,11 @@ export function answerOf({ kind, shown }: Question, json: string): Answer {
  * warning if the table keeps only the newest records. The callers add the remarks about an empty or truncated result.
  */
 export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] {
-  const said = hints.map(
-    ({ code, message }) =>
-      printable(message) + (code === 'conditions_joined' ? ' Write --where before each condition.' : ''),
-  );
-  return [...said, ...(hasNotJson ? [notJsonNote] : []), ...sinceNotes(completeSince)];
+  return [...hints.map(hintLine), ...(hasNotJson ? [notJsonNote] : []), ...sinceNotes(completeSince)];
+}
+
+export function hintLine({ code, message }: Answer['hints'][number]): string {
+  return printable(message) + (code === 'conditions_joined' ? ' Write --where before each condition.' : '');
 }
 
 /** Returns a note on how many rows the node examined for all pages, and with which index. */

@@ -7,8 +7,8 @@ import type { QueryFlags } from './flags.ts';
 
 // This file implements --zone, with which the query command reads and prints times as the local time of that zone.
 
-interface TableJson {
-  readonly table: string;
+/** Says which fields of a table hold times. */
+export interface TableTimes {
   readonly types?: Readonly<Record<string, string>>;
   readonly timeFields?: readonly string[];
   readonly dateFields?: readonly string[];
@@ -24,17 +24,25 @@ export function zoneOf(name: string): Zone {
   throw new UsageError(`there is no time zone ${JSON.stringify(name)}: write a name such as Europe/Madrid`);
 }
 
-/**
- * Converts the local times in a filter to UTC. A local time is one without a UTC offset, and is read in the time zone
- * of --zone. The function asks the node which fields hold times. Throws a `UsageError` if a local time is compared with
- * a field that holds neither times nor dates.
- */
-export async function filterInZone(flags: QueryFlags, where: string): Promise<string> {
-  if (flags.zone === undefined || !withoutOffset.test(where)) return where;
-  const zone = zoneOf(flags.zone);
+/** Asks the node which fields of the table hold times. Returns undefined if it has no such table. */
+export async function timesOnNode(flags: QueryFlags): Promise<TableTimes | undefined> {
   const page = await askNode({ ...flags, table: undefined }, { page: '/tables', query: {} });
-  const { tables } = JSON.parse(page) as { tables: readonly TableJson[] };
-  const table = tables.find((each) => each.table === (flags.table ?? each.table));
+  const { tables } = JSON.parse(page) as { tables: readonly (TableTimes & { readonly table: string })[] };
+  return tables.find((each) => each.table === (flags.table ?? each.table));
+}
+
+/**
+ * Converts the local times in a filter to UTC. A local time is one without a UTC offset, and is read in `zone`.
+ * `timesOf` is called only if the filter has one. Throws a `UsageError` if a local time is compared with a field that
+ * holds neither times nor dates.
+ */
+export async function filterInZone(
+  zone: Zone | undefined,
+  where: string,
+  timesOf: () => Promise<TableTimes | undefined>,
+): Promise<string> {
+  if (zone === undefined || !withoutOffset.test(where)) return where;
+  const table = await timesOf();
   // If the table is unknown, the query itself will report that.
   if (table === undefined) return where;
   const { types = {}, timeFields = [], dateFields = [] } = table;
@@ -43,7 +51,7 @@ export async function filterInZone(flags: QueryFlags, where: string): Promise<st
     const time = parseTime(/^.{10}[T ]\d\d$/.test(text) ? `${text}:00` : text);
     if (time === undefined || dateFields.includes(field)) return json;
     if (!timeFields.includes(field) && !/^(time|epoch)/.test(types[field] ?? '')) {
-      const remedy = 'Give the field a type in the table\'s "types", or leave --zone out';
+      const remedy = 'Give the field a type in the table\'s "types" (with a broker, in --types), or leave --zone out';
       throw new UsageError(`--zone cannot apply to ${json}, because "${field}" does not compare as a time. ${remedy}`);
     }
     // Convert only the whole seconds with the zone. The fraction of a second is appended again below.
@@ -77,9 +85,14 @@ export function groupInZone({ zone: name, every }: QueryFlags, group: string): s
     // start to the time zone of --zone could change the day.
     const isDate = !/\d[smh]$/.test(String(length)) && json.endsWith('T00:00:00.000Z"');
     if (offsetMs === 0 || isDate) return `${JSON.stringify(field)}:${json}`;
-    const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, offsetMs % 60_000 === 0 ? 16 : 19);
-    const local = new Date(startMs + offsetMs).toISOString().slice(0, -1);
-    return `${JSON.stringify(field)}:"${local}${offsetMs < 0 ? '-' : '+'}${offset}"`;
+    return `${JSON.stringify(field)}:"${timeInZone(zone, startMs)}"`;
   });
   return `{${members}}`;
+}
+
+/** Returns a moment as the zone's local time with its offset, such as 2026-03-01T11:00:00.000+01:00. */
+export function timeInZone(zone: Zone, timeMs: number): string {
+  const offsetMs = zone.offsetAt(timeMs);
+  const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, offsetMs % 60_000 === 0 ? 16 : 19);
+  return `${new Date(timeMs + offsetMs).toISOString().slice(0, -1)}${offsetMs < 0 ? '-' : '+'}${offset}`;
 }

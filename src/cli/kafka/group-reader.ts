@@ -1,51 +1,26 @@
-import { randomUUID } from 'node:crypto';
-import kafkajs, {
-  type Admin,
-  type Consumer,
-  type EachBatchPayload,
-  type KafkaMessage,
-  type PartitionAssigner,
-} from 'kafkajs';
+import type { Admin, Consumer, EachBatchPayload, KafkaMessage } from 'kafkajs';
 import type { Brokers } from '../../kafka/connection/brokers.ts';
 import { kafkajsClient } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
-import { FatalError } from '../../runtime/errors.ts';
 import { registerCodecs } from './codecs.ts';
 import { EndWatch, keyOf, type WatchedPartition } from './end-watch.ts';
 import { committedOffsets } from './groups.ts';
 import { asFatal, withAdmin } from './kafkajs-admin.ts';
-import type { LoggedRecord } from './record-json.ts';
+import type { LoggedRecord, RecordSink } from './record-json.ts';
 import { maxMessageBytes, partitionBounds, topicMetadata } from './topics.ts';
 
-/** Where to start reading in each partition. `back` starts the given number of offsets before the end. */
-export type Start =
-  | { readonly kind: 'beginning' | 'end' }
-  | { readonly kind: 'offset'; readonly offset: number }
-  | { readonly kind: 'back'; readonly records: number }
-  /**
-   * `positions` has the start offset of each partition. A partition that is not listed starts with its oldest record.
-   */
-  | { readonly kind: 'positions'; readonly positions: ReadonlyMap<number, number> };
-
-export interface ReadRequest {
+export interface GroupRequest {
   readonly topics: readonly string[];
-  /** The group whose offsets the reader continues from and commits, or undefined to read without a group. */
-  readonly group: string | undefined;
-  /** Where to start reading. With a group, it applies only to partitions without a committed offset. */
-  readonly start: Start;
-  readonly partition: number | undefined;
+  /** The group whose offsets the reader continues from and commits. */
+  readonly group: string;
+  /** Whether a partition without a committed offset is read from its oldest record, instead of from its end. */
+  readonly fromBeginning: boolean;
   readonly recordsMax: number | undefined;
   /** Whether to stop at the ends that the partitions have when reading starts. */
   readonly stopsAtEnd: boolean;
   readonly readUncommitted: boolean;
 }
-
-/**
- * A callback that processes records. The reader waits for its promise before it commits the records and reads further
- * ones.
- */
-export type RecordSink = (records: readonly LoggedRecord[]) => Promise<void>;
 
 const mebibyte = 1024 * 1024;
 /** The size limit of a fetch. It is below the brokers' own limit for a response (`fetch.max.bytes`, 55 MiB). */
@@ -55,10 +30,10 @@ const recordsAtOnce = 500;
 const heartbeatEveryMs = 3_000;
 const examineEveryMs = 500;
 
-/** Reads until `signal` aborts or the request is fulfilled. Rejects with a `FatalError`. */
-export async function readRecords(
+/** Reads as a member of a group until `signal` aborts or the request is fulfilled. Rejects with a `FatalError`. */
+export async function readInGroup(
   connection: KafkaConnection,
-  request: ReadRequest,
+  request: GroupRequest,
   sink: RecordSink,
   signal: AbortSignal,
 ): Promise<void> {
@@ -73,81 +48,41 @@ export async function readRecords(
       await reading.run(admin, signal);
     } finally {
       await reading.close();
-      // kafkajs cannot consume without a group, so the reader made a temporary one if the user named none. Delete that
-      // group.
-      if (request.group === undefined) await admin.deleteGroups([reading.groupId]).catch(() => undefined);
     }
   });
-}
-
-/** Reads the committed records of one topic without a group. */
-export function readTopic(
-  connection: KafkaConnection,
-  topic: string,
-  { start, stopsAtEnd }: Pick<ReadRequest, 'start' | 'stopsAtEnd'>,
-  sink: RecordSink,
-  signal: AbortSignal,
-): Promise<void> {
-  const all = { group: undefined, partition: undefined, recordsMax: undefined, readUncommitted: false };
-  return readRecords(connection, { topics: [topic], start, stopsAtEnd, ...all }, sink, signal);
 }
 
 /** Finds out where to start and stop in each partition. */
 async function survey(
   admin: Admin,
   brokers: Brokers,
-  { topics, group, start, partition }: ReadRequest,
+  { topics, group, fromBeginning }: GroupRequest,
 ): Promise<{ partitions: WatchedPartition[]; batchBytesMax: number }> {
   await topicMetadata(brokers, topics);
   const committed = new Map(
-    group === undefined
-      ? []
-      : (await committedOffsets(admin, group)).map((each) => [keyOf(each.topic, each.partition), each.offset]),
+    (await committedOffsets(admin, group)).map((each) => [keyOf(each.topic, each.partition), each.offset]),
   );
   const partitions: WatchedPartition[] = [];
   let batchBytesMax = 0;
   for (const topic of topics) {
     batchBytesMax = Math.max(batchBytesMax, await maxMessageBytes(admin, topic));
-    const bounds = [...(await partitionBounds(admin, brokers, topic))].filter(
-      ([id]) => partition === undefined || id === partition,
-    );
-    if (bounds.length === 0) throw new FatalError(`topic "${topic}" has no partition ${partition}`);
-    for (const [id, { earliest, end }] of bounds) {
-      const position = committed.get(keyOf(topic, id)) ?? startOf(start, id, earliest, end);
+    for (const [id, { earliest, end }] of await partitionBounds(admin, brokers, topic)) {
+      const position = committed.get(keyOf(topic, id)) ?? (fromBeginning ? earliest : end);
       partitions.push({ topic, partition: id, position: Math.max(position, earliest), end });
     }
   }
   return { partitions, batchBytesMax };
 }
 
-function startOf(start: Start, partition: number, earliest: number, end: number): number {
-  switch (start.kind) {
-    case 'beginning':
-      return earliest;
-    case 'end':
-      return end;
-    case 'offset':
-      return Math.min(end, start.offset);
-    case 'back':
-      return end - start.records;
-    case 'positions':
-      return start.positions.get(partition) ?? earliest;
-  }
-}
-
-/** Runs one kafkajs consumer for a `ReadRequest`, and passes its records to the sink. */
+/** Runs one kafkajs consumer for a `GroupRequest`, and passes its records to the sink. */
 class Reading {
-  readonly groupId: string;
   readonly #connection: KafkaConnection;
-  readonly #request: ReadRequest;
+  readonly #request: GroupRequest;
   readonly #sink: RecordSink;
   readonly #consumer: Consumer;
   readonly #watch: EndWatch;
   readonly #finished = new AbortController();
-  /**
-   * The next offset to read in each partition. If the user named no group, the consumer seeks to these offsets whenever
-   * it joins its temporary group.
-   */
+  /** The next offset to read in each partition. */
   readonly #positions: Map<string, WatchedPartition>;
   #recordsLeft: number;
   #failure: unknown;
@@ -155,7 +90,7 @@ class Reading {
   constructor(
     connection: KafkaConnection,
     brokers: Brokers,
-    request: ReadRequest,
+    request: GroupRequest,
     partitions: readonly WatchedPartition[],
     batchBytesMax: number,
     sink: RecordSink,
@@ -164,14 +99,13 @@ class Reading {
     this.#request = request;
     this.#sink = sink;
     this.#recordsLeft = request.recordsMax ?? Number.POSITIVE_INFINITY;
-    this.groupId = request.group ?? `bitacora-cli-${randomUUID()}`;
     this.#positions = new Map(partitions.map((each) => [keyOf(each.topic, each.partition), each]));
     this.#watch = new EndWatch(partitions, brokers, request.readUncommitted ? 'read_uncommitted' : 'read_committed');
     const share = Math.min(partitionBytesMax, Math.floor(fetchBytesMax / partitions.length));
     // The consumer retries forever if the brokers go away. They responded a moment ago, so the addresses are right and
     // the outage is probably temporary.
     this.#consumer = kafkajsClient(connection, Number.MAX_SAFE_INTEGER).consumer({
-      groupId: this.groupId,
+      groupId: request.group,
       allowAutoTopicCreation: false,
       readUncommitted: request.readUncommitted,
       maxWaitTimeInMs: 500,
@@ -180,7 +114,6 @@ class Reading {
       // partition is the first in the response.
       maxBytesPerPartition: Math.max(share, batchBytesMax),
       maxBytes: fetchBytesMax,
-      ...(request.partition === undefined ? {} : { partitionAssigners: [onePartitionAssigner(request.partition)] }),
       retry: {
         retries: Number.MAX_SAFE_INTEGER,
         initialRetryTime: 250,
@@ -192,24 +125,18 @@ class Reading {
 
   async run(admin: Admin, signal: AbortSignal): Promise<void> {
     const consumer = this.#consumer;
-    const { topics, group, start } = this.#request;
+    const { topics, fromBeginning } = this.#request;
     const ends = AbortSignal.any([signal, this.#finished.signal]);
     consumer.on(consumer.events.CRASH, ({ payload }) => {
       // kafkajs restarts the consumer itself after temporary errors.
       if (!payload.restart) this.#fail(payload.error);
     });
     consumer.on(consumer.events.END_BATCH_PROCESS, () => this.#finishAtEnd());
-    if (group === undefined) consumer.on(consumer.events.GROUP_JOIN, () => this.#seek());
     const reads = async (): Promise<void> => {
       await consumer.connect();
-      // If the user named no group, the reader seeks to its start offsets itself. `fromBeginning` then only says where
-      // to resume if Kafka deletes unread records.
-      await consumer.subscribe({
-        topics: [...topics],
-        fromBeginning: group === undefined || start.kind === 'beginning',
-      });
+      await consumer.subscribe({ topics: [...topics], fromBeginning });
       await consumer.run({
-        autoCommit: group !== undefined,
+        autoCommit: true,
         eachBatchAutoResolve: false,
         eachBatch: (payload) => this.#onBatch(payload, ends),
       });
@@ -239,14 +166,8 @@ class Reading {
     if (this.#request.stopsAtEnd && this.#watch.done) this.#finished.abort();
   }
 
-  #seek(): void {
-    for (const { topic, partition, position } of this.#positions.values()) {
-      this.#consumer.seek({ topic, partition, offset: String(position) });
-    }
-  }
-
   async #examine(admin: Admin): Promise<void> {
-    if (this.#request.group !== undefined) await this.#followGroup(admin);
+    await this.#followGroup(admin);
     await this.#watch.examine();
     this.#finishAtEnd();
   }
@@ -258,10 +179,10 @@ class Reading {
    * offset.
    */
   async #followGroup(admin: Admin): Promise<void> {
-    const committed = await committedOffsets(admin, this.groupId).catch(() => undefined);
+    const committed = await committedOffsets(admin, this.#request.group).catch(() => undefined);
     if (committed === undefined) return;
     const offsets = new Map(committed.map(({ topic, partition, offset }) => [keyOf(topic, partition), offset]));
-    const fromBeginning = this.#request.start.kind === 'beginning';
+    const { fromBeginning } = this.#request;
     for (const [key, { topic, partition, end }] of this.#positions) {
       this.#watch.advance(topic, partition, offsets.get(key) ?? (fromBeginning ? 0 : end));
     }
@@ -270,8 +191,8 @@ class Reading {
   async #onBatch(payload: EachBatchPayload, ends: AbortSignal): Promise<void> {
     const { batch, resolveOffset, heartbeat, isRunning, isStale } = payload;
     const { topic, partition, messages } = batch;
-    // Records below the reader's position are skipped. kafkajs may deliver such records if it fetched them before a
-    // seek, or if the position is in the middle of a batch.
+    // Records below the reader's position are skipped. kafkajs may deliver such records if the position is in the
+    // middle of a batch.
     const from = this.#positions.get(keyOf(topic, partition))?.position ?? 0;
     for (let at = 0; at < messages.length; ) {
       if (ends.aborted || !isRunning() || isStale()) return;
@@ -327,30 +248,4 @@ function asRecord(topic: string, partition: number, message: KafkaMessage): Logg
     value,
     headers,
   };
-}
-
-const { MemberAssignment, MemberMetadata } = kafkajs.AssignerProtocol;
-const version = 0;
-const userData = Buffer.alloc(0);
-
-/** Assigns one partition of each topic to the only member of a temporary group. */
-function onePartitionAssigner(partition: number): PartitionAssigner {
-  const name = 'bitacora-one-partition';
-  return () => ({
-    name,
-    version,
-    assign: async ({ members, topics }) =>
-      members.map(({ memberId }) => ({
-        memberId,
-        memberAssignment: MemberAssignment.encode({
-          version,
-          assignment: Object.fromEntries(topics.map((topic) => [topic, [partition]])),
-          userData,
-        }),
-      })),
-    protocol: ({ topics }) => ({
-      name,
-      metadata: MemberMetadata.encode({ version, topics: [...topics], userData }),
-    }),
-  });
 }

@@ -1,0 +1,70 @@
+import { kafkaOptions } from '../../../kafka/settings/kafka-options.ts';
+import { listOf, type OptionType } from '../../../runtime/options/option-types.ts';
+import { flagOf, UsageError, type ValuesOf } from '../../../runtime/options/read-options.ts';
+import { registryOptions } from '../../../server/config/registry-options.ts';
+import { command } from '../../command.ts';
+import { defaultLimit, queryFlags } from '../query/flags.ts';
+import { filterFlags, nowNotes } from '../where.ts';
+import { logFlags } from './flags.ts';
+
+const headerPatterns: OptionType<readonly string[]> = {
+  label: 'names of headers, separated by commas, in which * stands for any text',
+  placeholder: 'NAME,...',
+  parse: (value) => listOf(value, (name) => name || undefined),
+};
+
+const { topics, ...readingFlags } = logFlags;
+
+const searchFlags = {
+  topics: { ...topics, help: `${topics.help} Required.` },
+  ...filterFlags,
+  search: { ...queryFlags.search, help: 'The same as one of the WORDS.' },
+  fields: queryFlags.fields,
+  limit: { ...queryFlags.limit, help: `The most matches to print. Default: ${defaultLimit}, and all with --replay.` },
+  count: { help: 'Print how many records match.' },
+  json: queryFlags.json,
+  zone: {
+    ...queryFlags.zone,
+    help: 'The time zone in which each line begins, and of the times without an offset in --since, --until, --filter and --where, such as Europe/Madrid. Default: UTC.',
+  },
+  replay: {
+    help: 'Print the records as "bitacora produce --format json" reads them: in the order of each partition, with the same bytes and headers, and without partition and timestamp.',
+  },
+  dropHeader: { type: headerPatterns, many: true, help: 'With --replay, headers to leave out. * stands for any text.' },
+  ...readingFlags,
+} as const;
+
+export type SearchFlags = ValuesOf<typeof searchFlags>;
+
+export const searchCommand = command({
+  path: ['search'],
+  summary: 'find records in topics of any size, on any Kafka',
+  takes: '[WORDS...]',
+  flags: searchFlags,
+  unlistedFlags: { ...kafkaOptions, ...registryOptions },
+  notes: [
+    'A record matches if it has all WORDS in its value, key or headers, whatever the letter case and accents, and fits the filters. Matches are printed as they are found, the newest first, with time, topic and partition:offset.',
+    'It guesses the formats of each topic, joins no group and writes nothing. The options of "bitacora start" for Kafka and for a schema registry work too, such as --schema-registry-url. stderr says what the search has missed. See docs/LOG.md.',
+    'The exit code is 0 also if nothing matches. It is 1 if --log-bytes-max or Ctrl-C has cut the search, or if a topic could not be read.',
+    'Send --replay to a file, and give that to "bitacora produce" only after exit code 0. A replay that has failed ends with a line that makes "bitacora produce" fail too, after the records before it. See docs/RECIPES.md.',
+  ],
+  examples: [
+    "bitacora search ORD-10643 --broker-list kafka-1:9092 --topics 'orders,pay*' --since 7d",
+    "bitacora search --topics logs --filter 'level=error ms>900' --since 2026-03-01 --until 2026-03-02 --count",
+    "bitacora search timeout --topics orders-dlt --replay --drop-header 'kafka_dlt-*' > replay.jsonl",
+  ],
+  async run({ flags, positionals: words }, context) {
+    if (flags.topics.length === 0) throw new UsageError(`"search" needs --topics, such as --topics 'orders,pay*'`);
+    if (words.includes('')) throw new UsageError('a word is empty: remove it to match all records');
+    if (flags.dropHeader.length > 0 && !flags.replay) throw new UsageError('--drop-header goes with --replay');
+    if (flags.count) refuse(flags, '--count', ['limit', 'fields', 'replay']);
+    if (flags.replay) refuse(flags, '--replay', ['fields', 'json']);
+    for (const line of nowNotes(flags.where)) context.note(line);
+    await (await import('./search.ts')).search(flags, words, context);
+  },
+});
+
+function refuse(flags: SearchFlags, given: string, names: readonly (keyof SearchFlags)[]): void {
+  const name = names.find((each) => [flags[each]].flat().some(Boolean));
+  if (name !== undefined) throw new UsageError(`${flagOf(name, searchFlags[name])} does not work with ${given}`);
+}

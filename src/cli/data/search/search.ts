@@ -1,0 +1,67 @@
+import type { Projection } from '../../../formats/documents/projection.ts';
+import type { Zone } from '../../../formats/times/zone.ts';
+import { withCommas } from '../../../runtime/with-commas.ts';
+import type { LogMatch } from '../../../server/explore/local-log.ts';
+import type { CliContext } from '../../command.ts';
+import { incompleteLine } from '../../kafka/record-json.ts';
+import { memberOf } from '../../print/entry-text.ts';
+import { printableJson } from '../../print/escapes.ts';
+import { defaultLimit } from '../query/flags.ts';
+import { filterInZone, timeInZone, zoneOf } from '../query/zoned.ts';
+import { filterOf } from '../where.ts';
+import { fatalGaps, type LogReading, withLog } from './log-reading.ts';
+import { replayLine } from './replay.ts';
+import type { SearchFlags } from './search-command.ts';
+
+/** A replay is usually the last use of its records, so it also fails if it has lost some that it set out to read. */
+const fatalInReplay = { ...fatalGaps, damaged: 'some batches are damaged', lost: 'Kafka deleted records meanwhile' };
+
+/** Runs `bitacora search`, whose flags have been checked. */
+export async function search(flags: SearchFlags, words: readonly string[], context: CliContext): Promise<void> {
+  try {
+    await withLog(flags, flags.topics.flat(), context, (log) => printMatches(flags, words, log, context));
+  } catch (error) {
+    // A shell ignores the exit code of a pipe's first command, so the output itself has to make `produce` fail.
+    if (flags.replay) await context.output.write(`${incompleteLine}\n`).catch(() => undefined);
+    throw error;
+  }
+}
+
+async function printMatches(
+  flags: SearchFlags,
+  words: readonly string[],
+  log: LogReading,
+  { output }: CliContext,
+): Promise<void> {
+  const { count, json, replay, limit = replay ? Number.POSITIVE_INFINITY : defaultLimit } = flags;
+  const zone = flags.zone === undefined ? undefined : zoneOf(flags.zone);
+  const searches = [...words, ...flags.search].map(($search) => JSON.stringify({ $search }));
+  const where = await filterInZone(zone, filterOf([...flags.where, ...searches], flags.filter), () => log.timeFields());
+  const named = flags.fields.length > 0 ? flags.fields.flat() : undefined;
+  const request = { ...log.request({ where, count, fields: named, oldestFirst: replay }), matchesMax: limit };
+  const { fields } = request.query;
+  const dropped = flags.dropHeader.flat();
+  const print = async (match: LogMatch): Promise<void> => {
+    if (replay) return log.write(`${replayLine(match, dropped)}\n`);
+    return log.write(`${printableJson(json ? await match.json(fields) : await lineOf(match, fields, zone))}\n`);
+  };
+  const result = await log.run(request, print, replay);
+  const { matches, tables } = result.report;
+  if (count) await log.write(json ? `{"count":${result.count}}\n` : `${result.count}\n`);
+  else if (matches >= limit && tables.some(({ offsetsLeft }) => offsetsLeft > 0) && !output.closed.aborted) {
+    log.note(`Stopped after ${withCommas(limit)}; more records may match. Raise --limit, or write --limit all.`);
+  }
+  log.conclude([result], { isEmpty: matches === 0 && !count, fatal: replay ? fatalInReplay : fatalGaps });
+}
+
+async function lineOf(match: LogMatch, fields: Projection | undefined, zone: Zone | undefined): Promise<string> {
+  const { partition, offset, timestampMs } = match.stored;
+  const utc = timestampMs < 0 ? null : new Date(timestampMs).toJSON();
+  const time = utc !== null && zone !== undefined ? timeInZone(zone, timestampMs) : utc;
+  const row = memberOf(await match.json(fields), 'value');
+  // The line begins with these members of `$record`, so the row need not repeat them.
+  const repeated = `,"time":${JSON.stringify(utc)},"partition":${partition},"offset":${offset}`;
+  const at = fields === undefined ? row.lastIndexOf(repeated) : -1;
+  const rest = at < 0 ? row : row.slice(0, at) + row.slice(at + repeated.length);
+  return `${time ?? '-'}  ${match.name}  ${partition}:${offset}  ${rest}`;
+}

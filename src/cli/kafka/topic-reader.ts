@@ -1,0 +1,335 @@
+import { TopicAdmin } from '../../kafka/admin.ts';
+import type { Brokers } from '../../kafka/connection/brokers.ts';
+import { WireClientError } from '../../kafka/connection/client-error.ts';
+import { excessiveHeaders, type HeaderList, type Log, type PartitionEnds, type RecordSlices } from '../../kafka/log.ts';
+import type { KafkaConnection } from '../../kafka/options.ts';
+import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
+import { WireError, WireReader } from '../../kafka/protocol/wire.ts';
+import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
+import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
+import { BitacoraError, FatalError } from '../../runtime/errors.ts';
+import { withAdmin } from './kafkajs-admin.ts';
+import { headersByName, type LoggedRecord, type RecordSink } from './record-json.ts';
+import { ledMetadata } from './topics.ts';
+
+/** Where to start reading in each partition. `back` starts the given number of offsets before the end. */
+export type Start =
+  | { readonly kind: 'beginning' | 'end' }
+  | { readonly kind: 'offset'; readonly offset: number }
+  | { readonly kind: 'back'; readonly records: number };
+
+type TopicLog = Pick<Log, 'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch'>;
+
+export interface ReadRequest {
+  readonly topics: readonly string[];
+  readonly start: Start;
+  readonly partition?: number | undefined;
+  /** Whether to stop at the ends that the partitions have when reading starts. */
+  readonly stopsAtEnd: boolean;
+  /** Once this signal aborts, a reader that follows reads up to the ends that the partitions have then, and stops. */
+  readonly finish?: AbortSignal;
+  readonly readUncommitted?: boolean;
+  /** Whether to begin a topic again if it is replaced or truncated while the reader waits. By default, that fails. */
+  readonly mayBeginAgain?: boolean;
+  /** Returns the part of a topic's offsets that is worth reading. `log.ends` has the offsets that `start` selects. */
+  narrow?(topic: string, log: TopicLog): Promise<readonly (readonly [partition: number, from: number, to: number])[]>;
+  /** Gets a line about records that Kafka has deleted before they were read. */
+  note(line: string): void;
+}
+
+interface Topic {
+  readonly name: string;
+  readonly log: TopicLog;
+  id: string | undefined;
+  readonly lanes: Map<number, Lane>;
+}
+
+/** The offsets of one partition that are known to exist, and have not been fetched. */
+interface Lane {
+  readonly topic: Topic;
+  readonly reader: PartitionReader;
+  from: number;
+  to: number;
+}
+
+const pieceBytesMax = 1024 * 1024;
+const pieceBytesMin = 64 * 1024;
+const piecesAheadMax = 4;
+const recordsAtOnce = 500;
+/** A reader that follows asks for the ends of the partitions more and more rarely while they stay the same. */
+const lookAgainMsMin = 25;
+const lookAgainMsMax = 250;
+const retryMs = 500;
+const giveUpAfterMs = 30_000;
+
+/**
+ * Reads topics without a consumer group, each partition in its order, until `signal` aborts or the request is
+ * fulfilled. Rejects with a `FatalError`.
+ */
+export function readTopics(
+  connection: KafkaConnection,
+  request: ReadRequest,
+  sink: RecordSink,
+  signal: AbortSignal,
+): Promise<void> {
+  const doing = `read ${request.topics.map((topic) => `"${topic}"`).join(', ')}`;
+  return withAdmin(connection, doing, async (_admin, brokers) => {
+    const ended = new AbortController();
+    try {
+      await new Reading(brokers, request, sink, AbortSignal.any([signal, ended.signal])).run();
+    } finally {
+      // Pieces that were fetched ahead may still wait for a broker.
+      ended.abort();
+    }
+  });
+}
+
+class Reading {
+  readonly #brokers: Brokers;
+  readonly #request: ReadRequest;
+  readonly #sink: RecordSink;
+  readonly #signal: AbortSignal;
+  readonly #topics: Topic[] = [];
+  #pieceBytes = pieceBytesMax;
+
+  constructor(brokers: Brokers, request: ReadRequest, sink: RecordSink, signal: AbortSignal) {
+    this.#brokers = brokers;
+    this.#request = request;
+    this.#sink = sink;
+    this.#signal = signal;
+  }
+
+  async run(): Promise<void> {
+    const signal = this.#signal;
+    const backoff = new Backoff(lookAgainMsMin, lookAgainMsMax);
+    for (const name of this.#request.topics) await unlessAborted(this.#open(name), signal);
+    let isLastRound = this.#request.stopsAtEnd;
+    while (!signal.aborted) {
+      if (await this.#readLanes()) backoff.reset();
+      if (isLastRound) return unlessAborted(this.#checkSame(), signal);
+      await pause(this.#brokers.clock, backoff.nextMs(), signal);
+      isLastRound = this.#isFinite;
+      if (!signal.aborted) await unlessAborted(Promise.all(this.#topics.map((topic) => this.#extend(topic))), signal);
+    }
+  }
+
+  get #isFinite(): boolean {
+    return this.#request.stopsAtEnd || this.#request.finish?.aborted === true;
+  }
+
+  async #open(name: string): Promise<void> {
+    const { start, partition: only, narrow } = this.#request;
+    const { topicId: id, partitions } = await ledMetadata(this.#brokers, name);
+    if (only !== undefined && only >= partitions.length) {
+      throw new FatalError(`topic "${name}" has no partition ${only}`);
+    }
+    const log = this.#logOf(name);
+    const topic: Topic = { name, log, id, lanes: new Map() };
+    const ends = (await log.ends()).map((each) =>
+      (only ?? each.partition) === each.partition
+        ? { ...each, earliest: startOf(start, each) }
+        : { partition: each.partition, earliest: each.end, end: each.end },
+    );
+    const narrowed = await narrow?.(name, { ...log, ends: async () => ends });
+    const ranges = new Map(narrowed?.map(([partition, from, to]) => [partition, { from, to }]));
+    for (const { partition, earliest, end } of ends) {
+      const { from, to } = ranges.get(partition) ?? { from: narrowed ? end : earliest, to: end };
+      this.#addLane(topic, partition, from, to);
+    }
+    this.#topics.push(topic);
+  }
+
+  #addLane(topic: Topic, partition: number, from: number, to: number): void {
+    if ((this.#request.partition ?? partition) !== partition) return;
+    topic.lanes.set(partition, { topic, reader: new PartitionReader(topic.log, partition), from, to });
+  }
+
+  #logOf(topic: string): TopicLog {
+    const { readUncommitted } = this.#request;
+    const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#brokers.clock });
+    const isolation = readUncommitted ? 'read_uncommitted' : 'read_committed';
+    return {
+      describe: () => this.#patiently(() => admin.describe()),
+      firstOffsetsSince: (timesMs) => this.#patiently(() => admin.firstOffsetsSince(timesMs)),
+      ends: async () =>
+        (await this.#patiently(() => admin.ends())).map((each) =>
+          readUncommitted ? { ...each, end: each.highWatermark ?? each.end } : each,
+        ),
+      fetchStretch: (request) =>
+        this.#patiently(() => {
+          const known = this.#topics.find(({ name }) => name === topic);
+          if (known !== undefined && this.#isReplaced(known)) throw replaced(topic);
+          const bytesMax = Math.min(request.bytesMax ?? pieceBytesMax, this.#pieceBytes);
+          return admin.fetchStretch({ ...request, bytesMax }, isolation);
+        }),
+    };
+  }
+
+  /**
+   * Repeats a request while Kafka is away. A reader that has an end gives up after `giveUpAfterMs`, unless Kafka is
+   * only electing a leader or throttling it.
+   */
+  async #patiently<T>(request: () => Promise<T>): Promise<T> {
+    const { clock, throttles } = this.#brokers;
+    for (let sinceMs = clock.monotonicMs(); ; ) {
+      try {
+        return await request();
+      } catch (error) {
+        if (!mayPass(error) || this.#signal.aborted) throw error;
+        const { cause } = error;
+        const lacksLeader = cause instanceof KafkaError && cause.error === 'LEADER_NOT_AVAILABLE';
+        if (!this.#isFinite || lacksLeader || throttles.current() !== undefined) sinceMs = clock.monotonicMs();
+        if (clock.monotonicMs() - sinceMs >= giveUpAfterMs) throw error;
+        // A slow network may be unable to carry the pieces within the time that a request may take.
+        if (cause instanceof WireClientError && cause.kind === 'timed-out') {
+          this.#pieceBytes = Math.max(pieceBytesMin, this.#pieceBytes / 2);
+        }
+      }
+      await pause(clock, retryMs, this.#signal);
+      this.#signal.throwIfAborted();
+    }
+  }
+
+  /** Moves the lanes' ends to those that the partitions have now, and adds lanes for new partitions. */
+  async #extend(topic: Topic): Promise<void> {
+    const ends = await topic.log.ends();
+    const isReplaced = this.#isReplaced(topic);
+    if (isReplaced) {
+      if (!this.#request.mayBeginAgain) throw replaced(topic.name);
+      topic.id = this.#brokers.known(topic.name)?.topicId;
+      topic.lanes.clear();
+    }
+    for (const { partition, earliest, end } of ends) {
+      const lane = topic.lanes.get(partition);
+      if (lane !== undefined && end >= lane.from) lane.to = end;
+      else if (lane === undefined || this.#request.mayBeginAgain) this.#addLane(topic, partition, earliest, end);
+      else throw replaced(topic.name);
+    }
+  }
+
+  #isReplaced({ name, id }: Topic): boolean {
+    return id !== undefined && (this.#brokers.known(name)?.topicId ?? id) !== id;
+  }
+
+  /** Rejects if a topic has been replaced, because the records may then be a part of each. */
+  async #checkSame(): Promise<void> {
+    for (const topic of this.#topics) {
+      // The records have arrived, so a broker that is away now does not make the read fail.
+      await this.#brokers.metadata(topic.name).catch(() => undefined);
+      if (this.#isReplaced(topic)) throw replaced(topic.name);
+    }
+  }
+
+  /** Reads the lanes in turn, each up to its end. Returns false if there was nothing to read. */
+  async #readLanes(): Promise<boolean> {
+    const waiting = this.#topics.flatMap(({ lanes }) => [...lanes.values()]).filter(({ from, to }) => from < to);
+    const ahead: { readonly lane: Lane; readonly fetched: Promise<Piece> }[] = [];
+    const fetchAhead = (): void => {
+      for (const lane of waiting.splice(0, piecesAheadMax - ahead.length)) {
+        const fetched = lane.reader.first(lane, pieceBytesMax);
+        // The reader may end without this piece.
+        fetched.catch(() => {});
+        ahead.push({ lane, fetched });
+      }
+    };
+    if (waiting.length === 0) return false;
+    fetchAhead();
+    while (ahead.length > 0 && !this.#signal.aborted) {
+      const { lane, fetched } = ahead.shift()!;
+      const piece = await unlessAborted(fetched, this.#signal);
+      if (piece === undefined) break;
+      lane.from = piece.to;
+      if (lane.from < lane.to) waiting.push(lane);
+      fetchAhead();
+      await this.#deliver(lane, piece);
+    }
+    return true;
+  }
+
+  async #deliver({ topic: { name }, reader }: Lane, { from, to, batches, isLost }: Piece): Promise<void> {
+    if (isLost) {
+      const place = `${from} to ${to - 1} of partition ${reader.partition} in topic "${name}"`;
+      this.#request.note(`bitacora: warning: Kafka deleted the offsets ${place} before they were read`);
+    }
+    let records: LoggedRecord[] = [];
+    const flush = async (): Promise<void> => {
+      if (records.length > 0 && !this.#signal.aborted) await this.#sink(records);
+      records = [];
+    };
+    let bytes = 0;
+    for (const batch of batches) {
+      if (this.#signal.aborted) return;
+      for (const slices of await batch.open()) {
+        for (let i = 0; i < slices.count; i += 1) {
+          if (slices.offsets[i]! >= from && slices.offsets[i]! < to) records.push(recordAt(name, slices, i));
+          if (records.length === recordsAtOnce) await flush();
+        }
+        bytes += slices.buffer.length;
+      }
+      // Records keep their unpacked batches in memory, and those may be far larger than the piece.
+      if (bytes < pieceBytesMax) continue;
+      await flush();
+      bytes = 0;
+    }
+    await flush();
+  }
+}
+
+function startOf(start: Start, { earliest, end }: PartitionEnds): number {
+  switch (start.kind) {
+    case 'beginning':
+      return earliest;
+    case 'end':
+      return end;
+    case 'offset':
+      return Math.max(earliest, Math.min(end, start.offset));
+    case 'back':
+      return Math.max(earliest, end - start.records);
+  }
+}
+
+/** Whether the same request may succeed later. */
+function mayPass(error: unknown): error is BitacoraError {
+  if (!(error instanceof BitacoraError)) return false;
+  const { code, cause } = error;
+  if (code !== 'log_unavailable') return code === 'quota_exceeded';
+  if (cause instanceof WireClientError) return ['unreachable', 'closed', 'timed-out'].includes(cause.kind);
+  if (cause instanceof WireError) {
+    const advice = 'If the records are older than Kafka 0.11, read them with "bitacora consume --group"';
+    throw new FatalError(`${error.detail}. ${advice}`, { cause });
+  }
+  return cause === undefined || isRetriable(cause);
+}
+
+function replaced(topic: string): FatalError {
+  return new FatalError(`topic "${topic}" was replaced or truncated while it was read. Run the command again`);
+}
+
+function recordAt(topic: string, slices: RecordSlices, i: number): LoggedRecord {
+  const { buffer, partition } = slices;
+  const part = (start: number, length: number) => (length < 0 ? null : buffer.subarray(start, start + length));
+  const parsed = slices.headers?.get(i);
+  const offset = slices.offsets[i]!;
+  return {
+    topic,
+    partition,
+    offset,
+    timestampMs: slices.timestampsMs[i]!,
+    key: part(slices.keyStarts[i]!, slices.keyLengths[i]!),
+    value: part(slices.valueStarts[i]!, slices.valueLengths[i]!),
+    headers: headersByName(parsed === excessiveHeaders ? largeHeadersAt(slices, i) : (parsed?.list ?? parsed ?? [])),
+  };
+}
+
+/** Parses headers that the client has passed over because of their size. They follow the record's value. */
+function* largeHeadersAt(
+  { buffer, valueStarts, valueLengths }: RecordSlices,
+  i: number,
+): Generator<HeaderList[number]> {
+  const reader = new WireReader(buffer, valueStarts[i]! + Math.max(0, valueLengths[i]!));
+  for (let left = reader.varint(); left > 0; left -= 1) {
+    const name = reader.text(reader.varint());
+    const length = reader.varint();
+    yield [name, length < 0 ? null : reader.slice(length)];
+  }
+}
