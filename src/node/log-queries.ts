@@ -68,7 +68,8 @@ async function matchingNames(tables: Tables, login: ClientTables, names: readonl
   const found = names.flatMap((name) => {
     const matching = name.includes('*') ? known.filter((each) => fits(each, name)) : [name];
     if (matching.length > 0) return matching;
-    throw new BitacoraError('table_unknown', `There is no table that matches "${name}", and whose log you may read.`);
+    const noun = tables.unopened ? 'topic' : 'table';
+    throw new BitacoraError('table_unknown', `There is no ${noun} that matches "${name}", and whose log you may read.`);
   });
   const distinct = [...new Set(found)];
   if (distinct.length <= logTablesMax) return distinct;

@@ -1,6 +1,6 @@
 import { TopicAdmin } from '../../kafka/admin.ts';
 import type { Brokers } from '../../kafka/connection/brokers.ts';
-import { WireClientError } from '../../kafka/connection/client-error.ts';
+import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
 import { excessiveHeaders, type HeaderList, type Log, type PartitionEnds, type RecordSlices } from '../../kafka/log.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
@@ -8,6 +8,9 @@ import { WireError, WireReader } from '../../kafka/protocol/wire.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
+import { batchesAt } from '../../kafka/read/single-fetch.ts';
+import { keepingAlive } from '../keep-alive.ts';
+import { oldStretch } from './old-messages.ts';
 import { withAdmin } from './kafkajs-admin.ts';
 import { headersByName, type LoggedRecord, type RecordSink } from './record-json.ts';
 import { ledMetadata } from './topics.ts';
@@ -76,7 +79,7 @@ export function readTopics(
   return withAdmin(connection, doing, async (_admin, brokers) => {
     const ended = new AbortController();
     try {
-      await new Reading(brokers, request, sink, AbortSignal.any([signal, ended.signal])).run();
+      await keepingAlive(new Reading(brokers, request, sink, AbortSignal.any([signal, ended.signal])).run());
     } finally {
       // Pieces that were fetched ahead may still wait for a broker.
       ended.abort();
@@ -160,7 +163,16 @@ class Reading {
           const known = this.#topics.find(({ name }) => name === topic);
           if (known !== undefined && this.#isReplaced(known)) throw replaced(topic);
           const bytesMax = Math.min(request.bytesMax ?? pieceBytesMax, this.#pieceBytes);
-          return admin.fetchStretch({ ...request, bytesMax }, isolation);
+          return admin.fetchStretch({ ...request, bytesMax }, isolation).catch(async (error: Error) => {
+            if (!(error.cause instanceof WireError)) throw error;
+            const place = { topic, partition: request.partition, offset: request.from };
+            const { bytes, found } = await batchesAt(this.#brokers, place, { bytesMax }).catch((cause: unknown) => {
+              throw asLogError(cause, `read topic "${topic}"`);
+            });
+            const old = found.fault?.reason === 'old_format' ? await oldStretch(bytes, request) : undefined;
+            if (old === undefined) throw new FatalError((error as BitacoraError).detail, { cause: error });
+            return old;
+          });
         }),
     };
   }
@@ -294,10 +306,6 @@ function mayPass(error: unknown): error is BitacoraError {
   const { code, cause } = error;
   if (code !== 'log_unavailable') return code === 'quota_exceeded';
   if (cause instanceof WireClientError) return ['unreachable', 'closed', 'timed-out'].includes(cause.kind);
-  if (cause instanceof WireError) {
-    const advice = 'If the records are older than Kafka 0.11, read them with "bitacora consume --group"';
-    throw new FatalError(`${error.detail}. ${advice}`, { cause });
-  }
   return cause === undefined || isRetriable(cause);
 }
 

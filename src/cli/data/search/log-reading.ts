@@ -12,6 +12,7 @@ import {
   parseLogRequest,
 } from '../../../server/explore/local-log.ts';
 import type { CliContext } from '../../command.ts';
+import { keepingAlive } from '../../keep-alive.ts';
 import { commandErrorOf, gapLine } from '../../print/gaps.ts';
 import { ProgressBar } from '../../print/progress-bar.ts';
 import { checkTimeFlags } from '../../time-flags.ts';
@@ -45,7 +46,7 @@ export async function withLog(
   checkTimeFlags(flags);
   const log = new LogReading(flags, names, context);
   try {
-    await use(log);
+    await keepingAlive(use(log));
   } catch (error) {
     throw error instanceof BitacoraError ? commandErrorOf(error) : error;
   } finally {
