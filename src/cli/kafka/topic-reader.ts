@@ -6,12 +6,12 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
 import { WireError, WireReader } from '../../kafka/protocol/wire.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
+import { batchesAt } from '../../kafka/read/single-fetch.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
-import { batchesAt } from '../../kafka/read/single-fetch.ts';
 import { keepingAlive } from '../keep-alive.ts';
-import { oldStretch } from './old-messages.ts';
 import { withAdmin } from './kafkajs-admin.ts';
+import { oldStretch } from './old-messages.ts';
 import { headersByName, type LoggedRecord, type RecordSink } from './record-json.ts';
 import { ledMetadata } from './topics.ts';
 

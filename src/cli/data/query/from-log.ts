@@ -81,7 +81,9 @@ async function printPages(
   }
 }
 
-/** Converts the body of a query for a node. The filter and the grouping stay text, so that numbers keep their digits. */
+/**
+ * Converts the body of a query for a node. The filter and the grouping stay text, so that numbers keep their digits.
+ */
 function textsOf(body: string): LogTexts {
   return Object.fromEntries(
     membersOf(body).map(([name, json]) => [name, name === 'where' || name === 'group' ? json : JSON.parse(json)]),

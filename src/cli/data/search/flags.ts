@@ -2,7 +2,9 @@ import { listOf, type OptionType } from '../../../runtime/options/option-types.t
 import type { ValuesOf } from '../../../runtime/options/read-options.ts';
 import { timeFlags } from '../../time-flags.ts';
 import { readerOptions } from '../explore-command.ts';
+import { defaultLimit, queryFlags } from '../query/flags.ts';
 import { wishFlags } from '../sql/flags.ts';
+import { filterFlags } from '../where.ts';
 
 const topicPatterns: OptionType<readonly string[]> = {
   label: 'names of topics, separated by commas, in which * stands for any text',
@@ -32,3 +34,32 @@ export const logFlags = {
 } as const;
 
 export type LogFlags = ValuesOf<typeof logFlags>;
+
+const headerPatterns: OptionType<readonly string[]> = {
+  label: 'names of headers, separated by commas, in which * stands for any text',
+  placeholder: 'NAME,...',
+  parse: (value) => listOf(value, (name) => name || undefined),
+};
+
+const { topics, ...readingFlags } = logFlags;
+
+export const searchFlags = {
+  topics: { ...topics, help: `${topics.help} Required.` },
+  ...filterFlags,
+  search: { ...queryFlags.search, help: 'The same as one of the WORDS.' },
+  fields: queryFlags.fields,
+  limit: { ...queryFlags.limit, help: `The most matches to print. Default: ${defaultLimit}, and all with --replay.` },
+  count: { help: 'Print how many records match.' },
+  json: queryFlags.json,
+  zone: {
+    ...queryFlags.zone,
+    help: 'The time zone in which each line begins, and of the times without an offset in --since, --until, --filter and --where, such as Europe/Madrid. Default: UTC.',
+  },
+  replay: {
+    help: 'Print the records as "bitacora produce --format json" reads them: in the order of each partition, with the same bytes and headers, and without partition and timestamp.',
+  },
+  dropHeader: { type: headerPatterns, many: true, help: 'With --replay, headers to leave out. * stands for any text.' },
+  ...readingFlags,
+} as const;
+
+export type SearchFlags = ValuesOf<typeof searchFlags>;

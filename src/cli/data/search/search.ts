@@ -9,9 +9,9 @@ import { printableJson } from '../../print/escapes.ts';
 import { defaultLimit } from '../query/flags.ts';
 import { filterInZone, timeInZone, zoneOf } from '../query/zoned.ts';
 import { filterOf } from '../where.ts';
+import type { SearchFlags } from './flags.ts';
 import { fatalGaps, type LogReading, withLog } from './log-reading.ts';
 import { replayLine } from './replay.ts';
-import type { SearchFlags } from './search-command.ts';
 
 /** A replay is usually the last use of its records, so it also fails if it has lost some that it set out to read. */
 const fatalInReplay = { ...fatalGaps, damaged: 'some batches are damaged', lost: 'Kafka deleted records meanwhile' };
