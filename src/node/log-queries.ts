@@ -1,5 +1,6 @@
 import { prefixesOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import { fits } from '../runtime/wildcards.ts';
 import {
   type LogListener,
   type LogRequest,
@@ -67,23 +68,10 @@ async function matchingNames(tables: Tables, login: ClientTables, names: readonl
   const found = names.flatMap((name) => {
     const matching = name.includes('*') ? known.filter((each) => fits(each, name)) : [name];
     if (matching.length > 0) return matching;
-    throw new BitacoraError('table_unknown', `There is no table that matches "${name}", and whose log you may read.`);
+    const noun = tables.unopened ? 'topic' : 'table';
+    throw new BitacoraError('table_unknown', `There is no ${noun} that matches "${name}", and whose log you may read.`);
   });
   const distinct = [...new Set(found)];
   if (distinct.length <= logTablesMax) return distinct;
   throw new BitacoraError('parameter_invalid', `One query may read up to ${logTablesMax} tables. Name fewer.`);
-}
-
-/** Whether the name fits a pattern that has a `*`. A regular expression could take exponential time. */
-function fits(name: string, pattern: string): boolean {
-  const [first, ...middle] = pattern.split('*');
-  const last = middle.pop()!;
-  if (!name.startsWith(first!)) return false;
-  let at = first!.length;
-  for (const part of middle) {
-    const found = name.indexOf(part, at);
-    if (found < 0) return false;
-    at = found + part.length;
-  }
-  return name.slice(at).endsWith(last);
 }
