@@ -1,17 +1,18 @@
 // Shows the page that the URL names, and polls the node's status.
 
-import { addressOf, changedAddress, readAddress } from './base/address.ts';
+import { addressOf, changedAddress, readAddress, spansTables } from './base/address.ts';
 import { ApiError, json, keyText, type Member, request, type Table, type Trouble } from './base/api.ts';
 import { button, h, part, show } from './base/dom.ts';
 import type { Host } from './base/host.ts';
 import { nodeUrl } from './base/node-url.ts';
-import { may, maySql, readablePrefix, showsRecords } from './base/rights.ts';
+import { may, mayReadLog, maySql, readablePrefix, showsRecords } from './base/rights.ts';
 import { viewButtons, zoneStorageName } from './base/share.ts';
 import type { Login } from './base/stored-login.ts';
 import { login, setLogin } from './base/stored-login.ts';
 import { utc, Zone } from './base/time.ts';
 import { ChangesPage, changesView } from './changes/changes.ts';
 import type { Explore } from './explore/explore.ts';
+import type { SearchPage } from './log/search.ts';
 import type { LoginPage } from './login/login.ts';
 import { addSample, Traffic } from './overview/charts.ts';
 import { lacksKafka, overview, stateOf } from './overview/overview.ts';
@@ -57,6 +58,7 @@ class Session {
   seen: Set<string> = new Set();
   queries = new Queries();
   sql: SqlPage | undefined;
+  search: SearchPage | undefined;
 }
 
 function createHost(): Host {
@@ -97,8 +99,8 @@ function route() {
   const readable = status?.tables.filter((each) => may(each, 'read')) ?? [];
   const firstView = readable[0]?.keys === 0 ? readable.find(({ view }) => view) : undefined;
   const first = firstView ?? readable[0] ?? status?.tables[0];
-  const known = app.explore || name === 'sql' || seen.has(table) ? table : (first?.table ?? '');
-  const isList = app.explore && name !== 'sql' && (table === '' || !['keys', 'changes'].includes(name));
+  const known = app.explore || spansTables(name) || seen.has(table) ? table : (first?.table ?? '');
+  const isList = app.explore && !spansTables(name) && (table === '' || !['keys', 'changes'].includes(name));
   const about = status?.tables.find((each) => each.table === known);
   const sort = place.sort || (showsRecords(about) ? newestFirst(place) : '');
   const zone = encodeURIComponent(app.host.zone.name);
@@ -106,6 +108,10 @@ function route() {
     name: isList ? 'topics' : name,
     place: { ...place, table: known, prefix: readablePrefix(about, place), sort, zone },
   };
+}
+
+function hasSearch() {
+  return app.explore !== undefined || app.host.tables().some(mayReadLog);
 }
 
 function hasOverview() {
@@ -120,7 +126,11 @@ function hasChanges(name: string) {
 /** Redirects to the Keys page if the URL's page is not available. */
 function leaveClosedPage() {
   const { name, place } = route();
-  const isOpen = name === 'keys' || name === 'sql' || (name === 'changes' ? hasChanges(place.table) : hasOverview());
+  if (name === 'search' && !hasSearch()) {
+    history.replaceState(null, '', '#/keys');
+    return;
+  }
+  const isOpen = name === 'keys' || spansTables(name) || (name === 'changes' ? hasChanges(place.table) : hasOverview());
   if (!isOpen && place.table !== '') history.replaceState(null, '', addressOf('keys', place));
 }
 
@@ -130,7 +140,7 @@ function followZone() {
   const { page, place } = readAddress(location.hash);
   const name = keyText(place.zone);
   if (name !== '' && name !== host.zone.name) host.zone = Zone.named(name) ?? utc;
-  if (name === '' && host.zone.name !== 'UTC' && (page === 'keys' || page === 'changes')) {
+  if (name === '' && host.zone.name !== 'UTC' && ['keys', 'changes', 'search'].includes(page)) {
     history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
   }
 }
@@ -144,6 +154,7 @@ function zoneNotice() {
 function linkOf(name: string) {
   const { last, lastKeys, name: page } = app.session;
   const { table, prefix } = last;
+  if (name === 'search') return app.session.search?.address({}) ?? '#/search/';
   if ((name !== 'keys' && name !== 'changes') || table === '') return `#/${name}`;
   if (name === 'keys' && page !== 'keys' && lastKeys.table === table && lastKeys.prefix === prefix) {
     return lastKeys.hash;
@@ -202,6 +213,8 @@ function open() {
   if (session.page instanceof KeysPage) session.page.visit(place);
   if (name === 'sql') void openSql(session);
   else session.sql?.cancel();
+  if (name === 'search') void openSearch(session);
+  else session.search?.cancel();
   render();
 }
 
@@ -213,6 +226,14 @@ async function openSql(session: Session) {
   render();
 }
 
+async function openSearch(session: Session) {
+  const { SearchPage } = await import('./log/search.ts');
+  if (session !== app.session || session.name !== 'search') return;
+  session.search ??= new SearchPage(app.host);
+  session.search.visit(route().place);
+  render();
+}
+
 function needsLogin() {
   return app.problem instanceof ApiError && app.problem.status === 401;
 }
@@ -221,7 +242,7 @@ function needsLogin() {
 function render(withMain = true) {
   const { status, name: page, queries } = app.session;
   const { explore, problem } = app;
-  show(part('view'), status && (app.session.shown !== '' || page === 'sql') && viewButtons(app.host, explore));
+  show(part('view'), status && (app.session.shown !== '' || spansTables(page)) && viewButtons(app.host, explore));
   const message = problem?.message ?? zoneNotice();
   if (explore) return explore.render(app.session, { message, needsLogin: needsLogin(), withMain, pageView });
   const hasSql = status?.tables.some(maySql);
@@ -229,6 +250,7 @@ function render(withMain = true) {
     ...(hasOverview() && { '': 'Overview' }),
     keys: 'Keys',
     ...(hasChanges(app.session.last.table || route().place.table) && { changes: 'Changes' }),
+    ...(hasSearch() && { search: 'Search' }),
     ...(hasSql && { sql: 'SQL' }),
   });
   const title = titles.find(([name]) => name === page)?.[1] ?? (hasOverview() && 'Overview');
@@ -263,8 +285,8 @@ function render(withMain = true) {
 }
 
 function pageView() {
-  const { page, name, sql } = app.session;
-  if (name === 'sql') return sql?.view() ?? [h('p.hint', 'Loading …')];
+  const { page, name, sql, search } = app.session;
+  if (spansTables(name)) return (name === 'sql' ? sql : search)?.view() ?? [h('p.hint', 'Loading …')];
   return page instanceof KeysPage ? keysView(page) : page && changesView(page);
 }
 
@@ -328,6 +350,7 @@ function begin(user?: Login) {
   setLogin(user);
   app.session.page?.close();
   app.session.sql?.cancel();
+  app.session.search?.cancel();
   clearTimeout(app.host.prefixTimer);
   app.session = new Session();
   app.host = createHost();
@@ -388,7 +411,7 @@ async function poll() {
     for (const each of [...(session.status?.tables ?? []), ...(session.status?.members ?? [])]) each.state = 'outdated';
     if (session.status !== undefined) session.status.troubles = [];
   }
-  const lacksPage = !hasOverview() && session.shown === '' && session.name !== 'sql';
+  const lacksPage = !hasOverview() && session.shown === '' && !spansTables(session.name);
   if ((isFirst || lacksPage) && session.status !== undefined) open();
   else if (app.explore?.showsStatus()) render();
   else render(session.name === '' || needsLogin() || tableNames() !== namesBefore || shownFacts() !== factsBefore);

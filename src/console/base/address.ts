@@ -5,7 +5,7 @@ import { translated } from '../../query/short-filter.ts';
 import { keyText } from './api.ts';
 
 /** These parameters say how `bitacora explore` reads a topic. */
-export const settingNames = ['keyFormat', 'valueFormat', 'rows', 'since', 'types'] as const;
+export const settingNames = ['keyFormat', 'valueFormat', 'rows', 'types'] as const;
 const names = [
   'prefix',
   'search',
@@ -23,12 +23,15 @@ const names = [
   'tab',
   'zone',
   'sql',
+  'log',
+  'topics',
   ...settingNames,
 ] as const;
 
 /**
  * The parsed address. `columns` lists the fields with cards, `fields` the shown columns,
- * `time` is the field of the histogram, and `every` is the length of its bars
+ * `time` is the field of the histogram, and `every` is the length of its bars. `log` is set if the rows
+ * are to come from the log, and `topics` has the names that the Search page reads.
  */
 export type Place = Record<'table' | (typeof names)[number], string>;
 
@@ -48,6 +51,11 @@ export function readAddress(hash: string) {
   if (place.filter !== '') place.zone ||= 'UTC';
   place.filter = value('q') || encodeURIComponent(translated(keyText(place.filter)));
   return { page, place };
+}
+
+/** Whether the page of this name is about many tables, so that its address needs none. */
+export function spansTables(page: string) {
+  return page === 'sql' || page === 'search';
 }
 
 export function addressOf(page: string, place: Partial<Place>) {

@@ -28,6 +28,11 @@ export function maySql(table: Table) {
   return prefixesOf(table, 'sql').includes('') && may(table, 'read') && !table.hasClaims;
 }
 
+/** Whether the node lets the token query the table's log. The log of a table with `keepFields` has other fields too. */
+export function mayReadLog(table: Table | undefined) {
+  return may(table, 'history') && !table?.keepFields;
+}
+
 /** Whether a query may name the field. A view allows only its fields and their members. */
 export function mayName(table: Table | undefined, name: string) {
   return table?.fields?.some((field) => `${name}.`.startsWith(`${field}.`)) ?? true;

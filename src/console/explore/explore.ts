@@ -1,5 +1,6 @@
 // The console under `bitacora explore`. Only that mode loads this file and those that it imports.
 
+import { spansTables } from '../base/address.ts';
 import { json, type Table } from '../base/api.ts';
 import { button, type Child, copyButton, h, part, show } from '../base/dom.ts';
 import type { ExploreExtras } from '../base/host.ts';
@@ -16,7 +17,9 @@ import { showYaml } from './yaml-dialog.ts';
 /** The parts of the app's session that these pages read. */
 interface Session {
   status: object | undefined;
+  /** The last address of the page with keys. */
   lastKeys: { table: string; hash: string };
+  search: { address: (change: object) => string } | undefined;
 }
 
 /** The app's instructions for one redraw. */
@@ -78,7 +81,7 @@ export class Explore implements ExploreExtras {
       localStorage.setItem(tokenName, this.token ?? '');
     }
     if (isNewLogin || (name === 'topics' && this.page !== name)) void loadTopics(this.list, this.host.render);
-    const isOfTopic = name !== 'topics' && name !== 'sql';
+    const isOfTopic = name !== 'topics' && !spansTables(name);
     if (isNewLogin || !isOfTopic || table !== this.topic) {
       // Abort the page's requests. The node keeps the table open.
       this.opened?.leave.abort();
@@ -119,10 +122,8 @@ export class Explore implements ExploreExtras {
         h('h3', 'On another machine'),
         h('pre.value', { tabindex: 0, role: 'region', 'aria-label': 'Command' }, words.join(' ')),
         h('div.actions', copyButton('Copy the command'), h('span.hint', note)),
-        address.startsWith('#/sql') &&
+        /^#\/(sql|search)/.test(address) &&
           h('p.hint', 'The command guesses anew how to read each topic. It does not have the settings that you chose.'),
-        /[?&]since=/.test(address) &&
-          h('p.hint', '“Since” counts from when the command runs, so it may leave out rows that you see.'),
       ];
     };
   }
@@ -135,29 +136,29 @@ export class Explore implements ExploreExtras {
 
   /** Whether the page shows the tables' status, and so must be redrawn after each poll. */
   showsStatus() {
-    return this.page === 'topics' || (this.page !== 'sql' && this.opened?.phase !== 'ready');
+    return this.page === 'topics' || (!spansTables(this.page) && this.opened?.phase !== 'ready');
   }
 
   isLoading() {
     return this.opened?.phase === 'reading';
   }
 
-  render({ status, lastKeys }: Session, { message, needsLogin, withMain, pageView }: Frame) {
+  render(session: Session, { message, needsLogin, withMain, pageView }: Frame) {
+    const { status } = session;
     const isList = this.page === 'topics';
-    const isSql = this.page === 'sql';
-    document.title = status ? `${isList ? 'Topics' : isSql ? 'SQL' : this.topic} · bitacora` : 'bitacora';
-    show(part('nav'), status && this.navigation(lastKeys));
+    const title = { topics: 'Topics', sql: 'SQL', search: 'Search' }[this.page] ?? this.topic;
+    document.title = status ? `${title} · bitacora` : 'bitacora';
+    show(part('nav'), status && this.navigation(session));
     show(part('node'), status && corner(this.list.listed?.kafka));
     const notice = message ?? (this.tables.some(lacksKafka) ? withoutKafka : undefined);
     show(part('notice'), notice !== undefined && !needsLogin && h('p.problem', notice));
     if (!withMain) return;
     if (!status) show(part('main'), needsLogin ? withoutToken() : h('p.hint', 'Loading …'));
     else if (isList) show(part('main'), topicsPage(this.list, this.tables, this.host));
-    else show(part('main'), isSql ? pageView() : topicPage(this.opened, pageView()));
+    else show(part('main'), spansTables(this.page) ? pageView() : topicPage(this.opened, pageView()));
   }
 
-  /** @param lastKeys the last address of the page with keys */
-  navigation(lastKeys: Session['lastKeys']) {
+  navigation({ lastKeys, search }: Session) {
     const { page, topic, tables } = this;
     const link = (name: string, text: string, href: string) =>
       h('a', { href, 'aria-current': name === page ? 'page' : undefined }, text);
@@ -166,6 +167,7 @@ export class Explore implements ExploreExtras {
       link('topics', 'Topics', '#/'),
       hasTopic && link('keys', 'Rows', lastKeys.table === topic ? lastKeys.hash : `#/keys/${topic}`),
       hasTopic && link('changes', 'Changes', `#/changes/${topic}`),
+      link('search', 'Search', search?.address({}) ?? '#/search/'),
       link('sql', 'SQL', '#/sql'),
     ];
   }

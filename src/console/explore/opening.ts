@@ -6,7 +6,6 @@ export interface Settings {
   keyFormat?: string;
   valueFormat?: string;
   rows?: string;
-  since?: string;
   types?: Record<string, string>;
 }
 

@@ -113,7 +113,12 @@ export function topicsPage(list: TopicList, tables: Table[], host: ExploreHost) 
     h(
       'section',
       { id: 'topics' },
-      h('div.title', h('h1', 'Topics'), h('span.muted', { role: 'status' }, listed && summary)),
+      h(
+        'div.title',
+        h('h1', 'Topics'),
+        h('span.muted', { role: 'status' }, listed && summary),
+        h('a', { id: 'search-all', href: '#/search/' }, 'Search in all topics'),
+      ),
       h(
         'div.toolbar',
         searchField(list, visible[0], render),

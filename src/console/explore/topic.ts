@@ -32,15 +32,6 @@ export interface Visit {
 }
 
 const rowKinds = { keys: 'Last of each key', records: 'Every record' };
-const spans = {
-  '': 'The beginning',
-  '15m': '15 minutes ago',
-  '1h': '1 hour ago',
-  '6h': '6 hours ago',
-  '24h': '24 hours ago',
-  '7d': '7 days ago',
-  '30d': '30 days ago',
-};
 
 /**
  * Returns the settings that the user has chosen for a topic. They survive a reload of the page, and the closing of the
@@ -59,15 +50,11 @@ function addressedSettings(): Settings {
   );
 }
 
-/**
- * Whether the open table has the `wanted` settings. `{}` matches any table. Otherwise `since` must match even if
- * `wanted` omits it.
- */
+/** Whether the open table has the `wanted` settings. `{}` matches any table. */
 function fits(wanted: Settings, { settings }: Opening) {
   const own = { types: {}, ...settings };
   const isSame = (name: keyof Settings) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
-  const names = settingNames.filter((name) => name in wanted);
-  return names.length === 0 || (names.every(isSame) && isSame('since'));
+  return settingNames.filter((name) => name in wanted).every(isSame);
 }
 
 /** Writes the topic's settings into the URL, even guessed ones, so that a link shows the same rows later. */
@@ -147,9 +134,8 @@ function reopen(at: Visit, choices?: Settings) {
 /** @param change a setting that is undefined is guessed again */
 function choose(at: Visit, change: Settings) {
   const choices = { ...(at.pending ?? choicesOf(at.topic)), ...change };
-  if (choices.rows === 'keys' || !choices.since) delete choices.since;
-  // Any new setting but `since` or `types` changes what keys and fields mean, so clear the URL's parameters.
-  if (!('since' in change || change.types)) history.replaceState(null, '', location.hash.split('?')[0]);
+  // Any new setting but `types` changes what keys and fields mean, so clear the URL's parameters.
+  if (!change.types) history.replaceState(null, '', location.hash.split('?')[0]);
   // If the time field gets another type, the URL's time filter no longer fits, so clear it.
   const field = keyText(readAddress(location.hash).place.time);
   if (change.types && change.types[field] !== at.opening?.settings.types?.[field]) {
@@ -245,17 +231,16 @@ function settingsForm(at: Visit, opening: Opening) {
     return h('label', { id: `choice-${name}` }, title, h('select', { 'aria-label': title, onchange }, options));
   };
   const named = (names: string[]) => Object.fromEntries(names.map((name) => [name, name]));
-  const reset = () =>
-    choose(at, Object.fromEntries(['keyFormat', 'valueFormat', 'rows', 'types'].map((name) => [name])));
-  const isChosen = Object.keys(choicesOf(at.topic)).some((name) => name !== 'since');
+  const reset = () => choose(at, Object.fromEntries(settingNames.map((name) => [name])));
+  const isChosen = Object.keys(choicesOf(at.topic)).length > 0;
   return h(
     'div.topic-settings',
     isChosen && button('Guess again', reset, { id: 'guess' }),
     select('Key format', 'keyFormat', named(opening.formats.keys)),
     select('Value format', 'valueFormat', named(opening.formats.values)),
     select('Rows', 'rows', rowKinds),
-    settings.rows === 'records' && select('Since', 'since', spans),
     typesButton(opening, (types) => choose(at, { types })),
+    h('p.hint', 'All tabs and SQL clients share these settings.'),
   );
 }
 

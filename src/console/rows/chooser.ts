@@ -7,13 +7,24 @@ import { button, count, h } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { quotedName } from './filter/conditions.ts';
 
-/** The first two columns of a table of records: the histogram's time field and its split field. */
-export type Lead = { time: string; split: string } | undefined;
+/**
+ * Decides the order of columns in a table of records. The first two are the histogram's time field and its split field.
+ * `filled` has the columns in which some row has had a value.
+ */
+export type Lead = { time: string; split: string; filled?: Set<string> } | undefined;
 
 const columnsMax = 40;
 const listedMax = 300;
 /** This value of `fields` selects no column. An empty value selects the default columns. */
 const none = '%2C';
+/** Matches the headers in which Kafka Connect and Spring say why a record is a dead letter. */
+const reasonHeader = /^\$record\.headers\.(__connect\.errors\.exception\.|(kafka_dlt-|kafka_|x-)exception-)message$/;
+const messageField = /^(@?message|msg|log)$/i;
+
+/** Returns 2 for the reason of a dead letter, 1 for the message of a log, and 0 for any other column. */
+export function prominence(name: string) {
+  return reasonHeader.test(name) ? 2 : Number(messageField.test(name));
+}
 
 /**
  * Returns the columns to show, except a record's time, which is the row's header cell.
@@ -22,22 +33,26 @@ const none = '%2C';
  */
 export function shownColumns(all: string[], fields: string, lead: Lead) {
   if (fields === none) return [];
-  const isHidden = (name: string) => lead && name !== lead.split && name.startsWith('$record.headers');
+  const isHidden = (name: string) =>
+    lead && name !== lead.split && name.startsWith('$record.headers') && prominence(name) === 0;
   const names = fields === '' ? choices(all, lead).filter((name) => !isHidden(name)) : splitFields(keyText(fields));
   return [...new Set(names)].filter((name) => name !== lead?.time).slice(0, columnsMax);
 }
 
 /**
- * Orders columns: first the field that colors the histogram and the record's key, last its partition, offset and
- * headers.
+ * Orders columns: first the field that colors the histogram, the record's key, a reason and a message. Last come the
+ * record's partition, offset and headers, and empty columns.
  */
 function choices(all: string[], lead: Lead) {
   if (lead === undefined) return all;
   const rank = (name: string) => {
     if (name !== '' && name === lead.split) return 0;
+    // A null in `$record.value` marks a deletion, so that column is not empty.
+    if (lead.filled?.has(name) === false && name !== '$record.value') return 7;
     if (name === recordKey) return 1;
-    if (!name.startsWith('$record.')) return 2;
-    return /^\$record\.(partition|offset|header)/.test(name) ? 4 : 3;
+    if (prominence(name) > 0) return 4 - prominence(name);
+    if (!name.startsWith('$record.')) return 4;
+    return /^\$record\.(partition|offset|header)/.test(name) ? 6 : 5;
   };
   return all.filter((name) => name !== lead.time).sort((a, b) => rank(a) - rank(b));
 }

@@ -5,6 +5,7 @@ import { keyParameter, keyText, type Table } from '../base/api.ts';
 import { cellsOf, columnsOf, recordKey, recordTime } from '../base/cells.ts';
 import { count, rowCount, saveFile } from '../base/dom.ts';
 import { namesOf, type Row } from '../base/fields.ts';
+import { missingBeforeMs } from './coverage.ts';
 import type { KeysPage } from './keys.ts';
 import { readAll } from './query.ts';
 
@@ -16,19 +17,23 @@ const columnsMax = 200;
 
 export async function download(page: KeysPage, table: Table) {
   if (page.download.stop) return;
-  const { place, host } = page;
+  const { place, host, log } = page;
   const chosen = place.fields === '' ? undefined : [...(page.lead ? [page.lead.time] : []), ...page.shownNames];
   const stop = new AbortController();
   const { signal } = stop;
   page.download = { stop, text: 'Reading the rows …' };
   host.render();
   try {
-    const { rows, isWhole } = await readAll(place, limits, host.options(signal));
+    const { rows, isWhole } = log
+      ? { rows: page.list?.rows ?? [], isWhole: true }
+      : await readAll(place, limits, host.options(signal));
     // Export all fields by default: other pages may have more.
     const names = chosen ?? (table.rows === 'records' ? recordColumns(rows) : undefined);
     saveFile(`${place.table}.csv`, csvOf(rows, names), 'text/csv');
     const cut = `The file has only the first ${count(rows.length)} rows: a download ends at 100,000 rows or 50 MB. Narrow the filter, or run "bitacora dump".`;
-    page.download = isWhole ? { text: `Downloaded ${rowCount(rows.length)}.` } : { problem: cut };
+    const isPart = log ? !log.found.isComplete : missingBeforeMs(page) !== undefined;
+    const part = isPart ? `: only those ${log ? 'that are shown' : 'in memory'}` : '';
+    page.download = isWhole ? { text: `Downloaded ${rowCount(rows.length)}${part}.` } : { problem: cut };
   } catch (error) {
     if (signal.aborted) return;
     page.download = { problem: `Nothing was downloaded. ${(error as Error).message}` };

@@ -3,11 +3,12 @@
 import { addressOf, unfiltered } from '../base/address.ts';
 import { keyParameter, keyText, type Table } from '../base/api.ts';
 import { button, type Child, count, h, rowCount } from '../base/dom.ts';
-import { beginsWith, may, maySql, noRightNote } from '../base/rights.ts';
+import { beginsWith, may, mayReadLog, maySql, noRightNote } from '../base/rights.ts';
 import { curlView } from '../base/terminal.ts';
 import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.ts';
 import { cardId, cardList, toggledColumns } from './cards/cards.ts';
 import { columnChooser } from './chooser.ts';
+import { memoryNotice, missingBeforeMs } from './coverage.ts';
 import { filterBar } from './filter/filter.ts';
 import { searchBox } from './filter/search.ts';
 import { begin } from './key/key.ts';
@@ -48,7 +49,7 @@ function toggleCard(page: KeysPage, field: string) {
 export function keysView(page: KeysPage) {
   const { host, place, panel } = page;
   const table = host.table();
-  const detail = keyDetail(panel);
+  const detail = page.log?.detail() ?? keyDetail(panel);
   const create = may(table, 'write') && button('New key', () => begin(panel, 'new'), { id: 'new', class: 'primary' });
   const search = searchBox(page.searchBox, place.search, (text) => applySearch(page, text));
   const filter = filterBar(page.completion, keyText(place.filter), (text) => applyFilter(page, text));
@@ -88,7 +89,9 @@ function listView(page: KeysPage, table: Table | undefined) {
   }
   const { rows, next } = list;
   const isPart = place.after !== '' || next !== undefined;
-  if (rows.length === 0 && !isPart && (!isQuery(place) || page.isWholeTable)) return emptyList(page, table);
+  if (page.log) return [...rowsView(page, table, list, total), page.log.footer()];
+  const isWhole = missingBeforeMs(page) === undefined;
+  if (rows.length === 0 && !isPart && isWhole && (!isQuery(place) || page.isWholeTable)) return emptyList(page, table);
   const previous = trail[trail.indexOf(place.after) - 1];
   const links = [
     previous !== undefined && h('a', { href: page.address({ after: previous, key: '' }) }, '← Previous'),
@@ -110,7 +113,7 @@ function listView(page: KeysPage, table: Table | undefined) {
 }
 
 function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total']) {
-  const { host, place, lead, columns, live, isEditing, isBuilding, download: saving } = page;
+  const { host, place, log, lead, columns, live, isEditing, isBuilding, download: saving } = page;
   const { rows, next, notJson, hints = [] } = list;
   const toggleEditing = () => {
     page.isEditing = !page.isEditing;
@@ -122,11 +125,17 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
     follow(page);
     host.render();
   };
-  const counted = typeof all === 'number' ? rowCount(all) : all === undefined ? 'Counting …' : 'Not counted';
+  const sinceMs = missingBeforeMs(page);
+  const isPartial = sinceMs !== undefined;
+  const uncounted = all === undefined ? 'Counting …' : 'Not counted';
+  const counted = log?.total ?? (typeof all === 'number' ? rowCount(all) + (isPartial ? ' in memory' : '') : uncounted);
+  let absence = log?.absence;
+  if (!log && next) absence = 'No row on this page matches.';
+  else if (!log && !isPartial) absence = 'No row matches.';
   const problems = [all instanceof Error && all.message, live?.problem?.message, saving.problem];
   const notes = [
     isBuilding && buildingNote,
-    coverageNote(table, list.completeSince ?? table.completeSince, host.zone),
+    !log && (isPartial ? hiddenNote(table) : coverageNote(table, list.completeSince ?? table.completeSince, host.zone)),
     keepNote(table),
     !table.view && costNote(list),
     notJson && 'Values that are not JSON are left out.',
@@ -171,11 +180,12 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
         ),
         aboutTable(table, list, host),
         mayEdit && button('Edit cells', toggleEditing, { id: 'editing', 'aria-pressed': String(isEditing) }),
-        button('Live', toggle, {
-          id: 'live',
-          class: live && !live.problem && 'on',
-          'aria-pressed': String(host.isLive),
-        }),
+        !log &&
+          button('Live', toggle, {
+            id: 'live',
+            class: live && !live.problem && 'on',
+            'aria-pressed': String(host.isLive),
+          }),
         h(
           'button',
           {
@@ -183,7 +193,7 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
             id: 'download',
             onclick: async () => (await import('./download.ts')).download(page, table),
             'aria-label': 'Download CSV',
-            title: 'All pages, up to 100,000 rows or 50 MB',
+            title: log ? 'The rows that are shown' : 'All pages, up to 100,000 rows or 50 MB',
           },
           h('span', 'Download '),
           'CSV',
@@ -191,6 +201,9 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
         maySql(table) && button('Open in SQL', openInSql),
       ),
     ),
+    log
+      ? h('div', { id: 'coverage', tabindex: -1, 'data-keeps-focus': true }, log.status())
+      : isPartial && memoryNotice(page, sinceMs, () => page.readLog()),
     h(
       'div',
       { id: 'troubles' },
@@ -200,13 +213,13 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
     h(
       'div',
       { id: 'data' },
-      cardList(page, { filter, apply: (text) => applyFilter(page, text), toggle: toggleField, reload }),
+      cardList(page, { filter, apply: (text) => applyFilter(page, text), toggle: toggleField, reload }, isPartial),
       rows.length > 0
         ? rowTable(rows, page, { table, toggle: toggleField })
         : h(
             'div.empty',
             { role: 'status' },
-            h('p', next ? 'No row on this page matches.' : 'No row matches.'),
+            absence && h('p', absence),
             reasons.map((text) => h('p.why', text)),
             historyNote(page),
             place.search !== '' && !page.isRecords && !table.view && headersNote(page),
@@ -226,11 +239,12 @@ function historyNote(page: KeysPage) {
 }
 
 function headersNote(page: KeysPage) {
-  const href = page.address({ rows: 'records', prefix: '', after: '', key: '' });
+  const { table, search } = page.place;
+  const href = addressOf('search', { table: '', topics: table, filter: search });
   return h(
     'p.why',
     'In a table of keys, the search does not look at headers or earlier values. ',
-    page.host.explore() && h('a', { href }, 'Search every record'),
+    mayReadLog(page.host.table()) && h('a', { href }, 'Search every record'),
   );
 }
 

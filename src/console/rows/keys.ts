@@ -2,15 +2,17 @@
 
 import { addressOf, type Place, unfiltered } from '../base/address.ts';
 import { ApiError, keyText, type Table, watch } from '../base/api.ts';
-import { changedCells, columnsOf, recordTime } from '../base/cells.ts';
+import { cellsOf, changedCells, columnsOf, recordTime } from '../base/cells.ts';
 import { pause } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
-import { noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
+import { mayReadLog, noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
 import { isTimeField } from '../base/time.ts';
+import type { TableLog } from '../log/table-log.ts';
 import { type Card, loadCards } from './cards/cards.ts';
 import { closeCellEditor } from './cell-editor.ts';
 import { type Lead, shownColumns } from './chooser.ts';
 import { learnTypes, type QuotedNumbers, typeOf } from './column-types.ts';
+import { missingBeforeMs } from './coverage.ts';
 import { Completion, learnNames } from './filter/filter.ts';
 import { type Box, showSearch } from './filter/search.ts';
 import { KeyPanel, load as loadKey, showTab } from './key/key.ts';
@@ -55,6 +57,11 @@ export class KeysPage {
   isEditing = false;
   /** The cursor of each page that the user has visited. */
   trail = [''];
+  /** Whether the user has asked for the log on this page. The URL alone is not enough: any web page can link here. */
+  wantsLog = false;
+  /** Whether the rows come from the log. `log` is then set as soon as its code has loaded. */
+  readsLog = false;
+  log: TableLog | undefined;
 
   list: Page | undefined;
   /** The number of rows on all pages, or why the node could not count. */
@@ -64,6 +71,8 @@ export class KeysPage {
   hasObjects = false;
   /** Each column's path, by name. The order stays as the user pages through rows. */
   columns: Map<string, string[]> = new Map();
+  /** The columns in which some row has had a value. */
+  filled: Set<string> = new Set();
   cards: Map<string, Card> = new Map();
   quotedNumbers: QuotedNumbers = new Map();
   timeline = new Timeline();
@@ -99,6 +108,10 @@ export class KeysPage {
     return showsRecords(this.host.table());
   }
 
+  get mayReadLog() {
+    return this.isRecords && mayReadLog(this.host.table());
+  }
+
   get isView() {
     return this.host.table()?.view === true;
   }
@@ -111,7 +124,8 @@ export class KeysPage {
   /** The first two columns of a table of records: the fields that the histogram plots and splits by. */
   get lead(): Lead {
     if (!this.isRecords) return undefined;
-    return { time: timeFieldOf(this.place, this.host.table()) ?? recordTime, split: keyText(this.place.split) };
+    const time = timeFieldOf(this.place, this.host.table()) ?? recordTime;
+    return { time, split: keyText(this.place.split), filled: this.filled };
   }
 
   get shownNames() {
@@ -140,11 +154,47 @@ export class KeysPage {
     return addressOf('keys', next);
   }
 
+  /** Goes on through the log, with these changes to the URL. */
+  readLog(change?: Partial<Place>) {
+    this.wantsLog = true;
+    location.assign(this.address({ ...change, log: '1', after: '' }));
+    // No event follows if the URL has named the log already.
+    this.visit(this.host.place());
+    this.host.render();
+  }
+
+  /** Shows a range of time. It comes from the log if it begins before the records in memory. */
+  showRange(range: Pick<Place, 'from' | 'to' | 'time'>) {
+    const sinceMs = missingBeforeMs(this, { ...this.place, ...range });
+    const isOld = range.from === '' ? range.to !== '' : this.host.zone.moment(keyText(range.from)) < Number(sinceMs);
+    if (sinceMs !== undefined && (isOld || this.readsLog) && this.mayReadLog) this.readLog(range);
+    else location.assign(this.address({ ...range, log: '', after: '' }));
+  }
+
+  /** Takes over a page of rows, and their columns. */
+  showList(list: Page) {
+    const { rows } = list;
+    learnNames(this.completion, rows);
+    this.list = list;
+    this.isBusy = false;
+    this.problem = undefined;
+    if (rows.length === 0) return;
+    // Keep the sort field's column even if these rows lack it, so that the user can change the order.
+    const sortedBy = /^-?([^,]+)$/.exec(keyText(this.place.sort))?.[1];
+    this.columns = columnsOf(rows, this.columns, sortedBy);
+    this.hasObjects = rows.filter(({ fields }) => fields).length > rows.length / 2;
+    for (const row of rows) {
+      for (const [name, { json }] of cellsOf(row)) if (!/^(null|""|{}|\[])$/.test(json)) this.filled.add(name);
+    }
+  }
+
   /** Loads the rows and the selected key of a new URL. */
   visit(next: Place) {
     const { place } = this;
-    const keeps = (...names: (keyof Place)[]) =>
-      next.table === place.table && names.every((name) => next[name] === place[name]);
+    this.wantsLog &&= next.log !== '';
+    const isSameSource = next.table === place.table && this.readsLog === (this.wantsLog && this.mayReadLog);
+    this.readsLog = this.wantsLog && this.mayReadLog;
+    const keeps = (...names: (keyof Place)[]) => isSameSource && names.every((name) => next[name] === place[name]);
     const isSameRows = keeps('prefix', 'search', 'filter', 'time', 'from', 'to', 'zone');
     const isSameList = isSameRows && keeps('sort');
     const isSamePage = isSameList && keeps('after');
@@ -163,6 +213,8 @@ export class KeysPage {
       for (const card of this.cards.values()) card.isBusy = true;
     }
     if (!isSameList) {
+      this.log?.stop();
+      this.log = undefined;
       this.download.stop?.abort();
       this.trail = [''];
       this.download = {};
@@ -184,7 +236,8 @@ export class KeysPage {
       (next.key === '' ? link : document.querySelector<HTMLElement>('#detail'))?.focus();
     });
     this.panel.close();
-    this.panel = new KeyPanel(this, next.key);
+    // No table holds a row of the log, so the panel has nothing to ask for.
+    this.panel = new KeyPanel(this, this.readsLog ? '' : next.key);
     showTab(this.panel);
   }
 
@@ -192,6 +245,8 @@ export class KeysPage {
   reload() {
     this.quotedNumbers.clear();
     this.timeline.question = '';
+    this.log?.stop();
+    this.log = undefined;
     void load(this);
   }
 
@@ -218,6 +273,7 @@ export class KeysPage {
 
   close() {
     this.isClosed = true;
+    this.log?.stop();
     this.loading.abort();
     this.download.stop?.abort();
     clearTimeout(this.searchBox.timer);
@@ -234,6 +290,21 @@ async function loadTypes({ host, list, shownNames: names, quotedNumbers, loading
   if (table && list && (await learnTypes(table, { rows: list.rows, names, quotedNumbers, signal }))) host.render();
 }
 
+/** Starts to read the log, unless that is under way. The cards count what memory has. */
+async function loadLog(page: KeysPage, signal: AbortSignal) {
+  page.isBuilding = false;
+  page.changed = new Map();
+  if (page.log === undefined) page.timeline.loading.abort();
+  follow(page);
+  const { TableLog } = await import('../log/table-log.ts');
+  if (signal.aborted) return;
+  if (page.log === undefined) {
+    page.log = new TableLog(page);
+    page.log.start();
+  }
+  await loadCards(page, { isUpdate: false, shown: page.list?.rows ?? [] }, page.host.options(signal));
+}
+
 /** @param isUpdate a change in the table caused the load */
 export async function load(page: KeysPage, isUpdate = false) {
   if (page.isClosed) return;
@@ -245,6 +316,7 @@ export async function load(page: KeysPage, isUpdate = false) {
     page.list = undefined;
     return follow(page);
   }
+  if (page.readsLog) return loadLog(page, signal);
   let startMs = performance.now();
   page.isStale = false;
   page.isResting = true;
@@ -260,18 +332,9 @@ export async function load(page: KeysPage, isUpdate = false) {
   const options = { ...host.options(signal), onBuilding: () => waitForColumns(true) };
   try {
     const found = await readPage(place, pageKeys, options);
-    learnNames(completion, found.rows);
     const before = new Map(isUpdate ? page.list?.rows.map((row) => [row.key, row]) : []);
     page.changed = new Map(found.rows.map((row) => [row.key, changedCells(before.get(row.key), row)]));
-    page.list = found;
-    page.isBusy = false;
-    // Keep the sort field's column even if these rows lack it, so that the user can change the order.
-    const sortedBy = /^-?([^,]+)$/.exec(keyText(place.sort))?.[1];
-    if (found.rows.length > 0) {
-      page.columns = columnsOf(found.rows, page.columns, sortedBy);
-      page.hasObjects = found.rows.filter(({ fields }) => fields).length > found.rows.length / 2;
-    }
-    page.problem = undefined;
+    page.showList(found);
     if (isUpdate && page.isView && page.panel.key !== '') void loadKey(page.panel);
     void loadTypes(page);
     void loadTimeline(page);
@@ -332,7 +395,8 @@ export function follow(page: KeysPage) {
   const { host, problem } = page;
   // Do not watch after a refusal, which would recur. A TypeError is only a network failure.
   const isRefused = problem !== undefined && !(problem instanceof TypeError);
-  const isWanted = !page.isClosed && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
+  const isWanted =
+    !page.isClosed && !page.readsLog && host.isLive && page.showsRows && noRightNote(host.table()) === undefined;
   const queryOf = () =>
     page.isView ? page.list && liveBody(page.place, page.list) : watchParameters(page.place, host.context());
   const query = isWanted && !isRefused ? queryOf() : undefined;

@@ -191,13 +191,17 @@ export function filtersOf(search: Place, context: Context) {
   return [whereOf(search, context), ...rangeFilters(search, context), ...searchFilters(keyText(search.search))];
 }
 
+/** Returns the body of a query. The filters stay text, so that their numbers keep their digits. */
+export function queryBody(all: string[], members: object) {
+  const filters = all.filter((each) => each !== '{}');
+  const where = filters.length > 1 ? `{"$and":[${filters}]}` : (filters[0] ?? '{}');
+  return `{"where":${where},${JSON.stringify(members).slice(1)}`;
+}
+
 async function query(search: Place, members: object, options: Options, also?: string) {
   const { signal, onBuilding } = options;
   const path = `/rpc/query?table=${search.table}${search.prefix && `&prefix=${search.prefix}`}`;
-  const filters = [...filtersOf(search, options), also ?? '{}'].filter((each) => each !== '{}');
-  const where = filters.length > 1 ? `{"$and":[${filters}]}` : (filters[0] ?? '{}');
-  // The filter stays text, so that its numbers keep their digits.
-  const body = `{"where":${where},${JSON.stringify(members).slice(1)}`;
+  const body = queryBody([...filtersOf(search, options), also ?? '{}'], members);
   const headers = { 'Content-Type': 'application/json' };
   for (let attempt = 1; ; attempt += 1) {
     try {

@@ -47,7 +47,9 @@ export function rowTable(rows: Row[], page: KeysPage, view: RowTableOptions) {
       const onclick = ({ currentTarget }: { currentTarget: Element }) => edit?.(currentTarget);
       const label = `Edit ${name} of ${keyText(key)}`;
       const offer = ({ currentTarget: opener }: { currentTarget: HTMLElement }) =>
-        json && getSelection()?.isCollapsed && offerValue(page, { field: name, json, opener, href });
+        json &&
+        getSelection()?.isCollapsed &&
+        offerValue(page, { field: name, json, opener, href, isOptional: !isKey(name) });
       const canFilter =
         name !== '' && mayName(view.table, name) && json !== undefined && json.length <= filteredLengthMax;
       const value = canFilter ? h('span.pick', { tabindex: -1, onclick: offer }, shown) : shown;

@@ -5,7 +5,7 @@ import { keyText } from '../base/api.ts';
 import { button, h } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { cellTime, hasZonedDates, timeOf } from '../base/time.ts';
-import { narrowed, valueCondition } from './filter/conditions.ts';
+import { narrowed, nullCondition, valueCondition } from './filter/conditions.ts';
 
 /** The parts of the Keys page that the menu uses. */
 interface PageWithMenu {
@@ -19,9 +19,11 @@ interface ClickedValue {
   opener: HTMLElement;
   /** Opens the value's record. */
   href?: string;
+  /** Whether some rows may lack the field, which a filter for a clicked null must tell apart. */
+  isOptional?: boolean;
 }
 
-export function offerValue(page: PageWithMenu, { field, json, opener, href }: ClickedValue) {
+export function offerValue(page: PageWithMenu, { field, json, opener, href, isOptional }: ClickedValue) {
   const { host } = page;
   const table = host.table();
   const time = cellTime(json, field, table) ?? (hasZonedDates(table, field) && timeOf(json));
@@ -36,7 +38,9 @@ export function offerValue(page: PageWithMenu, { field, json, opener, href }: Cl
     return button(title, onclick, { 'data-sign': sign });
   };
   const filter = (sign: string) => () => {
-    const next = narrowed(keyText(host.place().filter), [valueCondition(field, exact, true, sign)]);
+    const condition =
+      isOptional && json === 'null' ? nullCondition(field, sign) : valueCondition(field, exact, true, sign);
+    const next = narrowed(keyText(host.place().filter), [condition]);
     location.assign(page.address({ filter: encodeURIComponent(next), after: '' }));
   };
   const menu = h(

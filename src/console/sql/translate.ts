@@ -176,6 +176,8 @@ class Writer {
       }
       if (name === '$exists') {
         this.notes.add(`SQL does not tell a missing “${source.field}” from one that is null.`);
+        // A field that exists and is null is simply null in SQL.
+        if (membersOf(json).get('$eq') === 'null' && value === 'true') return 'true';
         return `${this.value(source)} is ${value === 'true' ? 'not ' : ''}null`;
       }
       if (name === '$prefix' || name === '$contains') return this.like(source, name, JSON.parse(value));

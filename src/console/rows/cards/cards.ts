@@ -77,15 +77,16 @@ export function cardId(field: string) {
   return `card-${encodeURIComponent(quotedName(field))}`;
 }
 
-export function cardList({ place, cards }: PageWithCards, actions: Actions) {
+/** @param isPartial whether memory lacks some of the records that the page is about */
+export function cardList({ place, cards }: PageWithCards, actions: Actions, isPartial: boolean) {
   return h(
     'div',
     { id: 'cards' },
-    chosenFields(place).map((field) => cardView(field, cards.get(field) ?? {}, actions)),
+    chosenFields(place).map((field) => cardView(field, cards.get(field) ?? {}, actions, isPartial)),
   );
 }
 
-function cardView(field: string, card: Card, actions: Actions) {
+function cardView(field: string, card: Card, actions: Actions, isPartial: boolean) {
   const { filter, apply, toggle, reload } = actions;
   const { summary, problem, isBusy, isBuilding } = card;
   const without = widened(filter, (condition) => isAbout(condition, field));
@@ -122,6 +123,7 @@ function cardView(field: string, card: Card, actions: Actions) {
     ),
     h('p', { role: 'status', class: problem && !isBuilding ? 'problem' : 'hint' }, note),
     summary?.values.note && h('p.hint', summary.values.note),
+    isPartial && h('p.hint', 'This card counts only the records in memory.'),
     problem && button('Try again', reload),
   );
 }

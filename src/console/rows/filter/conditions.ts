@@ -18,6 +18,15 @@ export function valueCondition(field: string, json: string, mayHaveTwin: boolean
   return `${quotedName(field)}${sign}${word ?? (needsList ? `[${json}]` : json)}`;
 }
 
+/**
+ * Returns the condition for a null that a row really has. `=null` also matches a missing field, and most records lack
+ * `$record.value`, which is null in a deletion.
+ */
+export function nullCondition(field: string, sign: string) {
+  const test = { $eq: null, $exists: true };
+  return JSON.stringify({ [field]: sign === '=' ? test : { $not: test } });
+}
+
 export function rangeConditions(field: string, { from, to }: { from: string; to: string }) {
   return [`${quotedName(field)}>=${from}`, `${quotedName(field)}<${to}`];
 }
@@ -46,6 +55,7 @@ export function widened(filter: string, isRemoved: (condition: string) => boolea
 }
 
 export function isAbout(condition: string, field: string) {
+  if (['=', '!='].some((sign) => condition === nullCondition(field, sign))) return true;
   const name = [field, JSON.stringify(field)].find((each) => condition.startsWith(each));
   return name !== undefined && /^\s*([!^~]=|[=<>])/.test(condition.slice(name.length));
 }

@@ -18,7 +18,13 @@ export class Completion {
   word = { start: 0, end: 0 };
 }
 
-export function filterBar(completion: Completion, filter: string, apply: (filter: string) => void) {
+/** @param own the texts of a bar that applies only when it is submitted, and not also when it is emptied */
+export function filterBar(
+  completion: Completion,
+  filter: string,
+  apply: (filter: string) => void,
+  own?: { label: string; placeholder: string; action: string },
+) {
   const submit = (event: EventAt<HTMLFormElement>) => {
     event.preventDefault();
     apply(String(new FormData(event.currentTarget).get('filter')).trim());
@@ -42,13 +48,13 @@ export function filterBar(completion: Completion, filter: string, apply: (filter
       type: 'search',
       name: 'filter',
       value: filter,
-      'aria-label': 'Filter',
-      placeholder: 'Filter: city=Porto price<500',
+      'aria-label': own?.label ?? 'Filter',
+      placeholder: own?.placeholder ?? 'Filter: city=Porto price<500',
       ...verbatim,
-      ...completing(completion, (text) => text === '' && apply('')),
+      ...completing(completion, (text) => text === '' && !own && apply('')),
     }),
     h('div', { id: 'offers' }, offerList(completion)),
-    h('button', 'Filter'),
+    own ? h('button.primary', { type: 'submit' }, own.action) : h('button', 'Filter'),
     h('button', { type: 'button', popovertarget: 'syntax', 'aria-label': 'How to write a filter' }, '?'),
     h(
       'div.panel',

@@ -47,9 +47,10 @@ function tabs(panel: KeyPanel) {
 
 function valueTab(panel: KeyPanel) {
   const { problem, found } = panel;
-  const absence = panel.page.isView
-    ? 'The view has no row with this key.'
-    : 'This key has no value. It was never written, was deleted, or has expired.';
+  const { isView, isRecords } = panel.page;
+  let absence = 'This key has no value. It was never written, was deleted, or has expired.';
+  if (isView) absence = 'The view has no row with this key.';
+  else if (isRecords) absence = 'Memory does not hold this record. The log may still have it.';
   return [
     problem !== undefined && h('p.problem', { role: 'alert' }, problem.message),
     found === null && h('p.empty', absence),

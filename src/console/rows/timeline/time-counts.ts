@@ -60,13 +60,13 @@ const steps = stepTexts.map((text) => {
   const unit = text.replace(/\d+/, '');
   return { amount, unit, text, ms: amount * Number(unitMs[unit]) };
 });
-const groupsMax = 10_000;
+export const groupsMax = 10_000;
 const chosenBarsMax = 400;
 /**
  * Rows count as outliers if a gap of this length separates them from the others, and they are at most this share of
  * all.
  */
-const outliers = { gapMs: 90 * dayMs, share: 0.05 };
+export const outliers = { gapMs: 90 * dayMs, share: 0.05 };
 
 /** Returns the shortest step that makes at most about `most` ranges. */
 export function stepFor({ from, to }: Span, most: number): Step {
@@ -77,7 +77,7 @@ export function stepFor({ from, to }: Span, most: number): Step {
  * Returns the step by which the node groups, such as 1h for bars of 6h. No group spans two bars in any zone, so each
  * bar is a sum of groups.
  */
-function countedStep({ amount, unit }: Step) {
+export function countedStep({ amount, unit }: Step) {
   const part = unit === 'w' ? '1d' : `${unit === 's' || unit === 'm' ? Math.min(15, amount) : 1}${unit}`;
   return steps.find(({ text }) => text === part)!;
 }
@@ -114,6 +114,13 @@ export function edgesOf({ from, to }: Span, { amount, unit, ms }: Step, zone: Zo
     last = next;
   }
   return edges;
+}
+
+/** Returns the step and the edges of the bars. The step that is named `chosen` applies if it fits the span. */
+export function axisOf(span: Span, zone: Zone, barsMax: number, chosen: string | undefined) {
+  const choices = stepsWithin(span);
+  const step = choices.find(({ text }) => text === chosen) ?? stepFor(span, barsMax);
+  return { choices, step, zone, edges: edgesOf(span, step, zone) };
 }
 
 /** Counts the rows by time. Each returned group has its start in `from`, which is NaN for rows without a time. */
@@ -207,9 +214,7 @@ export async function readBars(
   }: { field: string; span: Span; zone: Zone; barsMax: number; chosen?: string; split?: string; values?: string[] },
   options: Options,
 ) {
-  const choices = stepsWithin(span);
-  const step = choices.find(({ text }) => text === chosen) ?? stepFor(span, barsMax);
-  const edges = edgesOf(span, step, zone);
+  const { choices, step, edges } = axisOf(span, zone, barsMax, chosen);
   const bars: Bar[] = edges
     .slice(1)
     .map((to, at) => ({ from: Number(edges[at]), to, rows: 0, parts: values.map(() => 0) }));

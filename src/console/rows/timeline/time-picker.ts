@@ -1,10 +1,18 @@
+import type { Place } from '../../base/address.ts';
 import { keyText } from '../../base/api.ts';
 import type { EventAt } from '../../base/dom.ts';
 import { button, h, part, verbatim } from '../../base/dom.ts';
+import type { Host } from '../../base/host.ts';
 import { isoText, utc, type Zone } from '../../base/time.ts';
-import type { KeysPage } from '../keys.ts';
 import { timeAdvice } from '../query.ts';
 import type { Span } from './time-counts.ts';
+
+/** The parts of a page that the choice of a range uses. */
+interface PageWithRange {
+  host: Host;
+  place: Place;
+  showRange: (range: Pick<Place, 'from' | 'to' | 'time'>) => void;
+}
 
 const usual: Record<string, string> = {
   'now-5m': 'Last 5 minutes',
@@ -21,23 +29,16 @@ const usual: Record<string, string> = {
 /**
  * Puts the time range into the address. The field is included, because another node may choose another default field.
  */
-function showRange(page: KeysPage, field: string, [from = '', to = '']: string[]) {
-  location.assign(
-    page.address({
-      from: encodeURIComponent(from),
-      to: encodeURIComponent(to),
-      time: encodeURIComponent(field),
-      after: '',
-    }),
-  );
+function showRange(page: PageWithRange, field: string, [from = '', to = '']: string[]) {
+  page.showRange({ from: encodeURIComponent(from), to: encodeURIComponent(to), time: encodeURIComponent(field) });
 }
 
-export function showSpan(page: KeysPage, field: string, { from, to }: Span) {
+export function showSpan(page: PageWithRange, field: string, { from, to }: Span) {
   showRange(page, field, [from, to].map(isoText));
 }
 
 /** Triples the time range. A range such as "last hour" stays relative to now. */
-export function zoomOut(page: KeysPage, field: string) {
+export function zoomOut(page: PageWithRange, field: string) {
   const ends = [page.place.from, page.place.to].map(keyText);
   const [, amount, unit] = /^now-(\d+)(\w+),now$/.exec(ends.join()) ?? [];
   const [from = 0, to = 0] = ends.map((end) => page.host.zone.moment(end));
@@ -51,7 +52,7 @@ export function spanText({ from, to }: Span, zone: Zone) {
   return [from, to].map((ms) => zone.text(ms).replace(/(:\d\d):00(?=[-+Z])/, '$1')).join(' to ');
 }
 
-export function rangePicker(page: KeysPage, field: string) {
+export function rangePicker(page: PageWithRange, field: string) {
   const { zone } = page.host;
   const [from = '', to = ''] = [page.place.from, page.place.to].map(keyText).map((text) => {
     const time = zone.read(text);

@@ -5,6 +5,7 @@ import type { Child } from '../../base/dom.ts';
 import { button, count, h, part, rowCount, show, svg } from '../../base/dom.ts';
 import { dayMs, isTimeField, type Zone } from '../../base/time.ts';
 import { valueLabel } from '../cards/cards.ts';
+import { missingBeforeMs } from '../coverage.ts';
 import type { KeysPage } from '../keys.ts';
 import { timeFieldOf } from '../query.ts';
 import { offerValue } from '../value-menu.ts';
@@ -59,11 +60,13 @@ export function timelineView(page: KeysPage) {
     timeline.question = '';
     void loadTimeline(page);
   };
-  let absence: Child | Child[] = 'Counting …';
+  const isPartial = !page.readsLog && missingBeforeMs(page) !== undefined;
+  let absence: Child | Child[] = page.log?.isRunning === false ? 'Nothing was counted.' : 'Counting …';
   if (problem) {
     absence = [`The histogram is missing. ${problem.message} `, button('Try again', retry, { class: 'link' })];
   } else if (extent && !isBusy) {
-    absence = extent.timeless > 0 ? 'No row has a time to draw.' : 'There are no rows to draw.';
+    absence =
+      extent.timeless > 0 ? 'No row has a time to draw.' : `There are no rows ${isPartial ? 'in memory ' : ''}to draw.`;
   }
   return h(
     'section',
@@ -77,7 +80,9 @@ export function timelineView(page: KeysPage) {
       select('Interval', 'every', intervals, (step) => (step ? perText(step) : auto)),
       h('p.hint', { id: 'timeline-notes' }, notes.filter(Boolean).join(' ')),
     ),
-    chart ? plot(page, field, chart) : h('p.absent', absence),
+    chart
+      ? plot(page, field, chart)
+      : h('p.absent', { class: isPartial ? 'absent shaded' : 'absent' }, h('span', absence)),
     chart && chart.series.length > 0 && legend(page, chart),
   );
 }
@@ -248,6 +253,7 @@ function plot(page: KeysPage, field: string, chart: Chart) {
       svg('path', { d: `M0 0H100M0 50H100${ticks.map((ms) => `M${share(ms)} 0V104`).join('')}` }),
       ...rects,
     ),
+    shadeView(page, share),
     h(
       'div.scale',
       [top, top / 2, 0].map((rows) => h('span', rows.toLocaleString('en', { notation: 'compact' }))),
@@ -258,6 +264,17 @@ function plot(page: KeysPage, field: string, chart: Chart) {
     ),
     h('div', { id: 'pointed' }, pointed()),
   );
+}
+
+/**
+ * Shades the time whose bars may lack rows. A read of the log that has not ended covers offsets but no span of time,
+ * so all its bars are shaded.
+ */
+function shadeView(page: KeysPage, share: (ms: number) => number) {
+  const { log } = page;
+  const width = log ? (log.isAtEnd ? 0 : 100) : Math.min(100, share(missingBeforeMs(page) ?? -Infinity));
+  const text = log ? 'Counted only in part' : 'Not in memory';
+  return width > 0 && h('div.shade', { style: `width:${width}%` }, h('span', text));
 }
 
 function spanOf(bars: Bar[]) {

@@ -2,8 +2,8 @@
 
 import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
-import type { Host } from '../../base/host.ts';
 import { readValues } from '../cards/summary.ts';
+import { missingBeforeMs, type PageWithCoverage } from '../coverage.ts';
 import { type Options, type Page, readGroups, timeFieldOf } from '../query.ts';
 import { type Extent, readBars, readExtent, type Span } from './time-counts.ts';
 
@@ -17,11 +17,11 @@ interface Series {
 export type Chart = Awaited<ReturnType<typeof readBars>> & { series: Series[]; note: string | undefined; range: Span };
 
 /** The parts of the Keys page that loading the histogram needs. */
-interface PageWithTimeline {
-  host: Host;
-  place: Place;
+interface PageWithTimeline extends PageWithCoverage {
   timeline: Timeline;
   showsRows: boolean;
+  readsLog: boolean;
+  log: { loadChart: () => Promise<void> } | undefined;
 }
 
 const seriesMax = 6;
@@ -33,6 +33,8 @@ const warningColors = ['warning0', 'warning1'];
 const hues = ['hue0', 'hue1', 'hue2', 'hue3', 'hue4', 'hue5'];
 /** A span of a few seconds gets this margin on each side, so that one bar does not fill the chart. */
 const marginMs = 20_000;
+/** If memory lacks old records, the chart begins earlier by this share of its span, to show them as a shade. */
+const shadedShare = 0.25;
 
 export class Timeline {
   /** The URL parameters for which the chart was loaded, as JSON. */
@@ -54,7 +56,15 @@ export class Timeline {
   anchor: number | undefined;
 }
 
-function questionOf({ place, host }: PageWithTimeline) {
+export function withMargin({ from, to }: Span) {
+  return to - from < marginMs ? { from: from - marginMs, to: to + marginMs } : { from, to };
+}
+
+export function barsMaxOf() {
+  return innerWidth > 600 ? 100 : 50;
+}
+
+export function questionOf({ place, host, readsLog }: Pick<PageWithTimeline, 'place' | 'host' | 'readsLog'>) {
   const { prefix, search, filter, from, to, split, every } = place;
   return JSON.stringify([
     timeFieldOf(place, host.table()),
@@ -66,6 +76,7 @@ function questionOf({ place, host }: PageWithTimeline) {
     split,
     every,
     host.zone.name,
+    readsLog,
   ]);
 }
 
@@ -77,6 +88,7 @@ export function isOutdated(page: PageWithTimeline) {
 export async function loadTimeline(page: PageWithTimeline) {
   const { timeline: own, place, host } = page;
   const field = timeFieldOf(place, host.table());
+  if (page.readsLog) return page.log?.loadChart();
   if (field === undefined || !page.showsRows) return;
   const { from, to, split } = place;
   const question = questionOf(page);
@@ -103,10 +115,11 @@ export async function loadTimeline(page: PageWithTimeline) {
     const nowMs = Date.now();
     const end = (name: 'from' | 'to') =>
       place[name] === '' ? Number(extent.span?.[name]) : zone.moment(keyText(place[name]), nowMs);
-    const span = { from: end('from'), to: end('to') };
-    if (from + to === '' && span.to - span.from < marginMs) {
-      span.from = span.from - marginMs;
-      span.to = span.to + marginMs;
+    const ends = { from: end('from'), to: end('to') };
+    const span = from + to === '' ? withMargin(ends) : ends;
+    const sinceMs = missingBeforeMs(page);
+    if (from === '' && sinceMs !== undefined) {
+      span.from = Math.min(span.from, sinceMs - shadedShare * (span.to - sinceMs));
     }
     const axis = { field, span, zone: extent.zone, owners: own.colors.owners };
     const chart = span.from < span.to ? await readChart(place, axis, options) : undefined;
@@ -142,7 +155,7 @@ async function readChart(
       : await readValues((members) => readGroups(place, members, undefined, options), split, 5 * seriesMax);
   const series = seriesOf(found?.top ?? [], owners);
   const values = series.map(({ json }) => json);
-  const barsMax = innerWidth > 600 ? 100 : 50;
+  const barsMax = barsMaxOf();
   const note = found?.isTooMany ? `${split} has too many different values to split by.` : undefined;
   const range = { from: place.from === '' ? -Infinity : span.from, to: place.to === '' ? Infinity : span.to };
   return {

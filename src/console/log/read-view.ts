@@ -1,0 +1,65 @@
+// Draws the progress and the gaps of a read of the log, and a record that it has found.
+
+import { button, bytes, count, factList, h } from '../base/dom.ts';
+import type { Zone } from '../base/time.ts';
+import { valueView } from '../base/value.ts';
+import type { Gap, LogRead, LogRow } from './read.ts';
+
+export function progressView({ progress, isQueued }: LogRead) {
+  const { offsetsDone = 0, offsetsTotal = 0, bytes: fetched, bytesEstimate, paused } = progress ?? {};
+  const parts = [
+    offsetsTotal > 0 && `${count(offsetsDone)} of ${count(offsetsTotal)} offsets`,
+    fetched !== undefined && bytes(fetched) + (bytesEstimate === undefined ? '' : ` of about ${bytes(bytesEstimate)}`),
+    paused && `Paused: ${paused}`,
+    isQueued && 'Waiting for other reads of the log to end',
+  ];
+  const amounts = offsetsTotal > 0 && { max: offsetsTotal, value: offsetsDone };
+  return h(
+    'div.reading',
+    h('progress', { ...amounts, 'aria-label': 'Reading the log' }),
+    h('span.muted', parts.filter(Boolean).join(' · ')),
+  );
+}
+
+/** Lists the failures of these reads, and the reasons why they may lack matches. */
+export function gapsView(reads: LogRead[], readToEnd: () => void) {
+  const gaps = new Map(reads.flatMap((read) => read.gaps).map((gap) => [gap.message, gap]));
+  const cure = ({ code }: Gap) =>
+    code === 'stopped_at_until' && [' ', button('Read to the end', readToEnd, { class: 'link' })];
+  return h(
+    'div',
+    { id: 'gaps' },
+    reads.map(({ problem }) => problem && h('p.problem', { role: 'alert' }, problem.message)),
+    [...gaps.values()].map((gap) => h('p', { class: 'problem advice' }, gap.message, cure(gap))),
+  );
+}
+
+/**
+ * Returns the sentence for a read without rows. Only a read that has missed nothing says that nothing matches.
+ * @param noun such as "row"
+ */
+export function absenceOf(read: LogRead, noun: string) {
+  if (read.running) return 'No match so far.';
+  return read.isComplete ? `No ${noun} matches.` : 'No match in the part that was read.';
+}
+
+/** @param back the address without an open record */
+export function recordView(row: LogRow | undefined, back: string, zone: Zone) {
+  const link = h('a.back', { href: back }, '← Close');
+  if (row === undefined) return [link, h('p.empty', 'This record opens once the search has found it.')];
+  const { table, partition, offset, timestamp, valueJson } = row;
+  return [
+    link,
+    h('h2.key', table),
+    factList([
+      ['Place', `partition ${partition}, offset ${offset}`],
+      ['Written', zone.text(timestamp, fractionOf(timestamp))],
+    ]),
+    ...valueView({ bytes: new Uint8Array(), text: undefined, json: valueJson }, 'JSON'),
+  ];
+}
+
+/** Returns the milliseconds of a time as a fraction of its second, such as `.050`. */
+export function fractionOf(ms: number) {
+  return `.${String(((ms % 1000) + 1000) % 1000).padStart(3, '0')}`;
+}

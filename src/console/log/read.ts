@@ -1,0 +1,168 @@
+// Runs queries over the log, and keeps what they have found. The console loads this folder only when it reads the log.
+
+import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
+import type { Place } from '../base/address.ts';
+import { ApiError, keyText, lines, type Problem, parseEntries, request } from '../base/api.ts';
+import { recordTime } from '../base/cells.ts';
+import { type Fields, fieldsOf, membersOf, type Row } from '../base/fields.ts';
+import { type Context, isoText } from '../base/time.ts';
+import { filtersOf, type Page, queryBody, timeFieldOf } from '../rows/query.ts';
+
+export interface LogRow extends Row {
+  table: string;
+}
+
+interface Progress {
+  offsetsDone: number;
+  offsetsTotal: number;
+  matches: number;
+  bytes?: number;
+  bytesEstimate?: number;
+  paused?: string;
+}
+
+export interface Gap {
+  code: string;
+  message: string;
+}
+
+interface Result extends Progress {
+  complete: boolean;
+  gaps: Gap[];
+  hints?: Page['hints'];
+  after?: string;
+}
+
+/** Makes the body of a request from the members that differ between the requests of one question. */
+export type BodyOf = (members: object) => string;
+
+const pageRows = 100;
+const retryEveryMs = 500;
+
+/** Returns the maker of bodies for the rows that the URL selects. It throws if the filter or the range is invalid. */
+export function bodiesOf(place: Place, context: Context, common: { tables: string[]; readToEnd: boolean }): BodyOf {
+  // Kafka can skip only by the records' own timestamps. The node takes the lower bound from the filter.
+  const bound = (text: string) =>
+    text !== '' && timeFieldOf(place, context.table) === recordTime
+      ? isoText(Math.ceil(context.zone.moment(keyText(text))))
+      : undefined;
+  return (members) => queryBody(filtersOf(place, context), { ...common, until: bound(place.to), ...members });
+}
+
+/** One request to `/rpc/log` at a time, with its progress and its outcome. */
+export class LogRead {
+  readonly onChange: () => void;
+  /** The rows that have been found, by `idOf`. A page that is read again after a stop thus adds no row twice. */
+  rows: Map<string, LogRow> = new Map();
+  groups: Fields[] | undefined;
+  /** The body of the last request. */
+  body = '';
+  progress: Progress | undefined;
+  /** The result of the last request. It is undefined while that runs, and if it was stopped or has failed. */
+  result: Result | undefined;
+  problem: Error | undefined;
+  /** The gaps of all pages that no further page can close. */
+  lasting: Gap[] = [];
+  /** The cursor of the next page. */
+  after: string | undefined;
+  /** Whether the request waits because the process runs too many queries over the log. */
+  isQueued = false;
+  running: AbortController | undefined;
+
+  constructor(onChange: () => void) {
+    this.onChange = onChange;
+  }
+
+  get gaps() {
+    return [...this.lasting, ...(this.result?.gaps.filter(isCut) ?? [])];
+  }
+
+  /** Whether the pages so far have reached the end of the range. */
+  get isAtEnd() {
+    return this.result !== undefined && this.result.after === undefined && !this.result.gaps.some(isCut);
+  }
+
+  get isComplete() {
+    return this.isAtEnd && this.result?.complete === true && this.lasting.length === 0;
+  }
+
+  stop() {
+    this.running?.abort();
+    this.running = undefined;
+  }
+
+  /** Reads the next page of rows, or the last one again if it did not end. */
+  readPage(bodyOf: BodyOf, members?: object) {
+    return this.run(bodyOf, { limit: pageRows, after: this.after, ...members });
+  }
+
+  /** Resolves with whether a result has arrived. */
+  async run(bodyOf: BodyOf, members: object) {
+    this.stop();
+    this.running = new AbortController();
+    const { signal } = this.running;
+    Object.assign(this, { progress: undefined, result: undefined, problem: undefined, isQueued: false });
+    this.onChange();
+    try {
+      this.body = bodyOf(members);
+      for await (const part of lines(await this.send(this.body, signal))) {
+        signal.throwIfAborted();
+        for (const line of part) this.take(line);
+        if (this.result !== undefined) break;
+        this.onChange();
+      }
+      if (this.result === undefined) throw new TypeError();
+    } catch (error) {
+      if (signal.aborted) return false;
+      this.problem = error instanceof TypeError ? new Error('The connection broke during the read.') : (error as Error);
+    }
+    this.running = undefined;
+    this.onChange();
+    return this.problem === undefined;
+  }
+
+  /** Sends the request once the process has room for it. A request that was just aborted may still hold a place. */
+  async send(body: string, signal: AbortSignal) {
+    for (;;) {
+      try {
+        const headers = { 'Content-Type': 'application/json' };
+        return await request('/rpc/log', { method: 'POST', headers, body, signal });
+      } catch (error) {
+        if (!(error instanceof ApiError) || error.code !== 'too_many_log_queries') throw error;
+      }
+      this.isQueued = true;
+      this.onChange();
+      await new Promise((resolve) => setTimeout(resolve, retryEveryMs));
+    }
+  }
+
+  take(line: string) {
+    this.isQueued = false;
+    if (line.startsWith('{"entry"')) {
+      const { entry } = parseEntries<{ entry: LogRow }>(line);
+      entry.fields = fieldsOf(entry, 'json');
+      this.rows.set(idOf(entry), entry);
+      return;
+    }
+    const event: { progress?: Progress; result?: Result; error?: Problem } = JSON.parse(line);
+    const { progress, result, error } = event;
+    if (error) throw new ApiError(500, error);
+    this.progress = result ?? progress;
+    // The groups stay text, so that their numbers keep their digits.
+    const members = membersOf(withoutSpace(line));
+    const groups = membersOf(members.get('result') ?? '{}').get('groups') ?? members.get('groups');
+    if (groups !== undefined) this.groups = itemsOf(groups).map(membersOf);
+    if (result === undefined) return;
+    this.result = result;
+    this.after = result.after ?? this.after;
+    this.lasting.push(...result.gaps.filter((gap) => !isCut(gap)));
+  }
+}
+
+export function idOf({ table, key }: LogRow) {
+  return `${table}:${key}`;
+}
+
+function isCut({ code }: Gap) {
+  return code === 'bytes_limit' || code === 'cancelled';
+}

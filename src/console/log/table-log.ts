@@ -1,0 +1,227 @@
+// The rows and the histogram of a table of records while they come from the log.
+
+import type { Place } from '../base/address.ts';
+import { ApiError, keyText } from '../base/api.ts';
+import { cellsOf, recordTime } from '../base/cells.ts';
+import { button, count, h, rowCount } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
+import { newestFirst, type Page, timeFieldOf } from '../rows/query.ts';
+import { questionOf, type Timeline } from '../rows/timeline/timeline.ts';
+import { countMembers, drawTallies, msOf, type Plan, rowsName, spanOf } from './log-chart.ts';
+import { type BodyOf, bodiesOf, LogRead } from './read.ts';
+import { absenceOf, gapsView, progressView, recordView } from './read-view.ts';
+
+/** The parts of the Keys page that the log fills. */
+interface PageWithLog {
+  host: Host;
+  place: Place;
+  timeline: Timeline;
+  readsLog: boolean;
+  address: (change: Partial<Place>) => string;
+  showList: (list: Page) => void;
+}
+
+/**
+ * Reads the first page of rows, and draws the bars from them. Only if more rows match does it read the log again, to
+ * count them. So the search for a rare word reads the log once.
+ */
+export class TableLog {
+  readonly page: PageWithLog;
+  found = new LogRead(() => this.update());
+  counted = new LogRead(() => this.update());
+  /** Reads the first and the last record of the topic, whose times give the histogram its span. */
+  ends = new LogRead(() => {});
+  plan: Plan | undefined;
+  chartNote: string | undefined;
+  /** Resolves when the first read of rows has ended, so that a count may begin. */
+  firstPage: Promise<unknown> = Promise.resolve();
+  readsToEnd = false;
+  isStopped = false;
+
+  constructor(page: PageWithLog) {
+    this.page = page;
+  }
+
+  /** The columns to sort by, unless the rows come in the order of the log. */
+  get sort() {
+    const { place } = this.page;
+    return place.sort === newestFirst(place) ? undefined : keyText(place.sort).split(',');
+  }
+
+  get bodyOf(): BodyOf {
+    const { place, host } = this.page;
+    return bodiesOf(place, host.context(), { tables: [place.table], readToEnd: this.readsToEnd });
+  }
+
+  get isRunning() {
+    return [this.found, this.counted, this.ends].some(({ running }) => running);
+  }
+
+  /** Whether the count and the bars lack nothing. */
+  get isComplete() {
+    return this.found.isComplete || this.counted.isComplete;
+  }
+
+  /** Whether the count and the bars have reached the end of the range, perhaps with gaps. */
+  get isAtEnd() {
+    return this.found.isAtEnd || this.counted.isAtEnd;
+  }
+
+  get total() {
+    const rows = rowCount(Math.max(this.found.rows.size, this.counted.progress?.matches ?? 0));
+    return this.isComplete ? rows : `${rows} found`;
+  }
+
+  get absence() {
+    return absenceOf(this.found, 'row');
+  }
+
+  /** Begins the reads, or takes up those that were stopped. */
+  start() {
+    const { result } = this.found;
+    if (result === undefined) this.firstPage = this.found.readPage(this.bodyOf, { sort: this.sort });
+    this.page.timeline.question = '';
+    void this.loadChart();
+  }
+
+  stop() {
+    this.isStopped = true;
+    for (const read of [this.found, this.counted, this.ends]) read.stop();
+  }
+
+  /** Counts the bars, unless they are counted for this address already. */
+  async loadChart() {
+    const { timeline, place, host } = this.page;
+    const question = questionOf(this.page);
+    if (question === timeline.question) return;
+    timeline.loading.abort();
+    timeline.loading = new AbortController();
+    const { signal } = timeline.loading;
+    Object.assign(timeline, { question, isBusy: false, problem: undefined, chart: undefined, extent: undefined });
+    timeline.hints = [];
+    if (place.split !== timeline.colors.split) timeline.colors = { split: place.split, owners: new Map() };
+    this.counted.stop();
+    this.counted = new LogRead(() => this.update());
+    Object.assign(this, { plan: undefined, chartNote: undefined, isStopped: false });
+    const isOver = () => signal.aborted || this.isStopped;
+    const context = host.context();
+    const field = timeFieldOf(place, context.table) ?? recordTime;
+    for (const oldestFirst of place.from === '' || place.to === '' ? [true, false] : []) {
+      await this.ends.run(JSON.stringify, { tables: [place.table], limit: 1, oldestFirst });
+      if (isOver()) return;
+    }
+    const timesOf = (name: string) =>
+      [...this.ends.rows.values()]
+        .map((row) => msOf(cellsOf(row).get(name)?.json, name, context))
+        .filter(Number.isFinite);
+    const times = [timesOf(field), timesOf(recordTime)].find(({ length }) => length > 0) ?? [Date.now()];
+    const span = spanOf(place, times, context);
+    const split = keyText(place.split) === field ? '' : keyText(place.split);
+    if (span.from < span.to) this.plan = { ...context, place, field, split, span };
+    else timeline.extent = { span: undefined, zone: context.zone, timeless: 0, distant: 0 };
+    this.update();
+    await this.firstPage;
+    if (!isOver() && this.plan && this.found.result && !this.found.isAtEnd) await this.count(this.plan);
+  }
+
+  async count(plan: Plan): Promise<void> {
+    const { counted } = this;
+    await counted.run(this.bodyOf, countMembers(plan));
+    const { problem, result } = counted;
+    const isTooMany =
+      result?.after !== undefined || (problem instanceof ApiError && problem.code === 'too_many_groups');
+    if (!isTooMany || counted !== this.counted) return;
+    if (plan.split === '') {
+      this.chartNote = 'Some bars are missing. Choose a range of time.';
+      return this.update();
+    }
+    this.chartNote = `${plan.split} has too many different values to split by.`;
+    this.plan = { ...plan, split: '' };
+    this.counted = new LogRead(() => this.update());
+    return this.count(this.plan);
+  }
+
+  update() {
+    const { page, found, counted, plan } = this;
+    const rows = [...found.rows.values()];
+    const sent = { path: '/rpc/log', body: found.body };
+    page.showList({ rows, next: undefined, characters: 0, hints: found.result?.hints ?? [], sent });
+    if (plan !== undefined) {
+      const { field, split } = plan;
+      const tallies =
+        counted.groups && !found.isAtEnd
+          ? counted.groups.map((group) => ({
+              time: group.get(field),
+              json: group.get(split),
+              rows: Number(group.get(rowsName)),
+            }))
+          : rows.map(cellsOf).map((cells) => ({ time: cells.get(field)?.json, json: cells.get(split)?.json, rows: 1 }));
+      drawTallies(page.timeline, plan, tallies, this.chartNote);
+    }
+    page.host.render();
+  }
+
+  /** Says where the rows come from, and how far the reads are. */
+  status() {
+    const { page, found, counted, isRunning, isAtEnd } = this;
+    const { place, host } = page;
+    const stop = () => {
+      this.stop();
+      host.render();
+    };
+    const readToEnd = () => {
+      this.stop();
+      this.readsToEnd = true;
+      this.found = new LogRead(() => this.update());
+      this.start();
+    };
+    const field = timeFieldOf(place, host.table());
+    const isCut = counted.result !== undefined && !isAtEnd;
+    const outcome = isAtEnd ? 'These rows are from the log in Kafka.' : 'Only a part of the log was read.';
+    const notes = [
+      isRunning && this.sort && found.running && 'Sorted rows appear when all records are read.',
+      place.from + place.to !== '' &&
+        field !== recordTime &&
+        `A range of ${recordTime} reads less than one of ${field}.`,
+      'Cards and SQL cover only memory.',
+    ];
+    return [
+      h(
+        'div',
+        h(
+          'p',
+          h('strong', { role: 'status' }, isRunning ? 'Reading the log …' : outcome),
+          h('span.muted', notes.filter(Boolean).join(' ')),
+        ),
+        isRunning && progressView(counted.running ? counted : found),
+      ),
+      isRunning
+        ? button('Stop', stop, { id: 'log-action' })
+        : !isAtEnd && !isCut && button('Go on', () => this.start(), { id: 'log-action', class: 'primary' }),
+      h('a', { href: page.address({ log: '', key: '' }) }, 'Back to memory'),
+      gapsView([found, counted], readToEnd),
+    ];
+  }
+
+  /** Draws the line below the rows, which finds more of them. */
+  footer() {
+    const { found } = this;
+    const more = () => !found.running && found.readPage(this.bodyOf, { sort: this.sort });
+    return (
+      found.after !== undefined &&
+      h(
+        'div.pages',
+        { id: 'more-rows', tabindex: -1, 'data-keeps-focus': true },
+        h('span', `${count(found.rows.size)} shown`),
+        !found.isAtEnd && button('Find more', more, { 'aria-disabled': found.running && 'true' }),
+      )
+    );
+  }
+
+  detail() {
+    const { place, host } = this.page;
+    if (place.key === '') return undefined;
+    const row = this.found.rows.get(`${place.table}:${keyText(place.key)}`);
+    return recordView(row, this.page.address({ key: '' }), host.zone);
+  }
+}
