@@ -39,6 +39,7 @@ export function gapsView(reads: LogRead[], readToEnd: () => void) {
  * @param noun such as "row"
  */
 export function absenceOf(read: LogRead, noun: string) {
+  if (read.wasRefused) return 'Nothing was read.';
   if (read.running) return 'No match so far.';
   return read.isComplete ? `No ${noun} matches.` : 'No match in the part that was read.';
 }

@@ -77,9 +77,19 @@ export class LogRead {
     return [...this.lasting, ...(this.result?.gaps.filter(isCut) ?? [])];
   }
 
+  /** Whether a limit or a shutdown has ended the last request. */
+  get wasCut() {
+    return this.result?.gaps.some(isCut) === true;
+  }
+
+  /** Whether the last request has failed before it read anything. */
+  get wasRefused() {
+    return this.problem !== undefined && this.progress === undefined;
+  }
+
   /** Whether the pages so far have reached the end of the range. */
   get isAtEnd() {
-    return this.result !== undefined && this.result.after === undefined && !this.result.gaps.some(isCut);
+    return this.result !== undefined && this.result.after === undefined && !this.wasCut;
   }
 
   get isComplete() {

@@ -184,7 +184,7 @@ export class SearchPage {
       this.host.render();
     };
     const hints = (found.result?.hints ?? []).map(({ message }) => h('p', { class: 'problem advice' }, message));
-    const hasFailed = found.problem !== undefined && found.progress === undefined;
+    const hasFailed = found.wasRefused;
     const state = found.running
       ? 'Reading the log …'
       : !found.isAtEnd && 'Only a part of the log was read. More may match.';

@@ -78,8 +78,8 @@ export class TableLog {
 
   /** Begins the reads, or takes up those that were stopped. */
   start() {
-    const { result } = this.found;
-    if (result === undefined) this.firstPage = this.found.readPage(this.bodyOf, { sort: this.sort });
+    const { result, wasCut } = this.found;
+    if (result === undefined || wasCut) this.firstPage = this.found.readPage(this.bodyOf, { sort: this.sort });
     this.page.timeline.question = '';
     void this.loadChart();
   }
@@ -121,7 +121,9 @@ export class TableLog {
     else timeline.extent = { span: undefined, zone: context.zone, timeless: 0, distant: 0 };
     this.update();
     await this.firstPage;
-    if (!isOver() && this.plan && this.found.result && !this.found.isAtEnd) await this.count(this.plan);
+    // If the limit on bytes has cut the rows, it would cut the count too.
+    const { result, isAtEnd, wasCut } = this.found;
+    if (!isOver() && this.plan && result && !isAtEnd && !wasCut) await this.count(this.plan);
   }
 
   async count(plan: Plan): Promise<void> {
@@ -176,13 +178,17 @@ export class TableLog {
       this.start();
     };
     const field = timeFieldOf(place, host.table());
-    const isCut = counted.result !== undefined && !isAtEnd;
-    const outcome = isAtEnd ? 'These rows are from the log in Kafka.' : 'Only a part of the log was read.';
+    // A count or a sort has no cursor, so after a cut it would only read the same records again.
+    const isCut = counted.result !== undefined || (found.wasCut && this.sort !== undefined);
+    const outcome = isAtEnd ? 'This result is from the log in Kafka.' : 'Only a part of the log was read.';
     const notes = [
       isRunning && this.sort && found.running && 'Sorted rows appear when all records are read.',
       place.from + place.to !== '' &&
         field !== recordTime &&
         `A range of ${recordTime} reads less than one of ${field}.`,
+      !this.sort &&
+        !place.sort.startsWith(encodeURIComponent(`-${recordTime},`)) &&
+        'The last written rows come first.',
       'Cards and SQL cover only memory.',
     ];
     return [

@@ -38,8 +38,8 @@ export function memoryNotice(page: PageWithCoverage, sinceMs: number, readLog: (
     h(
       'p',
       h('strong', isEmpty ? 'No row in memory matches.' : 'Older records may match too.'),
-      `Memory has every record only since ${host.zone.text(sinceMs)}.`,
-      isEmpty ? ' An older one may match.' : ' Counts, cards, downloads and SQL cover only memory.',
+      `Memory is complete only since ${host.zone.text(sinceMs)}.`,
+      isEmpty ? ' An older record may match.' : ' Counts, cards, CSV and SQL cover no more.',
       !mayReadLog(table) && refusal,
     ),
     mayReadLog(table) && button('Search the whole log', readLog, { id: 'log-action', class: 'primary' }),

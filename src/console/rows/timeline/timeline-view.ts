@@ -273,7 +273,7 @@ function plot(page: KeysPage, field: string, chart: Chart) {
 function shadeView(page: KeysPage, share: (ms: number) => number) {
   const { log } = page;
   const width = log ? (log.isAtEnd ? 0 : 100) : Math.min(100, share(missingBeforeMs(page) ?? -Infinity));
-  const text = log ? 'Counted only in part' : 'Not in memory';
+  const text = log ? 'Counted only in part' : '← Not in memory';
   return width > 0 && h('div.shade', { style: `width:${width}%` }, h('span', text));
 }
 
