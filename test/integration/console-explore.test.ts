@@ -118,13 +118,11 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     await explored.ask('DELETE', '/explore/table?topic=products');
     await page.getByRole('button', { name: 'Open it again' }).click();
     await hasRows('3 rows');
-    await page.getByRole('combobox', { name: 'Since' }).selectOption('7d');
-    await hasRows('3 rows');
     await page.getByRole('combobox', { name: 'Value format' }).selectOption('registry');
     await shows('The table was not changed.');
     await page.getByRole('button', { name: 'Get YAML' }).click();
     const yaml = await page.getByRole('region', { name: 'YAML' }).textContent();
-    expect(yaml).to.match(/valueFormat: json\n +rows: records\n +since: 7d/);
+    expect(yaml).to.match(/valueFormat: json\n +rows: records/);
   });
 
   it('says if the chosen format does not fit the values', async () => {
@@ -156,7 +154,6 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     const other = await context.newPage();
     await other.goto(page.url());
     await other.getByRole('combobox', { name: 'Rows' }).selectOption('records');
-    await page.getByRole('combobox', { name: 'Since' }).waitFor();
     await hasRows('2 rows');
   });
 

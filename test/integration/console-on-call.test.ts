@@ -246,7 +246,8 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await visit(view('/keys/orders?search=bruno'), {});
     await shows('the search does not look at headers');
     await page.getByRole('link', { name: 'Search every record' }).click();
-    await hasRows('1 row');
+    await button('Search').click();
+    await hasRows('1 record in 1 topic');
   });
 
   it('[nightly] draws a date in the bar of its month, also in a zone west of UTC', async () => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { splitSearch } from '../../../src/console/log/search.ts';
 import { rangesOf } from '../../../src/console/rows/cards/ranges.ts';
 import {
   isAbout,
@@ -78,6 +79,14 @@ describe("a click on one of the console's bars", () => {
 });
 
 describe("the console's search", () => {
+  it('tells words from conditions in the box over many topics', () => {
+    const conditions = 'a="x y" "unit price" >= 5 (b=1 or c=["d","e"]) {"f":"g"}';
+    expect(splitSearch(`ORD-1 ${conditions} "to be or x=1"`)).to.deep.equal({
+      words: '"to be or x=1" ORD-1',
+      conditions,
+    });
+  });
+
   it('asks for each word, and for words in double quotes together', () => {
     expect(searchFilters('10643 "a b" 10643')).to.deep.equal(['{"$search":"10643"}', '{"$search":"a b"}']);
   });

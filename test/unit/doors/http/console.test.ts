@@ -58,7 +58,7 @@ describe('the console', () => {
       }
       later.push(...namesIn(text, /import\("\.\/(\w+)-/g));
     }
-    expect(later).to.include.members(['login', 'provider', 'download', 'sql', 'explore']);
+    expect(later).to.include.members(['login', 'provider', 'download', 'sql', 'explore', 'search']);
     expect(minifiedBytes).to.be.lessThan(200_000);
   });
 

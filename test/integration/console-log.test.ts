@@ -1,0 +1,314 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { expect } from 'chai';
+import type { Browser, Page } from 'playwright-core';
+import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
+import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { createTopic, produceRaw } from '../support/kafka/topics.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { Explored } from '../support/nodes/explored.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { eventually } from '../support/until.ts';
+
+const orders = 10_000;
+const startMs = Date.UTC(2026, 2, 1);
+const minuteMs = 60_000;
+const config = `
+tables:
+  orders: { valueFormat: json, rows: records, memoryMax: 4MiB }
+  payments: { valueFormat: json, rows: records }
+  slim: { valueFormat: json, keep: rows, keepFields: [a] }
+views:
+  levels: { table: orders, fields: [level] }
+`;
+
+/** Each order takes 2 KB and comes a minute after the last, so the topic has 20 MB and spans a week. */
+function order(n: number) {
+  const value = { id: `ORD-${n}-x`, level: n % 40 === 0 ? 'error' : 'info', text: 'lorem '.repeat(330) };
+  return { key: `k${n}`, value: JSON.stringify(value), partition: n % 2, timestamp: String(startMs + n * minuteMs) };
+}
+
+describe(`the whole log in the console, on ${kafkaName}`, function () {
+  this.timeout(120_000);
+  let kafka: OwnKafka;
+  let browser: Browser;
+  let explored: Explored;
+  let file: AccessFile;
+  let node: InProcessNode;
+  let page: Page;
+  let errors: string[];
+  /** The paths of the requests that read the log or open a table. */
+  let sent: string[];
+
+  const shows = (text: string | RegExp) => page.getByText(text).first().waitFor();
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
+  const rowIds = async () => (await page.locator('#rows tbody').innerText()).match(/ORD-\d+/g) ?? [];
+  const explore = (view: string) =>
+    page.goto(`http://127.0.0.1:${explored.port}/#token=${explored.token}&open=${view}`);
+  const logIn = async (name: string, view: string) => {
+    await page.goto(`http://127.0.0.1:${node.port}/#${view}`);
+    await page.locator('#login input').first().fill(name);
+    await page.locator('#login input[type=password]').fill(tokenOf(name));
+    await page.keyboard.press('Enter');
+  };
+  const respondWith = (...events: object[]) =>
+    page.route('**/rpc/log', (route) =>
+      route.fulfill({ body: events.map((each) => `${JSON.stringify(each)}\n`).join('') }),
+    );
+
+  before(async function () {
+    kafka = await ownKafka(this);
+    browser = await orSkip(this, startBrowser({ hosts: [] }));
+    const kept = { 'cleanup.policy': 'delete', 'retention.ms': '-1' };
+    await createTopic(kafka, 'orders', { partitions: 2, config: kept });
+    for (const topic of ['payments', 'payments-dead', 'stock']) await createTopic(kafka, topic, { config: kept });
+    for (let n = 0; n < orders; n += 500) {
+      await produceRaw(
+        kafka,
+        'orders',
+        Array.from({ length: 500 }, (_, i) => order(n + i)),
+      );
+    }
+    const after = (ms: number) => String(startMs + 77 * minuteMs + ms);
+    await produceRaw(kafka, 'payments', [
+      { key: 'p1', value: '{"order":"ORD-77-x","state":"<b>paid</b>"}', timestamp: after(90_000) },
+      { key: 'p1', value: '{"order":"ORD-77-x","state":"card asked"}', timestamp: after(250) },
+    ]);
+    const headers = { '__connect.errors.exception.message': 'No such account', '__connect.errors.topic': 'payments' };
+    const value = '{"note":null,"order":"ORD-77-x","message":"refund"}';
+    await produceRaw(kafka, 'payments-dead', [{ value, headers, timestamp: after(120 * minuteMs) }]);
+    const stock = ['{"n":1,"note":null}', '{"n":2}', '{"n":3,"note":"a"}', null, null];
+    await produceRaw(
+      kafka,
+      'stock',
+      stock.map((value, n) => ({ key: `k${n}`, value })),
+    );
+    explored = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB']);
+    await explored.read('orders');
+    file = new AccessFile({ root: ['admin'], reader: ['read'], oncall: ['read', 'history'] });
+    const CONFIG_FILE = `${file.path}.yaml`;
+    writeFileSync(CONFIG_FILE, config);
+    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, ACCESS_FILE: file.path });
+    node.token = tokenOf('root');
+    await node.until(async () => (await node.fetch('/rpc/query?table=orders&consistency=linearizable')).ok);
+  });
+  beforeEach(async () => {
+    page = await browser.newPage();
+    page.setDefaultTimeout(20_000);
+    errors = [];
+    sent = [];
+    page.on('pageerror', ({ message }) => errors.push(message));
+    page.on('request', (request) => {
+      const { pathname } = new URL(request.url());
+      if (pathname === '/rpc/log' || request.method() === 'PUT') sent.push(pathname);
+    });
+  });
+  afterEach(async () => {
+    await page?.close();
+    expect(errors).to.deep.equal([]);
+  });
+  after(async () => {
+    explored?.process.child.kill('SIGKILL');
+    await Promise.all([browser?.close(), node?.end()]);
+    await kafka?.stop();
+    file?.remove();
+  });
+
+  it('says that memory has only a part, and finds and opens an old record after one click', async () => {
+    await explore('/keys/orders?search=ORD-77-x');
+    await shows('No row in memory matches.');
+    expect(await page.getByText('No row matches').count()).to.equal(0);
+    await expectAccessible(page);
+    await button('Search the whole log').click();
+    await hasRows('1 row');
+    expect(page.url()).to.include('log=1');
+    await page.locator('#rows tbody th a').click();
+    await page.locator('#detail').getByText('"ORD-77-x"').waitFor();
+    await expectAccessible(page);
+    await page.getByLabel('Search text').fill('ORD-none');
+    await shows('No row matches.');
+  });
+
+  it('shades what memory lacks, and then counts, draws, pages and downloads the log with each row once', async () => {
+    await explore('/keys/orders?q=level%3Derror&split=level&columns=level');
+    await page.locator('#plot .shade').waitFor();
+    await hasRows(`${(await rowIds()).length} rows in memory`);
+    await expectAccessible(page);
+    await button('Search the whole log').click();
+    await hasRows('250 rows');
+    await page.locator('.legend').getByText('250').waitFor();
+    expect(await page.locator('#plot .shade').count()).to.equal(0);
+    await page.locator('#cards').getByText('only the records in memory').waitFor();
+    await expectAccessible(page);
+    for (const shown of [200, 250]) {
+      await button('Find more').click();
+      await eventually(async () => expect(await rowIds()).to.have.length(shown));
+    }
+    expect(await rowIds()).to.deep.equal(Array.from({ length: 250 }, (_, i) => `ORD-${40 * (249 - i)}`));
+    await button('Find more').waitFor({ state: 'detached' });
+    const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
+    expect(readFileSync(await download.path(), 'utf8').match(/ORD-/g)).to.have.length(250);
+  });
+
+  it('reads the log for a link only after a click', async () => {
+    await explore('/keys/orders?search=ORD-77-x&log=1&key=1%3A38');
+    await shows('Memory does not hold this record');
+    await page.evaluate("location.hash = '#/search/?q=ORD-77-x&topics=*'");
+    await shows('Press Search');
+    expect(sent).to.deep.equal([]);
+    await page.goBack();
+    await button('Search the whole log').click();
+    await page.locator('#detail').getByText('"ORD-77-x"').waitFor();
+  });
+
+  it('opens an old range from the log, and leaves the shared table as it is', async () => {
+    const completeSince = async () => (await explored.settled('orders')).completeSince;
+    const before = await completeSince();
+    await explore('/keys/orders');
+    await shows('All tabs and SQL clients share these settings');
+    await button('All time').click();
+    await page.getByLabel('From', { exact: true }).fill('2026-03-02 10:00');
+    await page.getByLabel('To', { exact: true }).fill('2026-03-02 11:00');
+    await button('Apply').click();
+    await shows('The read stopped where the records stay');
+    await hasRows('60 rows found');
+    await expectAccessible(page);
+    await button('Read to the end').click();
+    await hasRows('60 rows');
+    expect(sent).to.not.include('/explore/table');
+    expect(await completeSince()).to.equal(before);
+    expect(await page.getByRole('combobox', { name: 'Since' }).count()).to.equal(0);
+  });
+
+  it('shows progress, ends the request on Stop and on another filter, and goes on', async () => {
+    // The page gets one line of progress, and the response stays open until the page aborts it.
+    await page.addInitScript(`{
+      const real = fetch;
+      Object.assign(window, { held: 0, isHeld: true });
+      window.fetch = async (url, options) => {
+        if (!isHeld || !url.endsWith('/rpc/log')) return real(url, options);
+        const progress = { offsetsDone: 25, offsetsTotal: 100, matches: 0, bytes: 2 ** 20, bytesEstimate: 2 ** 22 };
+        held += 1;
+        return new Response(new ReadableStream({ start(stream) {
+          stream.enqueue(new TextEncoder().encode(JSON.stringify({ progress }) + '\\n'));
+          options.signal.addEventListener('abort', () => { held -= 1; stream.error(options.signal.reason); });
+        } }));
+      };
+    }`);
+    await explore('/keys/orders?search=ORD-78-x');
+    await button('Search the whole log').click();
+    await shows('1.0 MiB of about 4.0 MiB');
+    await expectAccessible(page);
+    await page.getByLabel('Search text').fill('ORD-77-x');
+    await page.waitForURL(/ORD-77/);
+    await button('Stop').click();
+    await shows('No match in the part that was read.');
+    expect(await page.evaluate('held')).to.equal(0);
+    await expectAccessible(page);
+    await page.evaluate('isHeld = false');
+    await button('Go on').click();
+    await hasRows('1 row');
+  });
+
+  it('shows the gaps of a result, and then does not say that nothing matches', async () => {
+    const gaps = [{ code: 'hidden', message: 'An open transaction hides up to 2 records.' }];
+    await respondWith({ result: { offsetsDone: 9, offsetsTotal: 9, matches: 0, complete: false, gaps } });
+    await explore('/keys/orders?search=ORD-77-x');
+    await button('Search the whole log').click();
+    await shows('An open transaction hides up to 2 records.');
+    await shows('No match in the part that was read.');
+  });
+
+  it('claims no span of time for a read that the limit on bytes has cut, and goes on from there', async () => {
+    const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+      BITACORA_LOG_BYTES_MAX: '12MiB',
+    });
+    try {
+      await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?search=77-x`);
+      await button('Search the whole log').click();
+      await shows('The read reached its limit on bytes');
+      await page.locator('#plot .shade[style*="100%"]').waitFor();
+      expect((await rowIds()).length).to.be.within(1, 99);
+      await expectAccessible(page);
+      await button('Go on').click();
+      await hasRows('100 rows');
+      expect(new Set(await rowIds()).size).to.equal(100);
+    } finally {
+      limited.process.child.kill('SIGKILL');
+    }
+  });
+
+  it('follows an id through topics on one time line, and opens none of them', async () => {
+    await explore('/');
+    await page.getByRole('link', { name: 'Search in all topics' }).click();
+    await page.getByLabel('Topics', { exact: true }).fill('orders, pay*');
+    await page.getByLabel('Words and conditions').fill('ord-77-x');
+    await expectAccessible(page);
+    await page.keyboard.press('Enter');
+    await hasRows('4 records in 3 topics');
+    const column = (at: number) => page.locator(`#steps tbody tr > :nth-child(${at})`).allTextContents();
+    expect(await column(2)).to.deep.equal(['', '+250 ms', '+1 min 29 s', '+1 h 58 min']);
+    expect(await column(3)).to.deep.equal(['orders', 'payments', 'payments', 'payments-dead']);
+    await page.locator('#steps tbody th a').nth(2).click();
+    await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
+    await expectAccessible(page);
+    await page.reload();
+    await button('Search').click();
+    await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
+    await page.getByLabel('Words and conditions').fill('"card asked" order^=ORD');
+    await page.keyboard.press('Enter');
+    await hasRows('1 record in 1 topic');
+    await button('All time').click();
+    await button('Last hour').click();
+    await shows('No record matches.');
+    expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
+  });
+
+  it('filters for a clicked null, and not for the rows that lack the field', async () => {
+    for (const [at, action, rows] of [
+      [0, 'Filter for this value', '2 rows'],
+      [0, 'Leave this value out', '3 rows'],
+      [2, 'Filter for this value', '1 row'],
+    ] as const) {
+      await explore('/keys/stock');
+      await hasRows('5 rows');
+      await page.locator('#rows tbody').getByText('null', { exact: true }).nth(at).click();
+      await button(action).click();
+      await hasRows(rows);
+    }
+  });
+
+  it("shows a message and a dead letter's reason before other columns, and empty ones last", async () => {
+    await explore('/keys/payments-dead');
+    await shows('No such account');
+    const names = await page.locator('#rows thead .sort').allTextContents();
+    expect(names.slice(1, 4)).to.deep.equal(['$record.headers.__connect.errors.exception.message', 'message', 'order']);
+    await expectAccessible(page);
+  });
+
+  it('reads the log on a node with the right history', async () => {
+    await logIn('oncall', '/keys/orders?search=ORD-77-x');
+    await button('Search the whole log').click();
+    await hasRows('1 row');
+    await page.getByRole('link', { name: 'Search', exact: true }).click();
+    await page.getByLabel('Words and conditions').fill('ORD-77-x');
+    await page.keyboard.press('Enter');
+    await hasRows('3 records in 2 topics');
+    expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
+    await expectAccessible(page);
+  });
+
+  for (const [name, table] of [
+    ['reader', 'orders'],
+    ['root', 'levels'],
+  ] as const) {
+    it(`says what memory lacks, and does not offer the log, to ${name} in ${table}`, async () => {
+      await logIn(name, `/keys/${table}?search=ORD-77-x&log=1`);
+      await shows('No row in memory matches.');
+      expect(await button('Search the whole log').count()).to.equal(0);
+      expect(await page.getByRole('link', { name: 'Search', exact: true }).count()).to.equal(name === 'root' ? 1 : 0);
+      expect(sent).to.deep.equal([]);
+    });
+  }
+});
