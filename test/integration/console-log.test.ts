@@ -70,14 +70,14 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         Array.from({ length: 500 }, (_, i) => order(n + i)),
       );
     }
-    const after = (ms: number) => String(startMs + 77 * minuteMs + ms);
+    const later = (ms: number) => String(startMs + 77 * minuteMs + ms);
     await produceRaw(kafka, 'payments', [
-      { key: 'p1', value: '{"order":"ORD-77-x","state":"<b>paid</b>"}', timestamp: after(90_000) },
-      { key: 'p1', value: '{"order":"ORD-77-x","state":"card asked"}', timestamp: after(250) },
+      { key: 'p1', value: '{"order":"ORD-77-x","state":"<b>paid</b>"}', timestamp: later(90_000) },
+      { key: 'p1', value: '{"order":"ORD-77-x","state":"card asked"}', timestamp: later(250) },
     ]);
     const headers = { '__connect.errors.exception.message': 'No such account', '__connect.errors.topic': 'payments' };
     const value = '{"note":null,"order":"ORD-77-x","message":"refund"}';
-    await produceRaw(kafka, 'payments-dead', [{ value, headers, timestamp: after(120 * minuteMs) }]);
+    await produceRaw(kafka, 'payments-dead', [{ value, headers, timestamp: later(120 * minuteMs) }]);
     const stock = ['{"n":1,"note":null}', '{"n":2}', '{"n":3,"note":"a"}', null, null];
     await produceRaw(
       kafka,
