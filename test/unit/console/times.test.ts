@@ -78,7 +78,7 @@ describe("the console's histogram of times", () => {
       context: () => context,
       options: () => ({ ...context, signal: AbortSignal.abort() }),
     };
-    await loadTimeline({ timeline, place, host, showsRows: true });
+    await loadTimeline({ timeline, place, host, showsRows: true, readsLog: false, log: undefined, list: undefined });
     expect(timeline.hints).to.eql([]);
   });
 
