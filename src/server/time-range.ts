@@ -24,7 +24,7 @@ export function timeRangeOf({ since, until, readToEnd }: TimeBounds, nowMs: numb
         isSpent: () => false,
       });
       const unread = { covered: [], offsetsLeft: 0, undecoded: 0, damaged: 0, lost: 0 };
-      return { ranges, gaps: gapsOf([{ table: topic, ...unread, hidden, stoppedAtUntil }], undefined) };
+      return { ranges, gaps: gapsOf([{ table: topic, ...unread, hidden, stoppedAtUntil }], undefined, []) };
     },
   };
 }

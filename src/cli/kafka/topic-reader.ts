@@ -21,7 +21,9 @@ export type Start =
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'back'; readonly records: number };
 
-type TopicLog = Pick<Log, 'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch'>;
+/** `end` is where a read ends. Only a read of uncommitted records has another `stableEnd`. */
+type Ends = PartitionEnds & { readonly stableEnd?: number };
+type TopicLog = Pick<Log, 'describe' | 'firstOffsetsSince' | 'fetchStretch'> & { ends(): Promise<readonly Ends[]> };
 
 export interface ReadRequest {
   readonly topics: readonly string[];
@@ -64,6 +66,8 @@ const lookAgainMsMin = 25;
 const lookAgainMsMax = 250;
 const retryMs = 500;
 const giveUpAfterMs = 30_000;
+/** A broker that has just started may not know a topic yet. After this time, the topic counts as deleted. */
+const unknownTopicMsMax = 3_000;
 
 /**
  * Reads topics without a consumer group, each partition in its order, until `signal` aborts or the request is
@@ -156,7 +160,7 @@ class Reading {
       firstOffsetsSince: (timesMs) => this.#patiently(() => admin.firstOffsetsSince(timesMs)),
       ends: async () =>
         (await this.#patiently(() => admin.ends())).map((each) =>
-          readUncommitted ? { ...each, end: each.highWatermark ?? each.end } : each,
+          readUncommitted ? { ...each, stableEnd: each.end, end: each.highWatermark ?? each.end } : each,
         ),
       fetchStretch: (request) =>
         this.#patiently(() => {
@@ -191,7 +195,8 @@ class Reading {
         const { cause } = error;
         const lacksLeader = cause instanceof KafkaError && cause.error === 'LEADER_NOT_AVAILABLE';
         if (!this.#isFinite || lacksLeader || throttles.current() !== undefined) sinceMs = clock.monotonicMs();
-        if (clock.monotonicMs() - sinceMs >= giveUpAfterMs) throw error;
+        const isUnknown = cause instanceof KafkaError && cause.error === 'UNKNOWN_TOPIC_OR_PARTITION';
+        if (clock.monotonicMs() - sinceMs >= (isUnknown ? unknownTopicMsMax : giveUpAfterMs)) throw error;
         // A slow network may be unable to carry the pieces within the time that a request may take.
         if (cause instanceof WireClientError && cause.kind === 'timed-out') {
           this.#pieceBytes = Math.max(pieceBytesMin, this.#pieceBytes / 2);
@@ -287,7 +292,9 @@ class Reading {
   }
 }
 
-function startOf(start: Start, { earliest, end }: PartitionEnds): number {
+/** A start counts from the stable end, so that a read of uncommitted records shows those of an open transaction. */
+function startOf(start: Start, ends: Ends): number {
+  const { earliest, stableEnd: end = ends.end } = ends;
   switch (start.kind) {
     case 'beginning':
       return earliest;

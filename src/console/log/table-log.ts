@@ -185,7 +185,7 @@ export class TableLog {
       isRunning && this.sort && found.running && 'Sorted rows appear when all records are read.',
       place.from + place.to !== '' &&
         field !== recordTime &&
-        `A range of ${recordTime} reads less than one of ${field}.`,
+        `Choose ${recordTime} instead of ${field} to read only a part of the topic.`,
       !this.sort &&
         !place.sort.startsWith(encodeURIComponent(`-${recordTime},`)) &&
         'The last written rows come first.',

@@ -39,7 +39,7 @@ export function memoryNotice(page: PageWithCoverage, sinceMs: number, readLog: (
       'p',
       h('strong', isEmpty ? 'No row in memory matches.' : 'Older records may match too.'),
       `Memory is complete only since ${host.zone.text(sinceMs)}.`,
-      isEmpty ? ' An older record may match.' : ' Counts, cards, CSV and SQL cover no more.',
+      isEmpty ? ' An older record may match.' : ' Counts, cards, CSV and SQL cover only memory.',
       !mayReadLog(table) && refusal,
     ),
     mayReadLog(table) && button('Search the whole log', readLog, { id: 'log-action', class: 'primary' }),

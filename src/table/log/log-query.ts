@@ -176,11 +176,12 @@ class LogRun {
   /** Sends and reads in turn, until the page is full or nothing is left that the query may read. */
   async #read(): Promise<void> {
     while (this.#goesOn) {
-      if (this.#isCrowded) this.#dropSurplus();
+      if (this.#excessBytes > 0) this.#dropSurplus();
       const sender = best(this.#lanes, ({ scan }) => (scan.waitingCount > 0 ? scan.rank : undefined));
       const reader = best(this.#lanes, (lane) => (this.#mayRead(lane) ? lane.scan.urgency : undefined));
-      // If the page's own matches fill their room, they are sent although another partition may have later ones.
-      const isCrowded = this.#isCrowded;
+      // If the page's own matches fill their room, they are sent although another partition may have later ones. A
+      // page with a limit gets more room, because for it the order also decides which matches it has.
+      const isCrowded = this.#excessBytes > (Number.isFinite(this.#placesLeft) ? 2 * this.#meter.roomBytes : 0);
       if (sender !== undefined && (reader === undefined || isCrowded || sender.scan.rank >= reader.scan.urgency)) {
         await this.#sendFirst(sender);
       } else if (reader === undefined) return;
@@ -199,8 +200,9 @@ class LogRun {
     }
   }
 
-  get #isCrowded(): boolean {
-    return this.#waitingBytes > this.#meter.roomBytes / 4;
+  /** The bytes of the waiting matches beyond the part of the query's share that is meant for them. */
+  get #excessBytes(): number {
+    return Math.max(0, this.#waitingBytes - this.#meter.roomBytes / 4);
   }
 
   get #placesLeft(): number {
@@ -270,7 +272,7 @@ class LogRun {
     const examined = batches.slice(0, done).map(({ batch }) => batch);
     const { roomBytes } = this.#meter;
     scan.end(piece, examined, { isWhole, hasRoom: this.#waitingBytes < roomBytes / 8 });
-    await this.#waitFor(this.#memory.hold(roomBytes + this.#collector.bytes));
+    await this.#waitFor(this.#memory.hold(roomBytes + Math.min(this.#excessBytes, 2 * roomBytes) + this.#collector.bytes));
   }
 
   /** Begins to fetch the pieces that will probably be needed next, so that Kafka works while this piece is examined. */
