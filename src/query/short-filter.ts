@@ -69,7 +69,7 @@ function joined(name: string, filters: string[]) {
 }
 
 /** Splits an expression into conditions, filters in JSON, parentheses, `and` and `or`. */
-function tokensOf(text: string) {
+export function tokensOf(text: string) {
   const tokens: string[] = [];
   let rest = text.trim();
   while (rest !== '') {

@@ -265,6 +265,32 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
   });
 
+  it('searches words that "or" joins, names its topics, and goes on after a page has failed', async () => {
+    await explore('/search/?topics=orders,stock&q=ORD-77-x%20or%20level%3Derror');
+    await button('Search').click();
+    await hasRows('100 records in 1 topic');
+    await shows('Searched in orders, stock.');
+    await page.route('**/rpc/log', (route) => route.abort(), { times: 1 });
+    await button('Find more').click();
+    await button('Go on').click();
+    await hasRows('200 records in 1 topic');
+    await button('Find more').click();
+    await hasRows('251 records in 1 topic');
+  });
+
+  it("finds the newest records although the browser's clock is slow", async () => {
+    await page.clock.setFixedTime(Date.now() - 60 * minuteMs);
+    await explore('/search/?topics=stock&from=now-1d&to=now');
+    await button('Search').click();
+    await hasRows('5 records in 1 topic');
+  });
+
+  it('opens the "since" of an earlier link as a range', async () => {
+    await explore('/keys/orders?rows=records&since=1h');
+    await button('Last hour').waitFor();
+    expect(await page.locator('#rows tbody tr').count()).to.equal(0);
+  });
+
   it('filters for a clicked null, and not for the rows that lack the field', async () => {
     for (const [at, action, rows] of [
       [0, 'Filter for this value', '2 rows'],

@@ -182,6 +182,24 @@ describe('POST /rpc/log', function () {
     expect(answer.count).to.equal(answer.offsetsDone);
   });
 
+  it('ends a page of large entries by its size, and cancels the query of a client that reads nothing', async () => {
+    await createTopic(kafka, topic, { partitions: 1, config: keepsOldRecords });
+    const value = JSON.stringify({ text: 'x'.repeat(512 * 1024) });
+    for (let i = 0; i < 40; i += 1) await produceRaw(kafka, topic, [{ value }]);
+    await start({ ROWS: 'records' });
+    const page = await ask({});
+    expect([page.entries.length, typeof page.after]).to.deep.equal([32, 'string']);
+    const { after } = node.clock;
+    node.clock.after = (delayMs, action) => after.call(node.clock, delayMs === 60_000 ? 200 : delayMs, action);
+    try {
+      const unread = await send({});
+      await until(async () => (await node.metric('bitacora_watchers')) === 0);
+      expect(await unread.text().catch(() => 'cut')).to.equal('cut');
+    } finally {
+      node.clock.after = after;
+    }
+  });
+
   it('pauses while Kafka throttles the node, so that its table still follows the topic', async () => {
     await fill(8_000);
     await start({ ROWS: 'records', MEMORY_MAX: '16MiB', KAFKA_CLIENT_ID: `${topic}-quota` });

@@ -1,7 +1,7 @@
 // Parses and builds the URL hash, which decides what a page shows. Its values stay percent-encoded, because keys may
 // have any bytes.
 
-import { translated } from '../../query/short-filter.ts';
+import { relativeTime, translated } from '../../query/short-filter.ts';
 import { keyText } from './api.ts';
 
 /** These parameters say how `bitacora explore` reads a topic. */
@@ -39,7 +39,7 @@ export const unfiltered = { search: '', filter: '', from: '', to: '', sort: '', 
 
 /**
  * Parses `#/PAGE/TABLE?PARAMETERS`. The filter is in `q`. Old links have it in `filter`, so convert its syntax, and
- * default to UTC.
+ * default to UTC. Their `since`, such as 24h, becomes a range of the records' timestamps.
  */
 export function readAddress(hash: string) {
   const [path = '', query = ''] = hash.slice(1).split('?');
@@ -50,6 +50,9 @@ export function readAddress(hash: string) {
   place.table = canonical(table);
   if (place.filter !== '') place.zone ||= 'UTC';
   place.filter = value('q') || encodeURIComponent(translated(keyText(place.filter)));
+  if (place.from + place.to === '' && relativeTime.test(`now-${value('since')}`)) {
+    Object.assign(place, { time: encodeURIComponent('$record.time'), from: `now-${value('since')}`, to: 'now' });
+  }
   return { page, place };
 }
 

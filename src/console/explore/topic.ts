@@ -38,7 +38,9 @@ const rowKinds = { keys: 'Last of each key', records: 'Every record' };
  * table.
  */
 function choicesOf(topic: string): Settings {
-  return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
+  // A tab that was open before an upgrade may have kept `since`, which no control can clear.
+  const { since: _since, ...choices } = JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
+  return choices;
 }
 
 /** Returns the settings in the URL. The node checks them. */

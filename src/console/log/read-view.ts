@@ -47,7 +47,7 @@ export function absenceOf(read: LogRead, noun: string) {
 /** @param back the address without an open record */
 export function recordView(row: LogRow | undefined, back: string, zone: Zone) {
   const link = h('a.back', { href: back }, '← Close');
-  if (row === undefined) return [link, h('p.empty', 'This record opens once the search has found it.')];
+  if (row === undefined) return [link, h('p.empty', 'This record is not among those that have been found so far.')];
   const { table, partition, offset, timestamp, valueJson } = row;
   return [
     link,

@@ -1,6 +1,7 @@
 // Runs queries over the log, and keeps what they have found. The console loads this folder only when it reads the log.
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
+import { relativeTime } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
 import { ApiError, keyText, lines, type Problem, parseEntries, request } from '../base/api.ts';
 import { recordTime } from '../base/cells.ts';
@@ -31,6 +32,7 @@ interface Result extends Progress {
   gaps: Gap[];
   hints?: Page['hints'];
   after?: string;
+  tables?: { table: string; doubts?: string[] }[];
 }
 
 /** Makes the body of a request from the members that differ between the requests of one question. */
@@ -42,11 +44,18 @@ const retryEveryMs = 500;
 /** Returns the maker of bodies for the rows that the URL selects. It throws if the filter or the range is invalid. */
 export function bodiesOf(place: Place, context: Context, common: { tables: string[]; readToEnd: boolean }): BodyOf {
   // Kafka can skip only by the records' own timestamps. The node takes the lower bound from the filter.
-  const bound = (text: string) =>
-    text !== '' && timeFieldOf(place, context.table) === recordTime
-      ? isoText(Math.ceil(context.zone.moment(keyText(text))))
-      : undefined;
-  return (members) => queryBody(filtersOf(place, context), { ...common, until: bound(place.to), ...members });
+  const hasUntil = place.to !== '' && timeFieldOf(place, context.table) === recordTime;
+  return (members) => {
+    const until = hasUntil ? untilOf(keyText(place.to), context) : undefined;
+    return queryBody(filtersOf(place, context), { ...common, until, ...members });
+  };
+}
+
+/** Returns the bound at which a read may stop. The node resolves a relative one, as the browser's clock may be wrong. */
+function untilOf(to: string, { zone }: Context) {
+  const [isRelative, amount, unit] = relativeTime.exec(to) ?? [];
+  if (!isRelative) return isoText(Math.ceil(zone.moment(to)));
+  return Number(amount) < 0 ? `${-Number(amount)}${unit}` : undefined;
 }
 
 /** One request to `/rpc/log` at a time, with its progress and its outcome. */
@@ -54,6 +63,8 @@ export class LogRead {
   readonly onChange: () => void;
   /** The rows that have been found, by `idOf`. A page that is read again after a stop thus adds no row twice. */
   rows: Map<string, LogRow> = new Map();
+  /** The topics of the first page. */
+  tables: NonNullable<Result['tables']> = [];
   groups: Fields[] | undefined;
   /** The body of the last request. */
   body = '';
@@ -82,9 +93,9 @@ export class LogRead {
     return this.result?.gaps.some(isCut) === true;
   }
 
-  /** Whether the last request has failed before it read anything. */
+  /** Whether the first request has failed before it read anything. */
   get wasRefused() {
-    return this.problem !== undefined && this.progress === undefined;
+    return this.problem !== undefined && this.progress === undefined && this.rows.size === 0 && this.after === undefined;
   }
 
   /** Whether the pages so far have reached the end of the range. */
@@ -103,6 +114,8 @@ export class LogRead {
 
   /** Reads the next page of rows, or the last one again if it did not end. */
   readPage(bodyOf: BodyOf, members?: object) {
+    // Without a cursor, the read begins at new ends, and newer rows would otherwise come behind the earlier ones.
+    if (this.after === undefined) this.rows.clear();
     return this.run(bodyOf, { limit: pageRows, after: this.after, ...members });
   }
 
@@ -164,6 +177,7 @@ export class LogRead {
     if (groups !== undefined) this.groups = itemsOf(groups).map(membersOf);
     if (result === undefined) return;
     this.result = result;
+    if (this.after === undefined) this.tables = result.tables ?? [];
     this.after = result.after ?? this.after;
     this.lasting.push(...result.gaps.filter((gap) => !isCut(gap)));
   }

@@ -1,6 +1,6 @@
 // The Search page, which looks through the logs of many topics, and shows the matches on one time line.
 
-import { termsOf } from '../../query/short-filter.ts';
+import { termsOf, tokensOf } from '../../query/short-filter.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { keyText, type Table } from '../base/api.ts';
 import { cellsOf, hasNullValue, recordKey, recordTime } from '../base/cells.ts';
@@ -20,12 +20,16 @@ import { absenceOf, gapsView, progressView, recordView } from './read-view.ts';
 /** In the log, each topic is a table of records, whose only known time is `$record.time`. */
 const anyTopic = { rows: 'records', timeFields: [recordTime] } as Table;
 const shownFieldsMax = 12;
+const shownTopicsMax = 12;
 const huesMax = 6;
 const quoted = String.raw`"(?:[^"\\]|\\.)*"`;
 /** Captures a phrase in double quotes. The other branches skip the quotes that belong to a condition. */
 const phrase = new RegExp(String.raw`\{.*\}|[=<>]\s*(?:\[.*?\]|${quoted})|${quoted}\s*[!^~]?[=<>]|(${quoted})`, 'g');
 
-/** Splits the text of the search box into its words and its conditions. */
+const isCondition = (term: string) => /^\{|.[=<>]/s.test(term);
+const isSyntax = (token: string) => /^(?:[()]|or|and)$/i.test(token);
+
+/** Splits the text of the search box into its words and its conditions. With `or`, each word becomes a condition. */
 export function splitSearch(text: string) {
   const phrases: string[] = [];
   const rest = text.replace(phrase, (all, own: string | undefined) => {
@@ -33,8 +37,13 @@ export function splitSearch(text: string) {
     phrases.push(own);
     return ' ';
   });
+  if (tokensOf(rest).some((token) => /^or$/i.test(token))) {
+    const search = (sought: string) => ` ${JSON.stringify({ $search: sought })} `;
+    const tokens = tokensOf(text.replace(phrase, (all, own?: string) => (own ? search(own.slice(1, -1)) : all)));
+    const conditions = tokens.map((token) => (isCondition(token) || isSyntax(token) ? token : search(token).trim()));
+    return { words: '', conditions: conditions.join(' ') };
+  }
   const terms = termsOf(rest);
-  const isCondition = (term: string) => /^\{|.[=<>]/s.test(term);
   return {
     words: [...phrases, ...terms.filter((term) => !isCondition(term))].join(' '),
     conditions: terms.filter(isCondition).join(' '),
@@ -207,6 +216,7 @@ export class SearchPage {
         ),
       gapsView([found], () => this.start(true)),
       ...hints,
+      searchedView(found),
       rows.length > 0 ? this.stepsView(rows, topics) : !hasFailed && h('p.empty', absenceOf(found, 'record')),
     ];
   }
@@ -233,6 +243,19 @@ export class SearchPage {
     const table = h('table.rows', { onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', steps));
     return h('div.scroll', { id: 'steps' }, table);
   }
+}
+
+/** Names the topics that were searched. If nothing was found, it also says what is uncertain about their formats. */
+function searchedView({ tables, rows }: LogRead) {
+  const names = tables.map(({ table }) => table);
+  const others = names.length > shownTopicsMax ? `, and ${count(names.length - shownTopicsMax)} more` : '';
+  const doubts = tables.flatMap(({ table, doubts = [] }) => doubts.map((doubt) => `${table}: ${doubt}`));
+  return h(
+    'div',
+    { id: 'searched' },
+    names.length > 0 && h('p.muted', `Searched in ${names.slice(0, shownTopicsMax).join(', ')}${others}.`),
+    rows.size === 0 && doubts.map((doubt) => h('p.muted', doubt)),
+  );
 }
 
 /** Shows the first fields of a record in one line. A dead letter's reason and a message come first. */

@@ -33,8 +33,8 @@ export class TableLog {
   ends = new LogRead(() => {});
   plan: Plan | undefined;
   chartNote: string | undefined;
-  /** Resolves when the first read of rows has ended, so that a count may begin. */
-  firstPage: Promise<unknown> = Promise.resolve();
+  /** Resolves when the present read of rows has ended, so that a count may begin. */
+  rowsRead: Promise<unknown> = Promise.resolve();
   readsToEnd = false;
   isStopped = false;
 
@@ -79,7 +79,7 @@ export class TableLog {
   /** Begins the reads, or takes up those that were stopped. */
   start() {
     const { result, wasCut } = this.found;
-    if (result === undefined || wasCut) this.firstPage = this.found.readPage(this.bodyOf, { sort: this.sort });
+    if (result === undefined || wasCut) this.rowsRead = this.found.readPage(this.bodyOf, { sort: this.sort });
     this.page.timeline.question = '';
     void this.loadChart();
   }
@@ -109,18 +109,20 @@ export class TableLog {
     for (const oldestFirst of place.from === '' || place.to === '' ? [true, false] : []) {
       await this.ends.run(JSON.stringify, { tables: [place.table], limit: 1, oldestFirst });
       if (isOver()) return;
+      if (this.ends.problem !== undefined) return this.update();
     }
+    // A timestamp from 1970 comes from a wrong clock or unit, and would stretch the bars over decades.
     const timesOf = (name: string) =>
       [...this.ends.rows.values()]
         .map((row) => msOf(cellsOf(row).get(name)?.json, name, context))
-        .filter(Number.isFinite);
+        .filter((ms) => Number.isFinite(ms) && (name !== recordTime || ms >= Date.UTC(1971)));
     const times = [timesOf(field), timesOf(recordTime)].find(({ length }) => length > 0) ?? [Date.now()];
     const span = spanOf(place, times, context);
     const split = keyText(place.split) === field ? '' : keyText(place.split);
     if (span.from < span.to) this.plan = { ...context, place, field, split, span };
     else timeline.extent = { span: undefined, zone: context.zone, timeless: 0, distant: 0 };
     this.update();
-    await this.firstPage;
+    await this.rowsRead;
     // If the limit on bytes has cut the rows, it would cut the count too.
     const { result, isAtEnd, wasCut } = this.found;
     if (!isOver() && this.plan && result && !isAtEnd && !wasCut) await this.count(this.plan);
@@ -132,12 +134,15 @@ export class TableLog {
     const { problem, result } = counted;
     const isTooMany =
       result?.after !== undefined || (problem instanceof ApiError && problem.code === 'too_many_groups');
-    if (!isTooMany || counted !== this.counted) return;
+    // A row is in the group of each item of an array, so the bars would count it several times.
+    const grouped = (counted.groups ?? []).reduce((sum, group) => sum + Number(group.get(rowsName)), 0);
+    const hasArrays = plan.split !== '' && result !== undefined && grouped > result.matches;
+    if (!(isTooMany || hasArrays) || counted !== this.counted) return;
     if (plan.split === '') {
       this.chartNote = 'Some bars are missing. Choose a range of time.';
       return this.update();
     }
-    this.chartNote = `${plan.split} has too many different values to split by.`;
+    this.chartNote = hasArrays ? `The bars of the log cannot be split by ${plan.split}, because it has arrays.` : `${plan.split} has too many different values to split by.`;
     this.plan = { ...plan, split: '' };
     this.counted = new LogRead(() => this.update());
     return this.count(this.plan);
@@ -205,14 +210,16 @@ export class TableLog {
         ? button('Stop', stop, { id: 'log-action' })
         : !isAtEnd && !isCut && button('Go on', () => this.start(), { id: 'log-action', class: 'primary' }),
       h('a', { href: page.address({ log: '', key: '' }) }, 'Back to memory'),
-      gapsView([found, counted], readToEnd),
+      gapsView([found, this.ends.problem && !found.problem ? this.ends : counted], readToEnd),
     ];
   }
 
   /** Draws the line below the rows, which finds more of them. */
   footer() {
     const { found } = this;
-    const more = () => !found.running && found.readPage(this.bodyOf, { sort: this.sort });
+    const more = () => {
+      if (!found.running) this.rowsRead = found.readPage(this.bodyOf, { sort: this.sort });
+    };
     return (
       found.after !== undefined &&
       h(

@@ -175,9 +175,11 @@ class Writer {
         return opposite(this.oneOf(source, name === '$ne' ? [value] : itemsOf(value)));
       }
       if (name === '$exists') {
+        const isOwnNull = membersOf(json).get('$eq') === 'null' && value === 'true';
+        if (isOwnNull && source.name === '_value') throw new NotInSql('_value is null for objects too');
         this.notes.add(`SQL does not tell a missing “${source.field}” from one that is null.`);
         // A field that exists and is null is simply null in SQL.
-        if (membersOf(json).get('$eq') === 'null' && value === 'true') return 'true';
+        if (isOwnNull) return 'true';
         return `${this.value(source)} is ${value === 'true' ? 'not ' : ''}null`;
       }
       if (name === '$prefix' || name === '$contains') return this.like(source, name, JSON.parse(value));

@@ -273,11 +273,12 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
     },
   }).finally(cancel);
   const { complete, gaps, examined } = report;
-  const listed =
-    groups === undefined ? { shown: entries, hasParts } : fitting(groups, limits.listBytes - logReport.bytes);
-  const hasAllGroups = groups === undefined || listed.shown.length === groups.length;
+  // Only a stream ends when the result is full. Groups and sorted entries have to be cut here.
+  const [list, items] = groups === undefined ? ['entries', entries] : ['groups', groups];
+  const listed = question.request.isStream ? { shown: entries, hasParts } : fitting(items, limits.listBytes - logReport.bytes);
+  const hasAll = listed.shown.length === items.length;
   const isAfterLong = after !== undefined && after.length > logReport.afterLength;
-  const next = hasAllGroups && !isAfterLong ? after : undefined;
+  const next = hasAll && !isAfterLong ? after : undefined;
   const shownGaps = fitting(
     gaps.map((gap) => JSON.stringify(gap)),
     logReport.gapsBytes,
@@ -288,13 +289,13 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
       next !== undefined && 'For more, repeat the call with "after" from the data.',
       isAfterLong && 'There may be more, but a search in so many topics has no next page. Name fewer "tables".',
       shownGaps.length < gaps.length && `The data has only the first ${shownGaps.length} of ${gaps.length} gaps.`,
-      !hasAllGroups && `The result is cut after ${listed.shown.length} groups. Ask for fewer.`,
+      !hasAll && `The result is cut after ${listed.shown.length} ${list}. Ask for fewer.`,
       late.signal.aborted && `The read was stopped after ${logWithinMs / 1_000} s. Narrow it with "since" and "until".`,
       gaps.length > 0 && 'The "gaps" in the data say what the result may lack.',
       hints.length > 0 && 'The "hints" in the data say why the result may be empty, or not what you meant.',
-      listed.hasParts && 'Some rows are too large, so "part" has only the start of their JSON. Name "fields".',
+      (hasParts || listed.hasParts) && 'Some rows are too large, so "part" has only the start of their JSON. Name "fields".',
     ],
-    json: `${head.slice(0, -1)},"gaps":[${shownGaps}],"${groups === undefined ? 'entries' : 'groups'}":[${listed.shown}]}`,
+    json: `${head.slice(0, -1)},"gaps":[${shownGaps}],"${list}":[${listed.shown}]}`,
   };
 }
 

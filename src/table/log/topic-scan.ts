@@ -103,7 +103,8 @@ export class TopicScan {
 
   get report(): TopicReport {
     const { matcher, error } = this;
-    const doubts = matcher?.source.doubts;
+    // The formats of a topic do not matter if none of its records is read.
+    const doubts = this.partitions.length > 0 ? matcher?.source.doubts : undefined;
     return {
       table: this.name,
       covered: this.partitions.map(({ partition, planned, left, isBackward }) =>

@@ -144,6 +144,9 @@ describe(`the commands that read the log on ${kafkaName}`, function () {
         }
         const uncommitted = await run(['consume', topic, '--exit', '--isolation', 'read_uncommitted', ...since]);
         expect(uncommitted.lines).to.deep.equal(['{"id":1}', '{"id":2}']);
+        const last = await run(['consume', topic, '--exit', '--isolation', 'read_uncommitted', '--offset', '-1']);
+        expect(last.lines).to.deep.equal(['{"id":0}', '{"id":1}', '{"id":2}']);
+        expect((await search(topic, '--replay')).code).to.equal(1);
       } finally {
         await transaction.commit();
       }

@@ -80,11 +80,19 @@ describe("a click on one of the console's bars", () => {
 
 describe("the console's search", () => {
   it('tells words from conditions in the box over many topics', () => {
-    const conditions = 'a="x y" "unit price" >= 5 (b=1 or c=["d","e"]) {"f":"g"}';
+    const conditions = 'a="x y" "unit price" >= 5 (b=1 c=["d","e"]) {"f":"g"}';
     expect(splitSearch(`ORD-1 ${conditions} "to be or x=1"`)).to.deep.equal({
       words: '"to be or x=1" ORD-1',
       conditions,
     });
+  });
+
+  it('joins words, phrases and conditions with "or"', () => {
+    const rows = ['{"a":"ORD-1"}', '{"a":"card asked"}', '{"a":"ORD-2","b":1}', '{"a":"ORD-2"}'];
+    const found = (text: string) => rows.flatMap((row, at) => (matches(splitSearch(text).conditions, row) ? at : []));
+    expect(found('ORD-1 or ORD-2')).to.deep.equal([0, 2, 3]);
+    expect(found('"card asked" OR ORD-2 b=1')).to.deep.equal([1, 2]);
+    expect(found('ORD (b=1 or a=["ORD-1","e"])')).to.deep.equal([0, 2]);
   });
 
   it('asks for each word, and for words in double quotes together', () => {

@@ -13,6 +13,10 @@ import { objectInBody, queryMembers, textsOf, withoutUnset } from './query.ts';
 
 /** The body has room for a cursor, which takes about 40 bytes for each partition. */
 const bodyBytesMax = 1024 * 1024;
+/** A page ends once its entries have this many characters. */
+const pageLengthMax = 16 * 1024 * 1024;
+/** Few queries run at a time, so one whose client reads nothing for this long is cancelled. */
+const stalledMsMax = 60_000;
 const members = [...queryMembers, 'tables', 'since', 'until', 'readToEnd', 'oldestFirst', 'interim'];
 const fields =
   'Content-Type: application/x-ndjson\r\nCache-Control: no-store, no-transform\r\nX-Accel-Buffering: no\r\n';
@@ -37,12 +41,19 @@ export async function streamLog(call: Call<{ readonly table: string | undefined 
   const send = async (line: string): Promise<void> => {
     if (!response.headersSent) api.responses.open(response, 200, fields);
     // Stored JSON may have line breaks between its tokens.
-    const hasRoom = response.write(`${line.replace(/[\r\n]+/g, ' ')}\n`);
-    if (!hasRoom && !response.destroyed) await unlessAborted(drainedOrClosed(response), signal);
+    if (response.write(`${line.replace(/[\r\n]+/g, ' ')}\n`) || response.destroyed) return;
+    const cancel = api.clock.after(stalledMsMax, () => ending.abort());
+    await unlessAborted(drainedOrClosed(response), signal).finally(cancel);
   };
+  let entriesLength = 0;
   const listener: LogListener = {
     signal,
-    onMatch: async (match) => send(`{"entry":${await match.json(question.request.query.fields)}}`),
+    async onMatch(match) {
+      const json = await match.json(question.request.query.fields);
+      entriesLength += json.length;
+      await send(`{"entry":${json}}`);
+    },
+    isFull: () => entriesLength >= pageLengthMax,
     onProgress: async (progress, interim) =>
       send(`{"progress":${JSON.stringify(progress)}${sendsInterim ? interimMembers(await interim()) : ''}}`),
   };
