@@ -462,10 +462,11 @@ describe(`MCP, on ${kafkaName}`, function () {
         ['get', row],
         ['query', { table: 'orders', where: { id: 'BIG' } }],
         ['history', row],
+        ['search_log', { tables: ['orders'], where: { id: 'BIG' } }],
         ['sql', { sql: "select id from orders where company = 'acme'" }],
         ['query', { table: 'none' }],
       ];
-      const stdin = JSON.stringify({ ...server, calls }).replace('"BIG"', bigId);
+      const stdin = JSON.stringify({ ...server, calls }).replaceAll('"BIG"', bigId);
       const script = fileURLToPath(new URL('../support/clients/mcp-client.py', import.meta.url));
       const runs: { version: string; tools: string[]; results: { isError: boolean; data: string }[] }[] = JSON.parse(
         (await runWell(python, [script], { stdin, timeoutMs: 300_000 })).stdout,

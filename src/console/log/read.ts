@@ -51,7 +51,9 @@ export function bodiesOf(place: Place, context: Context, common: { tables: strin
   };
 }
 
-/** Returns the bound at which a read may stop. The node resolves a relative one, as the browser's clock may be wrong. */
+/**
+ * Returns the bound at which a read may stop. The node resolves a relative one, as the browser's clock may be wrong.
+ */
 function untilOf(to: string, { zone }: Context) {
   const [isRelative, amount, unit] = relativeTime.exec(to) ?? [];
   if (!isRelative) return isoText(Math.ceil(zone.moment(to)));
@@ -95,7 +97,9 @@ export class LogRead {
 
   /** Whether the first request has failed before it read anything. */
   get wasRefused() {
-    return this.problem !== undefined && this.progress === undefined && this.rows.size === 0 && this.after === undefined;
+    return (
+      this.problem !== undefined && this.progress === undefined && this.rows.size === 0 && this.after === undefined
+    );
   }
 
   /** Whether the pages so far have reached the end of the range. */

@@ -142,7 +142,9 @@ export class TableLog {
       this.chartNote = 'Some bars are missing. Choose a range of time.';
       return this.update();
     }
-    this.chartNote = hasArrays ? `The bars of the log cannot be split by ${plan.split}, because it has arrays.` : `${plan.split} has too many different values to split by.`;
+    this.chartNote = hasArrays
+      ? `The bars of the log cannot be split by ${plan.split}, because it has arrays.`
+      : `${plan.split} has too many different values to split by.`;
     this.plan = { ...plan, split: '' };
     this.counted = new LogRead(() => this.update());
     return this.count(this.plan);

@@ -275,7 +275,9 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
   const { complete, gaps, examined } = report;
   // Only a stream ends when the result is full. Groups and sorted entries have to be cut here.
   const [list, items] = groups === undefined ? ['entries', entries] : ['groups', groups];
-  const listed = question.request.isStream ? { shown: entries, hasParts } : fitting(items, limits.listBytes - logReport.bytes);
+  const listed = question.request.isStream
+    ? { shown: entries, hasParts }
+    : fitting(items, limits.listBytes - logReport.bytes);
   const hasAll = listed.shown.length === items.length;
   const isAfterLong = after !== undefined && after.length > logReport.afterLength;
   const next = hasAll && !isAfterLong ? after : undefined;
@@ -293,7 +295,8 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
       late.signal.aborted && `The read was stopped after ${logWithinMs / 1_000} s. Narrow it with "since" and "until".`,
       gaps.length > 0 && 'The "gaps" in the data say what the result may lack.',
       hints.length > 0 && 'The "hints" in the data say why the result may be empty, or not what you meant.',
-      (hasParts || listed.hasParts) && 'Some rows are too large, so "part" has only the start of their JSON. Name "fields".',
+      (hasParts || listed.hasParts) &&
+        'Some rows are too large, so "part" has only the start of their JSON. Name "fields".',
     ],
     json: `${head.slice(0, -1)},"gaps":[${shownGaps}],"${list}":[${listed.shown}]}`,
   };

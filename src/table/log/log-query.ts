@@ -272,7 +272,9 @@ class LogRun {
     const examined = batches.slice(0, done).map(({ batch }) => batch);
     const { roomBytes } = this.#meter;
     scan.end(piece, examined, { isWhole, hasRoom: this.#waitingBytes < roomBytes / 8 });
-    await this.#waitFor(this.#memory.hold(roomBytes + Math.min(this.#excessBytes, 2 * roomBytes) + this.#collector.bytes));
+    await this.#waitFor(
+      this.#memory.hold(roomBytes + Math.min(this.#excessBytes, 2 * roomBytes) + this.#collector.bytes),
+    );
   }
 
   /** Begins to fetch the pieces that will probably be needed next, so that Kafka works while this piece is examined. */

@@ -88,11 +88,13 @@ describe("the console's search", () => {
   });
 
   it('joins words, phrases and conditions with "or"', () => {
-    const rows = ['{"a":"ORD-1"}', '{"a":"card asked"}', '{"a":"ORD-2","b":1}', '{"a":"ORD-2"}'];
-    const found = (text: string) => rows.flatMap((row, at) => (matches(splitSearch(text).conditions, row) ? at : []));
-    expect(found('ORD-1 or ORD-2')).to.deep.equal([0, 2, 3]);
-    expect(found('"card asked" OR ORD-2 b=1')).to.deep.equal([1, 2]);
-    expect(found('ORD (b=1 or a=["ORD-1","e"])')).to.deep.equal([0, 2]);
+    const whereOf = (text: string) => JSON.parse(jsonOf(splitSearch(text).conditions));
+    const [one, two] = [{ $search: 'ORD-1' }, { $search: 'ORD-2' }];
+    expect(whereOf('ORD-1 or ORD-2')).to.deep.equal({ $or: [one, two] });
+    expect(whereOf('"card asked" OR ORD-2 a=x')).to.deep.equal(
+      JSON.parse(jsonOf('{"$search":"card asked"} or {"$search":"ORD-2"} a=x')),
+    );
+    expect(whereOf('ORD-1 (ORD-2 or "or")')).to.deep.equal({ $and: [one, { $or: [two, { $search: 'or' }] }] });
   });
 
   it('asks for each word, and for words in double quotes together', () => {

@@ -14,7 +14,12 @@ import { fatalGaps, type LogReading, withLog } from './log-reading.ts';
 import { replayLine } from './replay.ts';
 
 /** A replay is usually the last use of its records, so it also fails if it could not get at some of them. */
-const fatalInReplay = { ...fatalGaps, damaged: 'some batches are damaged', lost: 'Kafka deleted records meanwhile', hidden: 'an open transaction hides records' };
+const fatalInReplay = {
+  ...fatalGaps,
+  damaged: 'some batches are damaged',
+  lost: 'Kafka deleted records meanwhile',
+  hidden: 'an open transaction hides records',
+};
 
 /** Runs `bitacora search`, whose flags have been checked. */
 export async function search(flags: SearchFlags, words: readonly string[], context: CliContext): Promise<void> {
