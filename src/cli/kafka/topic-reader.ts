@@ -187,6 +187,7 @@ class Reading {
    */
   async #patiently<T>(request: () => Promise<T>): Promise<T> {
     const { clock, throttles } = this.#brokers;
+    let unknownSinceMs: number | undefined;
     for (let sinceMs = clock.monotonicMs(); ; ) {
       try {
         return await request();
@@ -196,7 +197,10 @@ class Reading {
         const lacksLeader = cause instanceof KafkaError && cause.error === 'LEADER_NOT_AVAILABLE';
         if (!this.#isFinite || lacksLeader || throttles.current() !== undefined) sinceMs = clock.monotonicMs();
         const isUnknown = cause instanceof KafkaError && cause.error === 'UNKNOWN_TOPIC_OR_PARTITION';
-        if (clock.monotonicMs() - sinceMs >= (isUnknown ? unknownTopicMsMax : giveUpAfterMs)) throw error;
+        const nowMs = clock.monotonicMs();
+        unknownSinceMs = isUnknown ? (unknownSinceMs ?? nowMs) : undefined;
+        const isDeleted = nowMs - Math.max(sinceMs, unknownSinceMs ?? nowMs) >= unknownTopicMsMax;
+        if (isDeleted || nowMs - sinceMs >= giveUpAfterMs) throw error;
         // A slow network may be unable to carry the pieces within the time that a request may take.
         if (cause instanceof WireClientError && cause.kind === 'timed-out') {
           this.#pieceBytes = Math.max(pieceBytesMin, this.#pieceBytes / 2);
@@ -292,7 +296,7 @@ class Reading {
   }
 }
 
-/** A start counts from the stable end, so that a read of uncommitted records shows those of an open transaction. */
+/** A start at the end counts from the stable one, so that an uncommitted read shows an open transaction's records. */
 function startOf(start: Start, ends: Ends): number {
   const { earliest, stableEnd: end = ends.end } = ends;
   switch (start.kind) {
@@ -301,7 +305,7 @@ function startOf(start: Start, ends: Ends): number {
     case 'end':
       return end;
     case 'offset':
-      return Math.max(earliest, Math.min(end, start.offset));
+      return Math.max(earliest, Math.min(ends.end, start.offset));
     case 'back':
       return Math.max(earliest, end - start.records);
   }

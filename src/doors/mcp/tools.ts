@@ -285,7 +285,7 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
     gaps.map((gap) => JSON.stringify(gap)),
     logReport.gapsBytes,
   ).shown;
-  const head = JSON.stringify({ complete, examined, count, after: next, hints });
+  const head = JSON.stringify({ complete: complete && hasAll && !isAfterLong, examined, count, after: next, hints });
   return {
     words: [
       next !== undefined && 'For more, repeat the call with "after" from the data.',

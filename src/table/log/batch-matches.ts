@@ -9,6 +9,8 @@ export class BatchMatches {
   /** The offsets of which no match has been dropped. */
   range: OffsetRange;
   bytes = 0;
+  /** The timestamp of the dropped match that lies before the kept ones, if there is one. */
+  droppedMs = Number.NEGATIVE_INFINITY;
   readonly #isBackward: boolean;
   readonly #countMax: number;
   /** The matches from the index `#first` on are kept. */
@@ -42,6 +44,7 @@ export class BatchMatches {
     const { bytes, stored } = this.#isBackward ? this.#matches[this.#first++]! : this.#matches.pop()!;
     const { from, to } = this.range;
     this.bytes -= bytes;
+    if (this.#isBackward) this.droppedMs = stored.timestampMs;
     this.range = this.#isBackward ? { from: stored.offset + 1, to } : { from, to: stored.offset };
     if (4 * this.#first > this.#matches.length) {
       this.#matches = this.#matches.slice(this.#first);

@@ -179,9 +179,8 @@ class LogRun {
       if (this.#excessBytes > 0) this.#dropSurplus();
       const sender = best(this.#lanes, ({ scan }) => (scan.waitingCount > 0 ? scan.rank : undefined));
       const reader = best(this.#lanes, (lane) => (this.#mayRead(lane) ? lane.scan.urgency : undefined));
-      // If the page's own matches fill their room, they are sent although another partition may have later ones. A
-      // page with a limit gets more room, because for it the order also decides which matches it has.
-      const isCrowded = this.#excessBytes > (Number.isFinite(this.#placesLeft) ? 2 * this.#meter.roomBytes : 0);
+      // If the page's own matches find no memory, they are sent although another partition may have later ones.
+      const isCrowded = this.#request.isStream && !this.#holdsWaiting();
       if (sender !== undefined && (reader === undefined || isCrowded || sender.scan.rank >= reader.scan.urgency)) {
         await this.#sendFirst(sender);
       } else if (reader === undefined) return;
@@ -203,6 +202,17 @@ class LogRun {
   /** The bytes of the waiting matches beyond the part of the query's share that is meant for them. */
   get #excessBytes(): number {
     return Math.max(0, this.#waitingBytes - this.#meter.roomBytes / 4);
+  }
+
+  /** A page with a limit may have an excess, because for it the order also decides which matches it has. */
+  get #excessBytesMax(): number {
+    return Number.isFinite(this.#placesLeft) ? 2 * this.#meter.roomBytes : 0;
+  }
+
+  /** Adjusts the reservation to the waiting matches, and returns whether it covers them. It never takes the turn. */
+  #holdsWaiting(): boolean {
+    const coveredBytes = Math.min(this.#excessBytes, this.#excessBytesMax);
+    return this.#memory.take(this.#meter.roomBytes + coveredBytes) && coveredBytes === this.#excessBytes;
   }
 
   get #placesLeft(): number {
@@ -248,6 +258,9 @@ class LogRun {
     const batches = scan.begin(piece);
     this.#fetchAhead(lane, piece);
     const open = (i: number) => batches[i] && scan.open(batches[i].batch);
+    const { roomBytes } = this.#meter;
+    // Matches that may go on waiting must not keep the pieces of other partitions small.
+    const keptBytes = Math.min(this.#waitingBytes, this.#excessBytesMax);
     let done = 0;
     let isWhole = true;
     for (let opened = open(0); opened !== undefined; ) {
@@ -259,22 +272,19 @@ class LogRun {
       this.#found = found;
       await matcher.examine(opened, range, scan.isNew(range));
       this.#found = undefined;
-      scan.advance(found.range, found.kept, earlierMs);
+      scan.advance(found.range, found.kept, [earlierMs, found.droppedMs]);
       this.#waitingBytes += found.bytes;
       isWhole = found.range === range;
       done += 1;
       await this.#tellProgress();
       // Forwards, no other partition can have a match that goes first.
       while (!scan.isBackward && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
-      const hasEnough = this.#waitingBytes > this.#meter.roomBytes / 2 || scan.waitingCount >= this.#placesLeft;
+      const hasEnough = this.#waitingBytes - keptBytes > roomBytes / 2 || scan.waitingCount >= this.#placesLeft;
       opened = hasEnough || !isWhole || !this.#goesOn ? undefined : upcoming;
     }
     const examined = batches.slice(0, done).map(({ batch }) => batch);
-    const { roomBytes } = this.#meter;
-    scan.end(piece, examined, { isWhole, hasRoom: this.#waitingBytes < roomBytes / 8 });
-    await this.#waitFor(
-      this.#memory.hold(roomBytes + Math.min(this.#excessBytes, 2 * roomBytes) + this.#collector.bytes),
-    );
+    scan.end(piece, examined, { isWhole, hasRoom: this.#waitingBytes - keptBytes < roomBytes / 8 });
+    if (!this.#request.isStream) await this.#waitFor(this.#memory.hold(roomBytes + this.#collector.bytes));
   }
 
   /** Begins to fetch the pieces that will probably be needed next, so that Kafka works while this piece is examined. */

@@ -85,9 +85,9 @@ export class PartitionScan {
     return this.isBackward ? first.rankMs : Number.POSITIVE_INFINITY;
   }
 
-  /** The rank of the waiting match that would be sent last. */
+  /** The rank of the waiting match that would be sent last. It cannot go before the first one. */
   get lastRank(): number {
-    return this.#waiting.at(-1)!.rankMs;
+    return Math.min(this.rank, this.#waiting.at(-1)!.rankMs);
   }
 
   /** Returns whether a batch's range is examined for the first time, and notes that it has been. */
@@ -154,9 +154,12 @@ export class PartitionScan {
     return batches.reverse();
   }
 
-  /** Notes that a batch has been examined, and takes its matches, which are in the order of their offsets. */
-  advance(range: OffsetRange, matches: readonly LogMatch[], earlierMs: number): void {
-    let rankMs = earlierMs;
+  /**
+   * Notes that a batch has been examined, and takes its matches, which are in the order of their offsets. `earlierMs`
+   * has timestamps of records before them.
+   */
+  advance(range: OffsetRange, matches: readonly LogMatch[], earlierMs: readonly number[]): void {
+    let rankMs = Math.max(...earlierMs.map((ms) => this.#plausible(ms)));
     const waiting = matches.map((match) => {
       const { timestampMs } = match.stored;
       rankMs = Math.max(rankMs, this.#plausible(timestampMs));
@@ -181,7 +184,7 @@ export class PartitionScan {
       this.#forgetAhead();
       this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
     } else {
-      this.advance(piece, [], 0);
+      this.advance(piece, [], []);
       if (hasRoom) this.#pieceBytes *= growth;
     }
     // Two batches decide, so that one with an old timestamp does not make the partition wait for all others.

@@ -146,7 +146,8 @@ describe(`the commands that read the log on ${kafkaName}`, function () {
         expect(uncommitted.lines).to.deep.equal(['{"id":1}', '{"id":2}']);
         const last = await run(['consume', topic, '--exit', '--isolation', 'read_uncommitted', '--offset', '-1']);
         expect(last.lines).to.deep.equal(['{"id":0}', '{"id":1}', '{"id":2}']);
-        expect((await search(topic, '--replay')).code).to.equal(1);
+        const named = await run(['consume', topic, '--exit', '--isolation', 'read_uncommitted', '--offset', '2']);
+        expect(named.lines).to.deep.equal(['{"id":2}']);
       } finally {
         await transaction.commit();
       }

@@ -89,7 +89,8 @@ describe("the console's search", () => {
 
   it('joins words, phrases and conditions with "or"', () => {
     const whereOf = (text: string) => JSON.parse(jsonOf(splitSearch(text).conditions));
-    const [one, two] = [{ $search: 'ORD-1' }, { $search: 'ORD-2' }];
+    const one = { $search: 'ORD-1' };
+    const two = { $search: 'ORD-2' };
     expect(whereOf('ORD-1 or ORD-2')).to.deep.equal({ $or: [one, two] });
     expect(whereOf('"card asked" OR ORD-2 a=x')).to.deep.equal(
       JSON.parse(jsonOf('{"$search":"card asked"} or {"$search":"ORD-2"} a=x')),

@@ -13,12 +13,11 @@ import type { SearchFlags } from './flags.ts';
 import { fatalGaps, type LogReading, withLog } from './log-reading.ts';
 import { replayLine } from './replay.ts';
 
-/** A replay is usually the last use of its records, so it also fails if it could not get at some of them. */
+/** A replay is usually the last use of its records, so it also fails if it has lost some that it set out to read. */
 const fatalInReplay = {
   ...fatalGaps,
   damaged: 'some batches are damaged',
   lost: 'Kafka deleted records meanwhile',
-  hidden: 'an open transaction hides records',
 };
 
 /** Runs `bitacora search`, whose flags have been checked. */

@@ -17,6 +17,8 @@ const bodyBytesMax = 1024 * 1024;
 const pageLengthMax = 16 * 1024 * 1024;
 /** Few queries run at a time, so one whose client reads nothing for this long is cancelled. */
 const stalledMsMax = 60_000;
+/** A long line is written in slices, so that a slow client does not count as stalled. */
+const sliceBytes = 64 * 1024;
 const members = [...queryMembers, 'tables', 'since', 'until', 'readToEnd', 'oldestFirst', 'interim'];
 const fields =
   'Content-Type: application/x-ndjson\r\nCache-Control: no-store, no-transform\r\nX-Accel-Buffering: no\r\n';
@@ -41,9 +43,12 @@ export async function streamLog(call: Call<{ readonly table: string | undefined 
   const send = async (line: string): Promise<void> => {
     if (!response.headersSent) api.responses.open(response, 200, fields);
     // Stored JSON may have line breaks between its tokens.
-    if (response.write(`${line.replace(/[\r\n]+/g, ' ')}\n`) || response.destroyed) return;
-    const cancel = api.clock.after(stalledMsMax, () => ending.abort());
-    await unlessAborted(drainedOrClosed(response), signal).finally(cancel);
+    const bytes = Buffer.from(`${line.replace(/[\r\n]+/g, ' ')}\n`);
+    for (let at = 0; at < bytes.length && !response.destroyed; at += sliceBytes) {
+      if (response.write(bytes.subarray(at, at + sliceBytes))) continue;
+      const cancel = api.clock.after(stalledMsMax, () => ending.abort());
+      await unlessAborted(drainedOrClosed(response), signal).finally(cancel);
+    }
   };
   let entriesLength = 0;
   const listener: LogListener = {

@@ -132,6 +132,17 @@ describe('a query over the log', () => {
       });
     }
 
+    it('keeps its pieces large while a large old match waits in another partition', async () => {
+      const topic = await start('orders', 2, 0);
+      await topic.append(0, { records: [recordOf({ large: 'x'.repeat(400_000) }, startMs)] });
+      await topic.fill(1, 4_000, (n) => recordOf({ n, padding }, startMs + hourMs + n));
+      let fetches = 0;
+      beforeFetch(topic, () => (fetches += 1));
+      const { entries } = await askLog([topic], { where: { large: { $exists: true } }, fields: ['n'] });
+      expect(entries.map(({ key }) => key)).to.deep.equal(['0:0']);
+      expect(fetches).to.be.below(50);
+    });
+
     it('stops early in a partition whose clock is ahead of the present', async () => {
       const topic = await start('orders', 1, 0);
       await topic.fill(0, 4_000, (n) => recordOf({ n, padding }, Date.now() + hourMs + n));
