@@ -219,8 +219,8 @@ export class GroupCoordinator {
   async commitOffsets(request: CommitRequest): Promise<KafkaErrorName[]> {
     this.#assertActive();
     const outcomes = request.offsets.map((offset) => this.#checkOffset(offset));
-    // As in Kafka, if none of the partitions exists, return that error without checking the client's membership in the
-    // group.
+    // If none of the partitions exists, Kafka answers UNKNOWN_TOPIC_OR_PARTITION before it checks whether the client is
+    // a member of the group. This broker does the same.
     if (outcomes.every((outcome) => outcome === 'UNKNOWN_TOPIC_OR_PARTITION')) return outcomes;
     const error = this.#checkCommit(request);
     if (error !== 'NONE') {

@@ -181,7 +181,7 @@ export class QueryApi extends ApiGroup {
       const includes = orError(() => this.#includes(name, true));
       // Show the client each configured join (relation) that it can use. Also show a join that fails with
       // `parameter_invalid`, for example because it misnames a key field, so that the client can discover the mistake.
-      // That reveals nothing, because this error comes only after all checks of rights have passed.
+      // Showing such a join reveals nothing, because `parameter_invalid` comes only after all checks of rights.
       return !(includes instanceof BitacoraError) || includes.code === 'parameter_invalid';
     });
     return usable.length === 0 ? undefined : `{${usable.map(([name, each]) => `${JSON.stringify(name)}:${each}`)}}`;

@@ -267,7 +267,7 @@ export class SharedQuery implements Kept {
     const { includes, resize } = this.#parts;
     const isSame = outcome === this.#outcome;
     // A query with joins (`includes`) also takes memory to remember the rows that it has looked up in other tables.
-    // That amount can change while the result stays the same, so always compute the size again for such a query.
+    // The memory for those rows can change while the result stays the same, so such a query is always measured again.
     if (isSame && includes === undefined) return;
     const bytes = outcome.page === undefined ? 0 : bytesOf(outcome.page) + (includes?.bytes ?? 0);
     resize(bytes - this.#outcomeBytes);

@@ -20,7 +20,7 @@ const lookBytes = 64 * 1024;
 
 export interface PlanOptions {
   readonly log: LogSource['log'];
-  /** The same log, through the limits of the read. */
+  /** Fetches from `log`, and counts the fetched bytes against the query's limits on bytes and on their rate. */
   readonly limited: ReadableLog;
   /** No earlier record can match. */
   readonly sinceMs: number | undefined;

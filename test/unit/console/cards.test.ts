@@ -95,6 +95,8 @@ describe("the console's search", () => {
     expect(whereOf('"card asked" OR ORD-2 a=x')).to.deep.equal(
       JSON.parse(jsonOf('{"$search":"card asked"} or {"$search":"ORD-2"} a=x')),
     );
+    const conditions = 'a="x y" "unit price" >= 5 (b=1 or c=["d","e"]) {"f":"g"}';
+    expect(whereOf(conditions)).to.deep.equal(JSON.parse(jsonOf(conditions)));
     expect(whereOf('ORD-1 (ORD-2 or "or")')).to.deep.equal({ $and: [one, { $or: [two, { $search: 'or' }] }] });
   });
 

@@ -11,10 +11,10 @@ import { problemOf } from '../problem.ts';
 import { abortWhenClientLeaves } from '../transport/streams.ts';
 import { objectInBody, queryMembers, textsOf, withoutUnset } from './query.ts';
 
-/** The body has room for a cursor, which takes about 40 bytes for each partition. */
+/** The body has room for the cursor of a query over many partitions. */
 const bodyBytesMax = 1024 * 1024;
-/** A page ends once its entries have this many characters. */
-const pageLengthMax = 16 * 1024 * 1024;
+/** A page ends once its entries have this many bytes. */
+const pageBytesMax = 16 * 1024 * 1024;
 /** Few queries run at a time, so one whose client reads nothing for this long is cancelled. */
 const stalledMsMax = 60_000;
 /** A long line is written in slices, so that a slow client does not count as stalled. */
@@ -50,15 +50,15 @@ export async function streamLog(call: Call<{ readonly table: string | undefined 
       await unlessAborted(drainedOrClosed(response), signal).finally(cancel);
     }
   };
-  let entriesLength = 0;
+  let entriesBytes = 0;
   const listener: LogListener = {
     signal,
     async onMatch(match) {
       const json = await match.json(question.request.query.fields);
-      entriesLength += json.length;
+      entriesBytes += Buffer.byteLength(json);
       await send(`{"entry":${json}}`);
     },
-    isFull: () => entriesLength >= pageLengthMax,
+    isFull: () => entriesBytes >= pageBytesMax,
     onProgress: async (progress, interim) =>
       send(`{"progress":${JSON.stringify(progress)}${sendsInterim ? interimMembers(await interim()) : ''}}`),
   };
