@@ -191,6 +191,8 @@ export interface TableFormatOptions {
   readonly valuesAre?: Part;
   readonly keep?: Keep | undefined;
   readonly types?: TypeList | undefined;
+  /** Whether rows of older schemas get the defaults and alias names of their type's newest schema. */
+  readonly newestSchema?: boolean | undefined;
 }
 
 /** Builds a table's format. Throws a `FatalError` if a format names a type that the `schemaFiles` do not have. */

@@ -30,6 +30,8 @@ export interface TableSettings {
   readonly partitioner: 'auto' | 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
   readonly orderedIndex: 'on' | 'off';
   readonly types: TypeList;
+  readonly strictColumns: boolean;
+  readonly newestSchema: boolean;
   readonly indexes: IndexList;
   readonly columns: readonly string[];
   readonly relations: string | undefined;

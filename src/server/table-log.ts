@@ -17,17 +17,18 @@ interface TopicParts {
 }
 
 type Formats = Pick<TableSettings, 'topic' | 'rows' | 'keyFormat' | 'valueFormat'> &
-  Partial<Pick<TableSettings, 'types'>>;
+  Partial<Pick<TableSettings, 'types' | 'newestSchema'>>;
 
 /** Returns a topic as queries over the log read it, given the settings of a table on it. */
 export function topicLogOf({ kafka, registry, schemaFiles }: TopicParts, settings: Formats): TableLog {
-  const { topic, rows, keyFormat: key, valueFormat } = settings;
+  const { topic, rows, keyFormat: key, valueFormat, newestSchema } = settings;
   // A deletion has no row, so the log of a table that follows a database shows whole change events. The table's types
   // name the fields of rows, and do not fit those.
   const showsEvents = valueFormat === 'debezium' && rows === 'keys';
   const value = showsEvents ? 'connect' : valueFormat;
   const types = showsEvents ? undefined : settings.types;
-  return { log: kafka.topic(topic), format: recordsFormat({ topic, key, value, registry, schemaFiles, types }) };
+  const format = recordsFormat({ topic, key, value, registry, schemaFiles, types, newestSchema });
+  return { log: kafka.topic(topic), format };
 }
 
 export function logLimitsOf(config: Config, tables: Tables, memory: MemoryBudget, clock: Clock): LogLimits {

@@ -46,7 +46,7 @@ export function tableOpener(parts: OpenerParts): Opener {
   const { nodename, apiPort, schemaFiles, snapshotIntervalMs: intervalMs } = config;
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
   return ({ settings, ...request }) => {
-    const { name, topic, keyFormat: key, valueFormat: value, types } = settings;
+    const { name, topic, keyFormat: key, valueFormat: value, types, newestSchema } = settings;
     const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
     const metrics = parts.metrics.labelled({ table: name });
     const log = kafka.topic(topic, { metrics });
@@ -69,7 +69,7 @@ export function tableOpener(parts: OpenerParts): Opener {
     const table = openTable({
       name,
       topic,
-      format: tableFormat({ topic, key, value, registry, schemaFiles, keep, types }),
+      format: tableFormat({ topic, key, value, registry, schemaFiles, keep, types, newestSchema }),
       log,
       openLog,
       partitions: settings.kafkaPartitions,
@@ -80,6 +80,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       ordered: settings.orderedIndex === 'on',
       indexes: settings.indexes,
       columns: settings.columns,
+      strictColumns: settings.strictColumns,
       snapshots: intervalMs === 0 ? undefined : { ...paths, intervalMs },
       peers: cluster,
       operations: redisOperations({ msMax: config.redisTransactionMaxMs, valueBytesMax: config.valueBytesMax }),
@@ -97,7 +98,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       metrics,
       share: config.readThreads > 0 ? new Share() : undefined,
       ...(settings.rows === 'records' && {
-        format: recordsFormat({ topic, key, value, registry, schemaFiles, types }),
+        format: recordsFormat({ topic, key, value, registry, schemaFiles, types, newestSchema }),
         records: { sinceMs: settings.since, bytesMax: settings.memoryMax },
         retention: { isAllowed: true },
         missLookup: 'never',

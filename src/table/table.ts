@@ -73,6 +73,7 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   readonly indexes?: IndexList | undefined;
   /** The fields whose columns are built before the table is ready. */
   readonly columns?: readonly string[] | undefined;
+  readonly strictColumns?: boolean | undefined;
   /** The name of the table. By default, it is the name of the topic. */
   readonly name?: string;
   /** The format in which doors show keys and values. The table itself treats them as bytes. */
@@ -113,6 +114,8 @@ export class Table implements Service {
   readonly history: History;
   readonly openLog: TableParts['openLog'];
   readonly recordsAuthors: boolean;
+  /** Whether SQL takes a value that does not fit its declared type for NULL. */
+  readonly hasStrictColumns: boolean;
   readonly splitKeys: SplitKeys;
   readonly queryLog: QueryLog;
   readonly viewChecks: ViewChecks;
@@ -174,6 +177,7 @@ export class Table implements Service {
     };
     this.history = new History({ ...parts, reads, finder: keys, hasGzip: format.names.value === 'gzip' });
     this.openLog = parts.openLog;
+    this.hasStrictColumns = parts.strictColumns ?? false;
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
     this.viewChecks = new ViewChecks({ store, format, clock, logger: parts.logger });

@@ -286,6 +286,18 @@ export const options = {
     type: typeEntries,
     help: 'Types for fields that have no schema, such as ts=time,created=epoch_ms,price=number. Queries then compare them as times or numbers. See docs/QUERIES.md.',
   },
+  strictColumns: {
+    env: 'BITACORA_STRICT_COLUMNS',
+    type: boolean,
+    default: 'false',
+    help: 'In SQL, a value that does not fit its declared type is NULL. Without this, the column widens to text or json. See docs/SQL.md.',
+  },
+  newestSchema: {
+    env: 'BITACORA_NEWEST_SCHEMA',
+    type: boolean,
+    default: 'false',
+    help: 'Give rows of older schemas the defaults and alias names of the newest one. See docs/FORMATS.md.',
+  },
   snapshotIntervalMs: {
     env: 'SNAPSHOT_INTERVAL_MS',
     type: milliseconds(0, 86_400_000),

@@ -25,7 +25,7 @@ export interface RouteParts {
 
 export const enterPath = '/explore/enter';
 
-const wishNames = ['keyFormat', 'valueFormat', 'rows', 'since', 'types'] as const;
+const wishNames = ['keyFormat', 'valueFormat', 'rows', 'since', 'types', 'strictColumns', 'newestSchema'] as const;
 const json = 'application/json; charset=utf-8';
 
 const text: Parameter<string | undefined> = {
@@ -159,6 +159,10 @@ function wishesOf(body: Buffer | undefined): Wishes {
     .map(([name, member]) => {
       const given: unknown = JSON.parse(member);
       if (name === 'types') return [name, typesIn(given)];
+      if (name === 'strictColumns' || name === 'newestSchema') {
+        if (typeof given !== 'boolean') throw invalid(`"${name}" must be true or false.`);
+        return [name, given];
+      }
       const { type } = tableOptions[name as (typeof wishNames)[number]];
       const value = typeof given === 'string' ? type.parse(given) : undefined;
       if (value === undefined) throw invalid(`"${name}" must be a string: ${type.label}.`);

@@ -6,14 +6,14 @@ import type { TableSettings } from '../../node/table-settings.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { LogSource } from '../../table/log/log-query.ts';
 import type { Config } from '../config/config.ts';
-import { type Guess, guessTopic } from '../guess/guess-topic.ts';
+import { type ChosenSetting, type Guess, guessTopic } from '../guess/guess-topic.ts';
 import { suggestedYaml } from '../guess/suggest.ts';
 import { topicLogOf } from '../table-log.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 
 /** The settings that a user has chosen. The others are guessed. */
-export interface Wishes extends Partial<Pick<TableSettings, 'keyFormat' | 'valueFormat' | 'rows' | 'types'>> {
+export interface Wishes extends Partial<Pick<TableSettings, ChosenSetting>> {
   /**
    * How far back a table of records reaches. For a table of keys, it is ignored if `isOnlyForRecords` is true, and is
    * an error otherwise.
@@ -123,10 +123,10 @@ export class Topics {
   async #open(topic: string, wishes: Wishes): Promise<Opening> {
     const { config, open, recordsBytesMax } = this.#options;
     const opening = await this.#guess(topic, wishes);
-    const { keyFormat, valueFormat, rows, types = {} } = opening.settings;
+    const { keyFormat, valueFormat, rows, types = {}, strictColumns = false, newestSchema = false } = opening.settings;
     const limits = rows === 'records' && { since: opening.since?.ms, memoryMax: recordsBytesMax };
-    const own = { name: topic, topic, keyFormat, valueFormat, rows, types, allowRetention: true };
-    open.open({ ...config.tables[0], ...own, ...limits }, opening);
+    const own = { name: topic, topic, keyFormat, valueFormat, rows, types, strictColumns, newestSchema };
+    open.open({ ...config.tables[0], ...own, allowRetention: true, ...limits }, opening);
     return opening;
   }
 

@@ -35,7 +35,14 @@ export interface GuessedSettings {
   readonly allowRetention?: true;
   /** The types of fields, as the user gave them or else as guessed. They are absent if none were given or guessed. */
   readonly types?: TypeList;
+  /** Set only if the user has chosen it, because it changes the types of columns that statements may rely on. */
+  readonly strictColumns?: boolean;
+  /** Set if values name their schemas, which may then differ, unless the user has chosen otherwise. */
+  readonly newestSchema?: boolean;
 }
+
+/** The settings that a user can choose in place of the guess. */
+export type ChosenSetting = Exclude<keyof GuessedSettings, 'allowRetention'>;
 
 export interface GuessOptions {
   readonly kafka: Pick<KafkaClient, 'sample' | 'hiddenOffsets'>;
@@ -46,9 +53,7 @@ export interface GuessOptions {
    * The settings that the user has chosen. They replace the guessed ones in the result, and the remaining settings are
    * guessed to fit them.
    */
-  readonly settings?: {
-    readonly [Name in 'keyFormat' | 'valueFormat' | 'rows' | 'types']?: GuessedSettings[Name] | undefined;
-  };
+  readonly settings?: { readonly [Name in ChosenSetting]?: GuessedSettings[Name] | undefined };
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -74,6 +79,8 @@ export interface Guess {
 }
 
 const measuredValues = 16;
+/** In these formats, each value has its own schema. */
+const namingSchemas: readonly FormatName[] = ['registry', 'connect', 'debezium'];
 
 /**
  * Guesses the table settings for a topic, such as its formats, from its newest records. It writes nothing to Kafka.
@@ -120,7 +127,9 @@ export async function guessTopic({
       'This login may not read whether the topic is compacted (DescribeConfigs). For the last value of each key, choose "rows: keys".',
     retention,
   ];
-  const formats = { topic, key: keyFormat, value: valueFormat, registry, schemaFiles };
+  const namesSchemas = namingSchemas.includes(valueFormat) || (valueFormat === 'auto' && registry !== undefined);
+  const newestSchema = given.newestSchema ?? (namesSchemas || undefined);
+  const formats = { topic, key: keyFormat, value: valueFormat, registry, schemaFiles, newestSchema };
   const preview = await previewOf(records, formats, rows);
   const measured = rows === 'keys' ? bytesOf(records, 'value').slice(0, measuredValues) : [];
   const guessed = given.types === undefined ? await guessTypes(tableFormat(formats).value, records) : undefined;
@@ -132,6 +141,8 @@ export async function guessTopic({
       rows,
       ...(retention !== undefined && { allowRetention: true }),
       ...(types && { types }),
+      ...(given.strictColumns && { strictColumns: true }),
+      ...(newestSchema !== undefined && { newestSchema }),
     },
     keyKind: key.kind,
     valueKind: value.kind,

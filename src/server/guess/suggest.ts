@@ -122,6 +122,8 @@ function tableLines(table: SuggestedTable): string[] {
     rows: rows === 'records' ? rows : undefined,
     since: since === undefined ? undefined : duration(since),
     allowRetention: allowRetention && rows !== 'records' ? 'true' : undefined,
+    newestSchema: table.newestSchema ? 'true' : undefined,
+    strictColumns: 'true',
   };
   return [
     ...(valueKind === undefined ? [] : [comment(`Keys: ${keyKind}. Values: ${valueKind}.`)]),

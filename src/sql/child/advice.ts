@@ -1,11 +1,18 @@
 import { shown } from '../../formats/documents/path.ts';
 import type { TableShape, WidenedColumn } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
-import type { SqlFault } from '../sql-error.ts';
+import type { Route } from '../routing/route.ts';
+import { SqlError, type SqlFault } from '../sql-error.ts';
 
 const columnsMax = 3;
 /** PostgreSQL reports these SQLSTATEs if no function, operator or cast accepts a value's type. */
 const typeStates = new Set(['42883', '42846', '42804']);
+
+/** Returns the error of a statement on these tables, with a better hint than PostgreSQL's if there is one. */
+export function withHint(error: unknown, { words }: Route, shapes: readonly TableShape[]): unknown {
+  if (!(error instanceof SqlError)) return error;
+  return new SqlError({ ...error.fault, hint: typeHint(error.fault, words, shapes) ?? error.fault.hint });
+}
 
 /** Returns a better hint than PostgreSQL's for a type error, or undefined. `words` are the names in the statement. */
 export function typeHint(

@@ -111,7 +111,8 @@ export class Duck {
     });
     const rows = await this.#results.add(open, running, task.signal);
     const next: Rows['next'] = () => rows.next().catch(this.#fail);
-    return { columns: rows.columns, positions: open.positions, notices: open.notices, next };
+    const notices = [...(await running).notices, ...open.notices];
+    return { columns: rows.columns, positions: open.positions, notices, next };
   }
 
   readonly #fail = (error: unknown): never => {

@@ -14,7 +14,7 @@ import { parsedOf, treesOf } from '../routing/split.ts';
 import { checkSetting } from '../settings.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
-import { typeHint } from './advice.ts';
+import { withHint } from './advice.ts';
 import { Batches } from './batches.ts';
 import { Duck, type Task } from './duck.ts';
 
@@ -128,7 +128,7 @@ export class Engine {
       const { parameterTypes, columns } = postgres.describe(statement);
       return { parameterTypes, columns: catalogue.named(columns) };
     } catch (error) {
-      throw withTypeHint(error, route, shapes);
+      throw withHint(error, route, shapes);
     }
   }
 
@@ -143,7 +143,7 @@ export class Engine {
     const rows = await this.#duck
       .run({ statement, tables, key: keyOf(route, statement), definer }, task)
       .catch((error: unknown) => {
-        throw withTypeHint(error, route, shapes);
+        throw withHint(error, route, shapes);
       });
     const parts = await this.#parts;
     const batches = new Batches(() => rows.next());
@@ -192,11 +192,6 @@ export class Engine {
     this.#results.set(task, next);
     return { ...head, ...(await next()) };
   }
-}
-
-function withTypeHint(error: unknown, { words }: Route, shapes: readonly TableShape[]): unknown {
-  if (!(error instanceof SqlError)) return error;
-  return new SqlError({ ...error.fault, hint: typeHint(error.fault, words, shapes) ?? error.fault.hint });
 }
 
 function tablesFor(task: Task): Promise<readonly ListedTable[]> {

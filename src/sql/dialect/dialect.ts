@@ -21,6 +21,11 @@ export interface Rows {
   close(): void;
 }
 
+export interface NoticedRows extends Rows {
+  /** Warnings about what the statement does with the columns, such as a comparison of numbers as text. */
+  readonly notices: readonly string[];
+}
+
 /** The SQL that the dialect generates relies on these settings of DuckDB. */
 export const duckSettings: Readonly<Record<string, string>> = { TimeZone: 'UTC', preserve_insertion_order: 'true' };
 
@@ -102,7 +107,7 @@ export class Dialect {
    * `await` in between. The definitions are read synchronously, so other statements may change them as soon as this
    * method has returned its promise.
    */
-  async run(statement: Statement, tables: readonly CopiedTable[], connection: DuckDBConnection): Promise<Rows> {
+  async run(statement: Statement, tables: readonly CopiedTable[], connection: DuckDBConnection): Promise<NoticedRows> {
     const fail = (error: unknown): never => {
       throw sqlErrorOf(error);
     };
@@ -110,6 +115,7 @@ export class Dialect {
     const result = await this.#stream(sql, connection).catch(fail);
     return {
       columns,
+      notices: [],
       async next() {
         const chunk = await result.fetchChunk().catch(fail);
         return chunk?.rowCount ? JSON.parse(`[${chunk.getColumnValues(0).join()}]`) : undefined;

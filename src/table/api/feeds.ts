@@ -23,6 +23,7 @@ import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } fr
 export interface FeedFacts {
   readonly hasRecords: boolean;
   readonly types: TypeList;
+  readonly hasStrictColumns: boolean;
   /**
    * The fields of the latest schema, which stand in for the rows of an empty table. They are undefined if the table has
    * rows, or if the client is limited to key prefixes or a named view.
@@ -120,6 +121,7 @@ export class FeedApi extends ApiGroup {
     return {
       hasRecords: kind.hasRecords ?? false,
       types: Object.fromEntries(types.filter(([field]) => view.shows(field))),
+      hasStrictColumns: this.table.hasStrictColumns,
       expectedFields: view.hidesRows || rowCount > 0 ? undefined : await format.value.latestFields?.(),
       members: view.shownFields?.names
         .map(Path.of)

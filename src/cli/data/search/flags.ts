@@ -30,6 +30,7 @@ export const logFlags = {
   keyFormat: wishFlags.keyFormat,
   valueFormat: wishFlags.valueFormat,
   types: wishFlags.types,
+  newestSchema: wishFlags.newestSchema,
   ...logOptions,
 } as const;
 

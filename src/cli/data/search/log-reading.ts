@@ -69,8 +69,16 @@ export class LogReading {
   #hasEstimate = false;
 
   constructor(flags: Flags, names: readonly string[], context: CliContext) {
-    const { keyFormat, valueFormat, types } = flags;
-    const wishes = { keyFormat, valueFormat, types, rows: undefined, since: undefined };
+    const { keyFormat, valueFormat, types, newestSchema } = flags;
+    const wishes = {
+      keyFormat,
+      valueFormat,
+      types,
+      newestSchema,
+      rows: undefined,
+      since: undefined,
+      strictColumns: false,
+    };
     const values = Object.fromEntries(Object.entries(flags).filter(([name]) => name in logOptions));
     const note = (line: string): void => this.note(line);
     this.#flags = flags;

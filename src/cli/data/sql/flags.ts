@@ -1,4 +1,4 @@
-import { eachTopic, oneOf, text } from '../../../runtime/options/option-types.ts';
+import { boolean, eachTopic, oneOf, text } from '../../../runtime/options/option-types.ts';
 import { suggestion, UsageError, type ValuesOf } from '../../../runtime/options/read-options.ts';
 import { keyFormatType, valueFormatType } from '../../../server/config/format-options.ts';
 import { options } from '../../../server/config/options.ts';
@@ -22,6 +22,13 @@ export const wishFlags = {
   types: {
     type: options.types.type,
     help: 'With a broker: types for fields that have no schema, such as orders:created=epoch_ms. They replace all that are guessed for the topic.',
+  },
+  strictColumns: {
+    help: 'With a broker: in SQL, a value that does not fit its declared type is NULL. Without this, its column widens to text or json.',
+  },
+  newestSchema: {
+    type: eachTopic(boolean),
+    help: 'With a broker: false shows each record only with the fields of its own schema. Default: rows of older schemas get the defaults and alias names of the newest one.',
   },
   since: {
     type: eachTopic(options.since.type),
@@ -49,7 +56,8 @@ export const sqlFlags = {
 export type SqlFlags = ValuesOf<typeof sqlFlags>;
 type WishFlags = ValuesOf<typeof wishFlags>;
 
-export function wishesFor({ rows, keyFormat, valueFormat, types = [], since }: WishFlags, topic: string): Wishes {
+export function wishesFor(flags: WishFlags, topic: string): Wishes {
+  const { rows, keyFormat, valueFormat, types = [], strictColumns, newestSchema, since } = flags;
   const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
     values?.get(topic) ?? values?.get('');
   const ms = chosen(since);
@@ -59,6 +67,8 @@ export function wishesFor({ rows, keyFormat, valueFormat, types = [], since }: W
     keyFormat: chosen(keyFormat),
     valueFormat: chosen(valueFormat),
     types: Object.keys(own).length > 0 ? own : undefined,
+    strictColumns: strictColumns || undefined,
+    newestSchema: chosen(newestSchema),
     since: ms && { text: `${ms}ms`, ms, isOnlyForRecords: !since!.has(topic) },
   };
   return Object.fromEntries(Object.entries(wishes).filter(([, value]) => value !== undefined));
@@ -66,8 +76,8 @@ export function wishesFor({ rows, keyFormat, valueFormat, types = [], since }: W
 
 /** Throws if a flag names a topic that is not among the `listed` ones. */
 export function checkNamedTopics(flags: WishFlags, listed: readonly string[]): void {
-  const { rows, keyFormat, valueFormat, types = [], since } = flags;
-  const names = [rows, keyFormat, valueFormat, since].flatMap((values) => [...(values?.keys() ?? [])]);
+  const { rows, keyFormat, valueFormat, types = [], newestSchema, since } = flags;
+  const names = [rows, keyFormat, valueFormat, newestSchema, since].flatMap((values) => [...(values?.keys() ?? [])]);
   const stray = [...names, ...types.map(({ table = '' }) => table)].find(
     (name) => name !== '' && !listed.includes(name),
   );

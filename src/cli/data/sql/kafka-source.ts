@@ -3,7 +3,7 @@ import { type Opening, startLocalSql } from '../../../server/explore/local-sql.t
 import type { CliContext } from '../../command.ts';
 import { progressTo } from '../../print/output.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
-import { checkNamedTopics, type SqlFlags, wishesFor } from './flags.ts';
+import { checkNamedTopics, type SqlFlags, wishesFor, wishFlags } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
 const lookEveryMs = 250;
@@ -16,10 +16,13 @@ const quietMs = 2_000;
  */
 export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
   const { note } = context;
-  // `values` gets only the remaining flags. The five that are left out have the names of a node's options, but other
-  // types, so they must not be passed on.
-  const { rows: _rows, keyFormat: _key, valueFormat: _value, types: _types, since: _since, ...values } = flags;
-  const setUp = readerSetUp(values, context, noteLogger(flags.logLevel, note));
+  // The flags for single topics have the names of a node's options, but other types, so they must not be passed on.
+  const values = Object.fromEntries(Object.entries(flags).filter(([name]) => !(name in wishFlags)));
+  const setUp = readerSetUp(
+    values as Omit<SqlFlags, keyof typeof wishFlags>,
+    context,
+    noteLogger(flags.logLevel, note),
+  );
   const local = await startLocalSql({ ...setUp, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);
   try {
     checkNamedTopics(flags, local.topicNames);

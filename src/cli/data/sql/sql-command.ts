@@ -81,7 +81,7 @@ function choosesKafka(sources: ReadonlyMap<string, string>, flags: Readonly<Reco
   }
   const [name, option] =
     Object.entries({ ...readerOptions, ...wishFlags }).find(([name]) =>
-      name in wishFlags ? flags[name] !== undefined : isFlag(name),
+      name in wishFlags ? Boolean(flags[name]) : isFlag(name),
     ) ?? [];
   if (name === undefined) return false;
   const cure = isFlag('node') ? 'remove it or --node' : 'add --broker-list HOST:PORT';

@@ -27,6 +27,8 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   brokerFlush: { text: 'acks-all', value: 'acks-all', bad: ['always', 'fsync', 'no'] },
   acceptDataLoss: { text: 'true', value: true, bad: ['yes please'] },
   allowRetention: { text: 'true', value: true, bad: ['7d'] },
+  strictColumns: { text: 'true', value: true, bad: ['strict'] },
+  newestSchema: { text: 'true', value: true, bad: ['newest'] },
   rows: { text: 'records', value: 'records', bad: ['events'] },
   since: { text: '24h', value: 86_400_000, bad: ['24', 'yesterday'] },
   kafkaRack: { text: 'use1-az2', value: 'use1-az2', bad: ['r'.repeat(256)] },
