@@ -49,7 +49,12 @@ export const generators: Readonly<Record<string, Generator>> = {
       ...each(named('conformance', 'duckdb', 'search', 'postgres-times'), embedded),
     ],
   },
-  sql: { choices: each(named('conformance', 'sql'), `${embedded} TEST_RUNS=300`, 'generated statements') },
+  sql: {
+    choices: [
+      ...each(named('conformance', 'sql'), `${embedded} TEST_RUNS=300`, 'generated statements'),
+      ...each(named('integration', 'sql/declared-types'), embedded, 'TEST_SEED='),
+    ],
+  },
   redis: { choices: each(named('conformance', 'redis-differential', 'redis-scripts', 'redis-transfers'), embedded) },
   broker: { choices: each(named('integration', 'broker/fuzz', 'broker/kill', 'broker/lost-segments'), embedded) },
   'node-faults': {

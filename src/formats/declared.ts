@@ -4,7 +4,7 @@
  */
 export type DeclaredType =
   | ('boolean' | 'int' | 'long' | 'double' | 'number' | 'text' | 'uuid' | 'bytes' | 'nested' | 'jsonText')
-  | ('date' | 'local' | 'zoned' | 'clock' | 'zonedClock')
+  | ('date' | 'local' | 'zoned' | 'clock' | 'zonedClock' | 'duration')
   | DeclaredDecimal;
 
 /** The type of a decimal field. The precision or the scale is 0 if the schema does not specify it. */

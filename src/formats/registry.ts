@@ -4,6 +4,7 @@ import { rootMessage } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Codec } from './codec.ts';
 import type { ApicurioId } from './id-headers.ts';
+import { durationMarker } from './protobuf/declared.ts';
 import { fetchApicurioBundle } from './registry/apicurio-fetch.ts';
 import { type Bundle, codecOf } from './registry/bundle.ts';
 import { isApicurio, type RegistryConnection, urlsOf } from './registry/connection.ts';
@@ -298,6 +299,7 @@ function failure(error: unknown): NoSchema {
 }
 
 async function compile(bundle: Bundle): Promise<Answer> {
+  const content = [bundle.type, bundle.schema, bundle.references];
   try {
     return {
       id: bundle.id,
@@ -305,7 +307,7 @@ async function compile(bundle: Bundle): Promise<Answer> {
       type: bundle.type,
       codec: await codecOf(bundle),
       digest: digestOf(bundle),
-      fingerprint: digestOf([bundle.type, bundle.schema, bundle.references]),
+      fingerprint: digestOf(content) + durationMarker(JSON.stringify(content)),
       text: bundle.schema,
       references: bundle.references.map(({ schema }) => schema),
     };

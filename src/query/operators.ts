@@ -10,9 +10,9 @@ import { type Condition, type Test, type TextRange, timesBeyond } from './expr.t
 
 /**
  * Matches a lower-case search text that could be part of a written time. The letters are those of `T`, `Z`, `UTC`,
- * `GMT`, `BC` and `infinity`, and the `e` of an exponent.
+ * `GMT`, `BC` and `infinity`, the `e` of an exponent, and the `s` of a duration.
  */
-const timeCharacters = /^[-+:., \dbcefgimntuyz]*$/;
+const timeCharacters = /^[-+:., \dbcefgimnstuyz]*$/;
 
 export function equalTo(path: Path, constant: Constant): Test {
   const { meanings, kind, isPlain } = constant;
@@ -102,7 +102,8 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   // Drop the two-character terminator of the encoded string, so that the rest is a prefix of longer encoded strings.
   const start = text.slice(0, -2);
   const begins: Visitor = (document, at) => isText(document, at) && textAt(document, at).startsWith(start);
-  if (isNumeric(type)) {
+  // An index can find a time only by a prefix that begins with its year.
+  if (isNumeric(type) || (type !== undefined && !/^.\d{4}(-|$)/.test(start))) {
     const visit: Visitor = (document, at) =>
       digitsAt(document, at)?.startsWith(start.slice(1)) ?? begins(document, at, false);
     return { op: 'test', path, visit, numbers: [], isOfShownRow: true };
@@ -112,8 +113,9 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   const ranges = starts.map((each): TextRange => [each, successor(each)]);
   const condition: Condition = { path, ranges, rangesWithoutTimes: [[start, successor(start)]] };
   const test: Test = { op: 'test', path, visit: begins, numbers: [], condition, isExact: true };
-  // The comparable text of a very early or late time begins with `-` or `:`, so such a range may have other rows too.
-  if (ofTimes.length === 0 && !/^.[-:]/.test(start)) return test;
+  // The comparable text of a very early or late time begins with `-` or `:`, and that of a duration with `;`. So such a
+  // range may have other rows too.
+  if (ofTimes.length === 0 && !/^.[-:;]/.test(start)) return test;
   // A time outside of the index ranges cannot be shown with the prefix, so its row need not be decoded again.
   const compared: Visitor = (document, at) => {
     const time = isTime(document, at) && textAt(document, at);
@@ -127,7 +129,7 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
   const shown: Visitor = (document, at) => digitsAt(document, at)?.includes(sought) ?? visit(document, at, false);
   if (isNumeric(type)) return { op: 'test', path, visit: shown, numbers: [], isOfShownRow: true };
   const test: Test = { op: 'test', path, visit, numbers: [], sought };
-  return timeCharacters.test(sought) ? { ...test, onTimes: onTimes(path, isTime, shown) } : test;
+  return type !== undefined || timeCharacters.test(sought) ? { ...test, onTimes: onTimes(path, isTime, shown) } : test;
 }
 
 /**
@@ -150,7 +152,7 @@ function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Tes
     (path.some(row.document, shown) || (path.some(row.document, isObject) && path.some(document, inUtc)));
 }
 
-/** Whether reads show the values of the type as digits, with or without quotes. */
+/** Whether reads show the values of the type as numbers or durations, and not as the text of a time. */
 function isNumeric(type: FieldType | undefined): boolean {
   return type !== undefined && type.name !== 'time';
 }

@@ -53,6 +53,7 @@ export interface Table {
   indexes?: { fields: string[]; state: string; reason?: string; bytes?: number }[];
   columns?: { field: string; complete: boolean; bytes: number }[];
   types?: Record<string, string>;
+  strictColumns?: true;
   timeFields?: string[];
   dateFields?: string[];
   keep?: 'rows';

@@ -1,3 +1,4 @@
+import type { TypeRemedy } from '../../query/hints/type-remedy.ts';
 import type { Place } from './address.ts';
 import type { Table } from './api.ts';
 import type { Child } from './dom.ts';
@@ -26,4 +27,6 @@ export interface Host {
 export interface ExploreExtras {
   preview: (context: Context) => Child;
   commandView: () => Promise<(address: string) => Child[]>;
+  /** Opens the remedy's topics again, with its types. */
+  applyRemedy: (remedy: TypeRemedy) => Promise<void>;
 }

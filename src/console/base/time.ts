@@ -1,6 +1,7 @@
 // Shows and parses times in the page's zone. A shown time has its UTC offset, so it means the same wherever it is
 // pasted.
 
+import { isoSpelling } from '../../formats/times/spellings.ts';
 import { Zone as ZoneOffsets } from '../../formats/times/zone.ts';
 import { relativeTime } from '../../query/short-filter.ts';
 import type { Table } from './api.ts';
@@ -139,8 +140,10 @@ export function hasZonedDates(table: Table | undefined, field: string) {
 export function timeOf(json: string, type = '') {
   const text = json.replace(/^"|"$/g, '');
   const digits = epochDigits[type];
-  const [, whole, decimals = ''] = /^(-?\d{1,20})(?:\.(\d{1,9}))?$/.exec(text) ?? [];
-  if (digits === undefined || whole === undefined) return utc.read(text);
+  const [, whole, decimals = ''] = /^(-?\d{1,20})(?:\.(\d{1,9})\d*)?$/.exec(text) ?? [];
+  if (digits === undefined || whole === undefined) {
+    return utc.read((type === 'time' && isoSpelling(text.replaceAll('\\/', '/'))) || text);
+  }
   const length = digits + decimals.length;
   const units = BigInt(whole + decimals);
   const second = 10n ** BigInt(length);

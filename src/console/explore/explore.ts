@@ -10,7 +10,7 @@ import type { Context } from '../base/time.ts';
 import { lacksKafka } from '../overview/overview.ts';
 import type { ExploreHost } from './host.ts';
 import { previewTable } from './preview.ts';
-import { followAddress, observeTopic, openTopic, topicPage, type Visit } from './topic.ts';
+import { applyRemedy, followAddress, observeTopic, openTopic, topicPage, type Visit } from './topic.ts';
 import { loadTopics, TopicList, topicsPage } from './topic-list.ts';
 import { showYaml } from './yaml-dialog.ts';
 
@@ -50,6 +50,7 @@ export class Explore implements ExploreExtras {
   tables: Table[] = [];
   /** The token with which the pages were loaded. */
   token: string | undefined;
+  applyRemedy = applyRemedy;
 
   constructor(host: ExploreHost) {
     this.host = host;

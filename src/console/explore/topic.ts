@@ -1,6 +1,7 @@
 // One topic under `bitacora explore`: opens it as a table, and shows its settings and the progress of loading.
 
 import { isJson } from '../../formats/json/text.ts';
+import type { TypeRemedy } from '../../query/hints/type-remedy.ts';
 import { changedAddress, readAddress, settingNames } from '../base/address.ts';
 import { ApiError, keyText, readEntries, type Table } from '../base/api.ts';
 import { button, type Child, count, duration, h } from '../base/dom.ts';
@@ -48,13 +49,16 @@ function addressedSettings(): Settings {
   const { place } = readAddress(location.hash);
   const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
   return Object.fromEntries(
-    given.map(([name, text = '']) => [name, name === 'types' && isJson(text) ? JSON.parse(text) : text]),
+    given.map(([name, text = '']) => [
+      name,
+      /^(types|strictColumns)$/.test(name) && isJson(text) ? JSON.parse(text) : text,
+    ]),
   );
 }
 
 /** Whether the open table has the `wanted` settings. `{}` matches any table. */
 function fits(wanted: Settings, { settings }: Opening) {
-  const own = { types: {}, ...settings };
+  const own = { types: {}, strictColumns: false, ...settings };
   const isSame = (name: keyof Settings) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
   return settingNames.filter((name) => name in wanted).every(isSame);
 }
@@ -89,6 +93,28 @@ export function openTopic(topic: string, isOpen: boolean, host: ExploreHost) {
   return visit;
 }
 
+/** Opens the topic with `choices`, and remembers them. Without them, it returns the settings of the open table. */
+async function openingOf(topic: string, choices?: Settings, signal?: AbortSignal) {
+  const headers = { 'Content-Type': 'application/json' };
+  const options = {
+    ...(choices && { method: 'PUT', headers, body: JSON.stringify(choices) }),
+    ...(signal && { signal }),
+  };
+  const opening = await readEntries<Opening>(`/explore/table?topic=${encodeURIComponent(topic)}`, options);
+  if (choices) sessionStorage.setItem(`bitacora-choices:${topic}`, JSON.stringify(choices));
+  return opening;
+}
+
+/** Opens the remedy's topics again with its types. They keep their other settings. */
+export async function applyRemedy({ types, isStrict }: TypeRemedy) {
+  for (const topic of new Set(types.map(({ table }) => table))) {
+    const { keyFormat, valueFormat, rows, strictColumns } = (await openingOf(topic)).settings;
+    const own = Object.fromEntries(types.flatMap(({ table, field, type }) => (table === topic ? [[field, type]] : [])));
+    const kept = { keyFormat, valueFormat, rows } as Settings;
+    await openingOf(topic, { ...kept, types: own, strictColumns: isStrict || strictColumns === true });
+  }
+}
+
 /** Opens the topic with the settings that the user chose. Without `choices`, only fetches its current settings. */
 async function ask(at: Visit, choices?: Settings): Promise<void> {
   at.leave.abort();
@@ -98,20 +124,11 @@ async function ask(at: Visit, choices?: Settings): Promise<void> {
   at.problem = undefined;
   at.table = undefined;
   at.pending = choices;
-  const put = choices && {
-    method: 'PUT',
-    headers: { 'Content-Type': 'application/json' },
-    body: JSON.stringify(choices),
-  };
   try {
     const isFirst = at.opening === undefined;
-    const opening = await readEntries<Opening>(`/explore/table?topic=${encodeURIComponent(at.topic)}`, {
-      ...put,
-      signal,
-    });
+    const opening = await openingOf(at.topic, choices, signal);
     at.opening = opening;
     if (isFirst && !choices && !fits(addressedSettings(), opening)) return ask(at, addressedSettings());
-    if (choices) sessionStorage.setItem(`bitacora-choices:${at.topic}`, JSON.stringify(choices));
   } catch (error) {
     if (signal.aborted) return;
     const isUnknown = error instanceof ApiError && error.code === 'table_unknown';
@@ -224,7 +241,7 @@ function guessLine({ guess: { keyKind, valueKind, sampled } }: Opening) {
 
 function settingsForm(at: Visit, opening: Opening) {
   const settings = { ...opening.settings, ...at.pending };
-  const select = (title: string, name: Exclude<keyof Settings, 'types'>, known: Record<string, string>) => {
+  const select = (title: string, name: 'keyFormat' | 'valueFormat' | 'rows', known: Record<string, string>) => {
     const current = settings[name] ?? '';
     const options = Object.entries({ ...known, [current]: known[current] ?? current }).map(([value, text]) =>
       h('option', { value, selected: value === current }, text),
@@ -241,7 +258,7 @@ function settingsForm(at: Visit, opening: Opening) {
     select('Key format', 'keyFormat', named(opening.formats.keys)),
     select('Value format', 'valueFormat', named(opening.formats.values)),
     select('Rows', 'rows', rowKinds),
-    typesButton(opening, (types) => choose(at, { types })),
+    typesButton(opening, (change) => choose(at, change)),
     h('p.hint', 'All tabs and SQL clients share these settings.'),
   );
 }

@@ -3,7 +3,7 @@
 import { columnsOf } from '../base/cells.ts';
 import { button, h, openDialog } from '../base/dom.ts';
 import { fieldsOf } from '../base/fields.ts';
-import type { Opening } from './opening.ts';
+import type { Opening, Settings } from './opening.ts';
 
 const typeNames = {
   '': 'As stored',
@@ -12,11 +12,13 @@ const typeNames = {
   epoch_ms: 'Milliseconds since 1970',
   epoch_us: 'Microseconds since 1970',
   epoch_ns: 'Nanoseconds since 1970',
+  duration: 'Duration, such as 1.5s',
   number: 'Number, also in quotes',
+  decimal: 'Decimal, never an integer in SQL',
 };
 const fieldsMax = 300;
 
-export function typesButton({ settings, preview }: Opening, choose: (types: Record<string, string>) => void) {
+export function typesButton({ settings, preview }: Opening, choose: (change: Settings) => void) {
   const types = new Map(Object.entries(settings.types ?? {}));
   const summary = [...types].map((pair) => pair.join(': ')).join(', ') || 'None';
   const open = () => {
@@ -29,9 +31,11 @@ export function typesButton({ settings, preview }: Opening, choose: (types: Reco
       );
       return h('select', { 'aria-label': `Type of ${name}` }, options);
     });
+    const strict = h('input', { type: 'checkbox', checked: settings.strictColumns === true });
     const apply = () => {
       dialog.close();
-      choose(Object.fromEntries(selects.flatMap(({ value }, at) => (value === '' ? [] : [[names[at], value]]))));
+      const chosen = selects.flatMap(({ value }, at) => (value === '' ? [] : [[names[at], value]]));
+      choose({ types: Object.fromEntries(chosen), strictColumns: strict.checked });
     };
     const dialog = openDialog(
       'Types of fields',
@@ -44,6 +48,7 @@ export function typesButton({ settings, preview }: Opening, choose: (types: Reco
         'div.choices',
         names.map((name, at) => h('label', h('code', name), selects[at])),
       ),
+      h('p', h('label', strict, ' Strict columns: in SQL, a value that does not fit its type is NULL')),
       h(
         'div.actions',
         button('Apply', apply, { class: 'primary' }),

@@ -1,6 +1,7 @@
 // The SQL page. The console loads the files of this folder only when this page is opened.
 
 import { guarded, resultLine } from '../../formats/csv.ts';
+import { flagsOpening, remedyIn, type TypeRemedy } from '../../query/hints/type-remedy.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { ApiError, keyText } from '../base/api.ts';
 import { button, count, duration, h, rowCount, saveFile, verbatim } from '../base/dom.ts';
@@ -166,6 +167,18 @@ export class SqlPage {
     editor()?.setSelectionRange(place.start, place.end);
   }
 
+  /** Gives fields the types that a hint or a notice names, and runs its statement again. */
+  async applyRemedy(remedy: TypeRemedy, last: Statement) {
+    const problem = await orProblem(this.host.explore()!.applyRemedy(remedy));
+    if (problem instanceof Error) {
+      this.note = `The types were not changed. ${problem.message}`;
+      return this.host.render();
+    }
+    for (const name of this.columns.keys()) void this.unfold(name);
+    this.setText(last.sql);
+    return this.run();
+  }
+
   /** Saves the result as CSV. A truncated result is fetched again with higher limits. */
   async download(last: Statement) {
     const result = last.result?.isWhole ? last.result : await this.ask(last, fileLimits);
@@ -264,7 +277,15 @@ function placeOf({ sql, problem }: Statement) {
   return { start, end: start + word.length };
 }
 
-function problemView(last: Statement, problem: Error) {
+/** Shows a hint or a notice. Under `bitacora explore`, a button takes the place of the flags at its end. */
+function adviceView(page: SqlPage, last: Statement, text: string) {
+  const remedy = page.host.explore() && remedyIn(text);
+  if (remedy === undefined) return [text];
+  const apply = button('Change the types and run again', () => page.applyRemedy(remedy, last));
+  return [text.slice(0, text.indexOf(flagsOpening)), apply];
+}
+
+function problemView(page: SqlPage, last: Statement, problem: Error) {
   const { start, end } = placeOf(last) ?? {};
   const before = last.sql.slice(0, start).split('\n');
   const [after = ''] = last.sql.slice(end).split('\n');
@@ -281,13 +302,13 @@ function problemView(last: Statement, problem: Error) {
         h('mark', last.sql.slice(start, end) || ' '),
         after.slice(0, 80),
       ),
-    hint && h('p', hint),
+    hint && h('p', adviceView(page, last, hint)),
   );
 }
 
 function outcomeView(page: SqlPage) {
   const { last } = page;
-  if (last?.problem) return problemView(last, last.problem);
+  if (last?.problem) return problemView(page, last, last.problem);
   if (last?.result === undefined) return undefined;
   const { columns, rows, notices, isWhole } = last.result;
   const { zone } = page.host;
@@ -325,7 +346,7 @@ function outcomeView(page: SqlPage) {
     h(
       'div',
       { id: 'troubles' },
-      notices.map((text) => h('p', { class: 'problem advice' }, text)),
+      notices.map((text) => h('p', { class: 'problem advice' }, adviceView(page, last, text))),
     ),
     chartView(last.result, zone),
     h(

@@ -1,15 +1,17 @@
 // "Open in SQL": translates the Keys page's query to SQL. Notes report what differs or is left out.
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
+import { parseDuration } from '../../formats/times/duration.ts';
 import { splitFields } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
 import { membersOf } from '../base/fields.ts';
-import { type Context, isTimeField, timeOf, utc } from '../base/time.ts';
+import { type Context, isTimeField } from '../base/time.ts';
 import { chosenFields } from '../rows/cards/cards.ts';
 import { numberPattern } from '../rows/column-types.ts';
 import { filtersOf, isQuery, timeFieldOf } from '../rows/query.ts';
-import { type Column, hasZone, isNumber, isTime, sqlName, sqlText } from './requests.ts';
+import { literal, NotInSql, typedConstant, unitNames } from './constants.ts';
+import { type Column, hasZone, isNumber, isTime, sqlName } from './requests.ts';
 
 export interface Translation {
   title: string;
@@ -25,15 +27,6 @@ interface Source extends Column {
 }
 
 const signs: Record<string, string> = { $eq: '=', $gt: '>', $gte: '>=', $lt: '<', $lte: '<=' };
-const unitNames: Record<string, string> = {
-  s: 'second',
-  m: 'minute',
-  h: 'hour',
-  d: 'day',
-  w: 'week',
-  mo: 'month',
-  y: 'year',
-};
 /** The SQL column for each member of `$record`. */
 const recordColumns: Record<string, string> = {
   time: '_timestamp',
@@ -45,10 +38,7 @@ const recordColumns: Record<string, string> = {
   headerValues: '_header_values',
   type: '_type',
 };
-const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value'];
-
-/** SQL cannot express a part of the query. The message says why. */
-class NotInSql extends Error {}
+const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value', '_unfit'];
 
 /**
  * Returns one SQL statement for each part of the Keys page: its rows, value counts and histogram. The default comes
@@ -126,6 +116,35 @@ class Writer {
     return isTimeField(this.context.table, field) || this.context.table?.types?.[field] !== undefined;
   }
 
+  settingOf({ field }: Source) {
+    return this.context.table?.types?.[field];
+  }
+
+  /** Whether the column `_unfit` may have values of the field, which are then null in the field's own column. */
+  mayBeUnfit(source: Source) {
+    const { table } = this.context;
+    const hasSchema = !/^(json|string)$/.test(table?.format.value ?? '');
+    const isDeclared = table?.strictColumns ? hasSchema && source.type !== 'json' : false;
+    return (this.isTyped(source) || isDeclared) && this.columns.some(({ name }) => name === '_unfit');
+  }
+
+  /** Returns the tests of constants that do not fit the field's type, which only values that do not fit can match. */
+  unfitTests(source: Source, constants: string[], sign: string) {
+    if (constants.length === 0 || !this.mayBeUnfit(source)) return [];
+    return [
+      pathMatch(
+        '_unfit',
+        [source.field],
+        constants.map((json) => `${sign} ${json}`),
+      ),
+    ];
+  }
+
+  /** Narrows a test for null to the rows that have no value which does not fit, because a filter finds that value. */
+  withoutUnfit(source: Source, isNull: string) {
+    return this.mayBeUnfit(source) ? `(${isNull} and _unfit -> ${literal(source.field)} is null)` : isNull;
+  }
+
   where(place: Place) {
     const parts = filtersOf(place, this.context).flatMap((json) => partsOf(withoutSpace(json)));
     const conditions = parts.flatMap((json) => this.attempt(`the condition ${json}`, () => this.filter(json)));
@@ -180,14 +199,18 @@ class Writer {
         this.notes.add(`SQL does not tell a missing “${source.field}” from one that is null.`);
         // A field that exists and is null is simply null in SQL.
         if (isOwnNull) return 'true';
+        if (this.mayBeUnfit(source)) {
+          return `${value === 'true' ? 'not ' : ''}${this.withoutUnfit(source, `${this.value(source)} is null`)}`;
+        }
         return `${this.value(source)} is ${value === 'true' ? 'not ' : ''}null`;
       }
       if (name === '$prefix' || name === '$contains') return this.like(source, name, JSON.parse(value));
       const sign = signs[name];
       if (sign === undefined) throw new NotInSql(`SQL has nothing like ${name}`);
       if (source.type === 'json') return this.inJson(source, [value], sign);
-      const constant = this.constant(source, value);
-      return constant === undefined ? 'false' : `${source.sql} ${sign} ${constant}`;
+      const constant = this.constant(source, value, true);
+      if (constant === undefined) return joined(this.unfitTests(source, [value], sign), 'or');
+      return `${source.sql} ${sign} ${constant}`;
     });
     return joined(tests, 'and');
   }
@@ -197,57 +220,42 @@ class Writer {
     // The filter `a=5` matches both 5 and "5". Drop the "5" unless the column is text.
     const isTwin = (json: string) => json.startsWith('"') && all.includes(json.slice(1, -1));
     const own = all.filter((json) => json !== 'null' && (source.type === 'text' || !isTwin(json)));
-    const constants = [...new Set(own.flatMap((json) => this.constant(source, json) ?? []))];
+    const constants = [...new Set(own.flatMap((json) => this.constant(source, json, false) ?? []))];
+    const others = own.filter((json) => this.constant(source, json, false) === undefined && !all.includes(`"${json}"`));
     const list = constants.length === 1 ? `= ${constants[0]}` : `in (${constants.join(', ')})`;
-    const tests = [constants.length > 0 && list, all.includes('null') && 'is null'].filter(Boolean);
-    return joined(
-      tests.map((test) => `${source.sql} ${test}`),
-      'or',
-    );
+    const tests = [
+      ...(constants.length === 0 ? [] : [`${source.sql} ${list}`]),
+      ...this.unfitTests(source, others, '=='),
+      ...(all.includes('null') ? [this.withoutUnfit(source, `${source.sql} is null`)] : []),
+    ];
+    return joined(tests, 'or');
   }
 
   /**
    * Translates a constant to SQL. Returns undefined if its type differs from the column's, so that it matches nothing.
    */
-  constant(source: Source, json: string) {
+  constant(source: Source, json: string, isBound: boolean) {
     const { type, field } = source;
     if (/^(null|\[|\{(?!"\$now"))/.test(json)) throw new NotInSql(`SQL cannot compare a column with ${json}`);
-    if (isTime(source)) return this.time(source, json);
+    if (/^(date|time|interval)/.test(type)) return typedConstant(json, type, field, isBound, this.context);
     const text = json.startsWith('"') ? String(JSON.parse(json)) : undefined;
     if (json.startsWith('{')) throw new NotInSql(`“${field}” is no time in SQL`);
     if (type === 'boolean') return /^[tf]/.test(json) ? json : undefined;
     if (isNumber(source)) {
-      if (text === undefined || !numberPattern.test(text)) return numberPattern.test(json) ? json : undefined;
-      if (!this.isTyped(source)) {
+      const number = typedConstant(json, type, field, isBound, this.context);
+      if (number !== undefined && text !== undefined && !this.isTyped(source)) {
         this.notes.add(`SQL compares “${field}” with the number ${text}, and not with a text.`);
       }
-      return text;
+      return number;
     }
     if (type === 'uuid' && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(text ?? '')) return `'${text}'`;
-    if (type !== 'text' || this.isTyped(source)) throw new NotInSql(`“${field}” has the type ${type} in SQL`);
+    if (this.isTyped(source)) throw new NotInSql(needsStrict(field, type));
+    if (type !== 'text') throw new NotInSql(`“${field}” has the type ${type} in SQL`);
     return text === undefined ? undefined : literal(text);
   }
 
-  /** Translates a time constant. A time without a zone counts as UTC. */
-  time(source: Source, json: string) {
-    const [, sign, amount, unit = ''] = /^\{"\$now":"([-+]?)(\d+)(\w+)"\}$/.exec(json) ?? [];
-    if (amount !== undefined) {
-      // Add days and longer units in UTC, as a filter does.
-      const isInUtc = !hasZone(source) || /^(d|w|mo|y)$/.test(unit);
-      const shift = Number(amount) === 0 ? '' : ` ${sign || '+'} interval '${amount} ${unitNames[unit]}'`;
-      const now = `now()${isInUtc ? " at time zone 'UTC'" : ''}${shift}`;
-      return isInUtc && hasZone(source) ? `(${now}) at time zone 'UTC'` : now;
-    }
-    const time = timeOf(json, this.context.table?.types?.[source.field]);
-    if (time === undefined || /^\.\d{6}0*[1-9]/.test(time.fraction)) {
-      throw new NotInSql(`SQL cannot read ${json} alike`);
-    }
-    if (hasZone(source)) return `'${this.context.zone.text(time.ms, time.fraction)}'`;
-    return `timestamp '${utc.text(time.ms, time.fraction).slice(0, -1)}'`;
-  }
-
   like(source: Source, operator: string, text: string) {
-    if (source.type === 'json' && operator === '$prefix') {
+    if (source.type === 'json' && operator === '$prefix' && !this.isTyped(source)) {
       return this.inJson(source, [JSON.stringify(text)], 'starts with');
     }
     if (!/^(text|json)$/.test(source.type) || this.isTyped(source)) {
@@ -263,26 +271,66 @@ class Writer {
    * only values of the same type.
    */
   inJson(source: Source, constants: string[], sign: string) {
-    const { field, path, sql } = source;
-    if (this.isTyped(source)) throw new NotInSql(`“${field}” has its type only in filters, and is JSON in SQL`);
-    if (constants.some((json) => /^[[{]/.test(json))) throw new NotInSql('a JSON path compares only single values');
+    const { field, path } = source;
+    if (constants.some((json) => /^(\[|\{(?!"\$now"))/.test(json))) {
+      throw new NotInSql('a JSON path compares only single values');
+    }
     if (path.some((part) => /^\d+$/.test(part))) throw new NotInSql(`a number in “${field}” has two meanings`);
+    if (this.isTyped(source)) return this.typedInJson(source, constants, sign);
+    if (constants.some((json) => json.startsWith('{'))) throw new NotInSql(`“${field}” is no time in SQL`);
     const hasSchema = !/^(json|string)$/.test(this.context.table?.format.value ?? '');
     const hasNumber = constants.some((json) => numberPattern.test(json));
     const hasQuoted = constants.some((json) => /^"-?\d/.test(json) && !constants.includes(json.slice(1, -1)));
     if ((hasSchema && hasNumber && sign !== '==') || (hasQuoted && (hasSchema || this.isRecords))) {
       this.notes.add(`SQL compares “${field}” as plain JSON, in which a schema's times and decimals may be texts.`);
     }
+    if (hasSchema && sign !== '==' && constants.some((json) => parseDuration(json.slice(1, -1)) !== undefined)) {
+      this.notes.add(`SQL compares “${field}” as text, also if it is a duration.`);
+    }
+    return this.inPath(source, constants, sign);
+  }
+
+  /** Does the work of `inJson` for a field that a schema or the setting `types` gives a type. */
+  typedInJson(source: Source, constants: string[], sign: string) {
+    const { field, path, sql } = source;
+    const setting = this.settingOf(source);
+    if (setting !== undefined && !this.context.table?.strictColumns) throw new NotInSql(needsStrict(field, 'json'));
+    // The times in a JSON column are in UTC, so they are read without their zone.
+    const type = /^(number|decimal)$/.test(setting ?? '')
+      ? 'numeric'
+      : setting === 'duration'
+        ? 'interval'
+        : 'timestamp';
+    const typed = (json: string) => typedConstant(json, type, field, sign !== '==', this.context);
+    const fitting = [...new Set(constants.flatMap((json) => typed(json) ?? []))];
+    const others = constants.filter((json) => json !== 'null' && typed(json) === undefined);
+    const items = `jsonb_path_query(${sql}::jsonb, ${literal(`${jsonPath(path)}[*]`)}) as item`;
+    const text = type === 'interval' ? "item #>> '{}'" : "left(item #>> '{}', 26)";
+    const value = `case when pg_input_is_valid(${text}, '${type}') then (${text})::${type} end`;
+    const test = sign === '==' ? `in (${fitting.join(', ')})` : `${sign} ${fitting[0]}`;
+    const found =
+      type === 'numeric' ? this.inPath(source, fitting, sign) : `exists (select from ${items} where ${value} ${test})`;
+    const plain = others.length === 0 ? [] : [this.inPath(source, others, sign)];
+    const tests = [
+      ...(fitting.length === 0 ? [] : [found]),
+      ...(setting === undefined ? plain : this.unfitTests(source, others, sign)),
+      ...(constants.includes('null') ? [this.withoutUnfit(source, this.inPath(source, ['null'], sign))] : []),
+    ];
+    return joined(tests, 'or');
+  }
+
+  /** Returns SQL that compares the values at the field's path with `constants`, as plain JSON. */
+  inPath({ field, path, sql }: Source, constants: string[], sign: string) {
     if (constants.includes('null') && path.length > 0) {
       this.notes.add(`In SQL, “${field}” is null only if it has no value in any item of an array.`);
     }
-    const steps = path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('');
-    // Use the jsonpath `$ == 1`. The form `$ ? (@ == 1)` would search nested arrays, which bitacora's filters do not.
-    const matches = (tests: string[]) =>
-      `jsonb_path_match(${sql}::jsonb, ${literal(tests.map((test) => `$${steps} ${test}`).join(' || '))})`;
-    const found = matches(constants.map((json) => `${sign} ${json}`));
+    const found = pathMatch(
+      sql,
+      path,
+      constants.map((json) => `${sign} ${json}`),
+    );
     if (!constants.includes('null')) return found;
-    return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(matches(['!= null']))})`;
+    return `(${found} or ${path.length === 0 ? `${sql} is null` : opposite(pathMatch(sql, path, ['!= null']))})`;
   }
 
   /** Returns the SQL for a field's value, as text if its column is JSON. */
@@ -363,17 +411,26 @@ function partsOf(json: string): string[] {
   );
 }
 
+function needsStrict(field: string, type: string) {
+  return `“${field}” is ${type} in SQL, and has its type there only with strict columns`;
+}
+
+function jsonPath(path: string[]) {
+  return `$${path.map((part) => `.${/^[a-z_]\w*$/i.test(part) ? part : JSON.stringify(part)}`).join('')}`;
+}
+
+/** Returns SQL that says whether a value at the path passes one of the tests, such as `== 1`. */
+function pathMatch(column: string, path: string[], tests: string[]) {
+  // The form `$ ? (@ == 1)` would search nested arrays, which bitacora's filters do not.
+  return `jsonb_path_match(${column}::jsonb, ${literal(tests.map((test) => `${jsonPath(path)} ${test}`).join(' || '))})`;
+}
+
 function joined(conditions: string[], word: string) {
   return conditions.length > 1 ? `(${conditions.join(` ${word} `)})` : (conditions[0] ?? String(word === 'and'));
 }
 
 function opposite(condition: string) {
   return `(${condition}) is not true`;
-}
-
-function literal(text: string) {
-  if (/[\0\p{Surrogate}]/u.test(text)) throw new NotInSql('a text of SQL cannot have all of its characters');
-  return sqlText(text);
 }
 
 /** Returns a LIKE pattern: `start`, the escaped `text`, and %. */

@@ -174,6 +174,7 @@ const tableStatus = open({
   'fields?': { ...listOf(string), description: 'The fields that a view shows.' },
   'timeFields?': listOf(string),
   'types?': mapOf(string),
+  'strictColumns?': boolean,
 });
 const slowQuery = object({
   table: string,

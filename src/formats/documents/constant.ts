@@ -2,12 +2,13 @@ import { extendedValue } from '../connect/mongodb.ts';
 import { backslash, type Document, passingDocumentOf, quote, skipValue } from '../json/bytes.ts';
 import { isSameNumber, queriedFloat } from '../numbers.ts';
 import { tags } from '../sort-text.ts';
+import { parseDuration } from '../times/duration.ts';
 import { comparableText, isClock, parseTime, type Time, timeForms } from '../times/time.ts';
 import { momentOf } from './time-value.ts';
 import { type Kind, kindAt, kinds, textAt, timeMarkAt } from './value-text.ts';
 
 const likeNumber = /^"-?(0|[1-9]\d*)(\.\d+)?"$/;
-const likeComparableTime = /^[-:.\dTZ]+$/;
+const likeComparableTime = /^[-:;.\dTZ]+$/;
 type Meaning = Pick<Constant, 'kind' | 'text' | 'nearest'>;
 
 const noTimes: readonly undefined[] = [];
@@ -135,22 +136,25 @@ export class Constant {
 }
 
 /**
- * Parses a time. A partial time such as `2026-03` means the start of that year, month or hour. A bare year counts as a
- * time only if it is a bound of a range, because postal codes also look like years.
+ * Parses a time or a duration. A partial time such as `2026-03` means the start of that year, month or hour. A bare
+ * year counts as a time only if it is a bound of a range, because postal codes also look like years.
  */
 function timeOf(text: string, isBound: boolean): Time | undefined {
   if (/^\d{4}-\d\d-\d\d[T ]\d\d$/.test(text)) return parseTime(`${text}:00`);
   if (/^\d{4}$/.test(text) && !isBound) return undefined;
+  const nanos = /^-?[\dP]/.test(text) && !text.includes(':') ? parseDuration(text) : undefined;
+  if (nanos !== undefined) return { form: 'duration', nanos };
   return parseTime(/^\d{4}(-\d\d)?$/.test(text) ? `${text}-01-01`.slice(0, 10) : text);
 }
 
 /**
  * Converts a time to each of `timeForms`, for `Constant.times`. An entry is undefined if the time cannot be compared
- * with that form: a time of day cannot be compared with a time that has a date.
+ * with that form: a time of day cannot be compared with a time that has a date, and a duration only with
+ * durations.
  */
 function inEachForm({ form: own, nanos }: Time): (Meaning | undefined)[] {
   const meanings = timeForms.map((form) =>
-    isClock(form) === isClock(own)
+    isClock(form) === isClock(own) && (form === 'duration') === (own === 'duration')
       ? { kind: kinds.string, text: `${tags.string}${comparableText({ form, nanos })}\x00\x01`, nearest: Number.NaN }
       : undefined,
   );

@@ -1,11 +1,10 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 import { shown } from '../documents/path.ts';
-import { epochDigits, plausibleSeconds, type TypeName } from '../documents/types/field-type.ts';
+import { epochUnitOf, isTimeText, type TypeName } from '../documents/types/field-type.ts';
 import { visitLeaves } from '../documents/types/leaves.ts';
 import { type TypeList, typesProblem } from '../documents/types/types.ts';
 import { timeMarkAt } from '../documents/value-text.ts';
 import { type Document, skipValue } from '../json/bytes.ts';
-import { parseTime } from '../times/time.ts';
 
 export interface GuessedTypes {
   readonly types: TypeList;
@@ -73,10 +72,10 @@ export class TypeGuess {
 }
 
 function asTime(field: string, values: readonly string[]): Verdict | undefined {
-  const times = values.filter((json) => /^"\d{4}-\d\d-\d\d/.test(json) && parseTime(json.slice(1, -1)) !== undefined);
+  const times = values.filter((json) => json.startsWith('"') && isTimeText(json.slice(1, -1).replaceAll('\\/', '/')));
   if (times.length === 0) return undefined;
   if (times.length >= values.length * fittingShare) return typed(field, 'time', values.length - times.length);
-  if (!values.some((json) => unitOf(json) !== undefined)) return undefined;
+  if (!values.some((json) => epochUnitOf(json) !== undefined)) return undefined;
   return { note: `${shown(field)} has times both as text and as numbers, so it gets no type.` };
 }
 
@@ -84,7 +83,7 @@ function asEpoch(field: string, values: readonly string[]): Verdict | undefined 
   const words = wordsOf(field);
   if (!timeWords.test(words) || durationWords.test(words) || labelWords.test(words)) return undefined;
   // Programs write 0 or -1 for a time that is not set.
-  const units = values.filter((json) => !/^"?(0|-1)"?$/.test(json)).map(unitOf);
+  const units = values.filter((json) => !/^"?(0|-1)"?$/.test(json)).map(epochUnitOf);
   const plausible = units.filter((unit) => unit !== undefined);
   if (plausible.length === 0 || plausible.length < units.length * fittingShare) return undefined;
   const found = [...new Set(plausible)].sort();
@@ -113,12 +112,6 @@ function asNumber(field: string, values: readonly string[]): Verdict | undefined
 function typed(field: string, type: TypeName, others: number): Verdict {
   if (others === 0) return { type };
   return { type, note: `${shown(field)} gets the type ${type}, but ${others} of its sampled values look different.` };
-}
-
-function unitOf(json: string): TypeName | undefined {
-  const number = /^("?)[1-9][\d.]*(e\+?\d+)?\1$/i.test(json) ? Number(json.replaceAll('"', '')) : 0;
-  const { from, to } = plausibleSeconds;
-  return [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits)?.[0];
 }
 
 /**

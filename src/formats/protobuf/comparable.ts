@@ -1,6 +1,6 @@
 import type { JsonForm } from '../codec.ts';
 import { queriedFloat } from '../numbers.ts';
-import { timeTextJson } from '../times/time.ts';
+import { queriedDuration, timeTextJson } from '../times/time.ts';
 import { type Protobuf, protobuf } from './library.ts';
 import type { Rewrite } from './messages-in-json.ts';
 
@@ -18,6 +18,9 @@ export function comparableJson(type: Protobuf.Type, value: unknown, manner: Mann
   if (own !== undefined) return own;
   if (longType.test(type.fullName)) return String(value);
   if (type.fullName === '.google.protobuf.Timestamp') return timeTextJson(JSON.stringify(value), manner.view);
+  if (type.fullName === '.google.protobuf.Duration' && manner.view === 'queried') {
+    return queriedDuration(JSON.stringify(value));
+  }
   if (type.fullName.startsWith('.google.protobuf.')) return JSON.stringify(value);
   const members = value as Readonly<Record<string, unknown>>;
   if (manner.view === 'queried') return withDefaults(type, members, manner);

@@ -10,9 +10,10 @@ const scalars: Rules = [
   [/^(s?int32|sfixed32|\.google\.protobuf\.Int32Value)$/, 'int'],
   [/^(\w+(32|64)|\.google\.protobuf\.U?Int(32|64)Value)$/, 'long'],
   [/^(float|double|\.google\.protobuf\.(Float|Double)Value)$/, 'double'],
-  [/^(string|\.google\.protobuf\.(StringValue|Duration|FieldMask))$/, 'text'],
+  [/^(string|\.google\.protobuf\.(StringValue|FieldMask))$/, 'text'],
   [/^(bytes|\.google\.protobuf\.BytesValue)$/, 'bytes'],
   [/^\.google\.protobuf\.Timestamp$/, 'zoned'],
+  [/^\.google\.protobuf\.Duration$/, 'duration'],
 ];
 
 const connectScalars: Rules = [
@@ -44,4 +45,12 @@ function typeOf({ resolvedType, type, repeated, map }: Protobuf.Field, rules: Ru
   if (repeated || map) return 'nested';
   if (resolvedType instanceof protobuf().Enum) return 'text';
   return rules.find(([name]) => name.test(resolvedType?.fullName ?? type))?.[1] ?? 'nested';
+}
+
+/**
+ * Returns what to add to the fingerprint of a schema with this text. Releases without the marker compare durations as
+ * text, so the indexes and rows that they saved must not be used.
+ */
+export function durationMarker(schemaText: string): string {
+  return /\b(duration|datetime)\.proto|protobuf\.Duration/.test(schemaText) ? ' (durations)' : '';
 }

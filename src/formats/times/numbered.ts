@@ -39,11 +39,13 @@ const daySeconds = 86_400;
 const usualSecondsMax = 253_402_300_800;
 const twoDigits = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'));
 
+type NumberedForm = Exclude<TimeForm, 'duration'>;
+
 /**
  * The ISO 8601 pattern that a time must match when a client writes it in a value. Keys are less strict: they may have
  * any time that `parseTime` accepts.
  */
-const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
+const isoTexts: Readonly<Record<NumberedForm, RegExp>> = {
   date: /^(\d{4}|[+-]\d{6})-\d\d-\d\d$/,
   local: /^(\d{4}|[+-]\d{6})-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?$/,
   zoned: /^(\d{4}|[+-]\d{6})-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/,
@@ -53,7 +55,7 @@ const isoTexts: Readonly<Record<TimeForm, RegExp>> = {
 
 /** A logical type that stores a time as a number: of days, milliseconds, microseconds or nanoseconds. */
 export class NumberedTime {
-  readonly form: TimeForm;
+  readonly form: NumberedForm;
   readonly digits: number;
   readonly #unit: bigint;
   readonly #perSecond: number;
@@ -64,7 +66,7 @@ export class NumberedTime {
    * `digits` gives the unit, such as 3 for milliseconds. Set `isDebeziums` for Debezium's types, which also allow
    * infinity and times of day beyond 24 hours.
    */
-  constructor(form: TimeForm, digits = 0, isDebeziums = false) {
+  constructor(form: NumberedForm, digits = 0, isDebeziums = false) {
     this.form = form;
     this.digits = digits;
     this.#unit = form === 'date' ? dayNanos : 10n ** BigInt(9 - digits);

@@ -1,3 +1,5 @@
+import { durationStart } from './time.ts';
+
 // `$prefix` matches a time by the text that reads show, which may be in any zone. Indexes have the time's
 // `comparableText`, which is in UTC. This file says where in an index the matches can lie.
 
@@ -16,6 +18,11 @@ const dateStart = /^(?:(\d{1,4})$|(\d{4})-(?:(\d\d|\d(?=-))(?:-(\d\d|\d(?=\D)))?
  * empty if no time begins with the prefix.
  */
 export function timeStartsFor(prefix: string): string[] {
+  const starts = datesAndClocksFor(prefix);
+  return /^-?(\d{1,12}(\.\d{0,9})?s?)?$/.test(prefix) ? [...starts, durationStart] : starts;
+}
+
+function datesAndClocksFor(prefix: string): string[] {
   if (/^(?:[-+]?$|[-+]\d{1,10}(?:[-:]|$))/.test(prefix)) return [...outliers, ...digits];
   if ('infinity'.startsWith(prefix.replace(/^[-+]/, '').toLowerCase())) return outliers;
   if (!/^\d{1,10}(?:[-:]|$)/.test(prefix)) return [];

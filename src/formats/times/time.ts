@@ -1,17 +1,19 @@
 import type { JsonForm, KeyManner } from '../codec.ts';
+import { durationText, parseDuration } from './duration.ts';
 
 // Parses times as people and programs write them, and converts them to the form that keys and queries compare. See
 // docs/adr/0030-times.md.
 
 /**
  * The kinds of time. `local` is a date and time without a zone, and counts as UTC. `clock` is a time of day, or MySQL's
- * `TIME`, which may be negative or longer than a day. `zoned` and `zonedClock` have a zone.
+ * `TIME`, which may be negative or longer than a day. `zoned` and `zonedClock` have a zone. A `duration` is a
+ * length of time.
  */
-export type TimeForm = 'date' | 'local' | 'zoned' | 'clock' | 'zonedClock';
+export type TimeForm = 'date' | 'local' | 'zoned' | 'clock' | 'zonedClock' | 'duration';
 
 export interface Time {
   readonly form: TimeForm;
-  /** Nanoseconds since 1970 in UTC, or since midnight for a time of day. */
+  /** Nanoseconds since 1970 in UTC, or since midnight for a time of day, or in all for a duration. */
   readonly nanos: bigint;
 }
 
@@ -20,7 +22,9 @@ export interface Time {
  * That byte is the index of the time's form in this list, plus 1. Valid JSON has no such byte, so no stored text can
  * pass for a time.
  */
-export const timeForms: readonly TimeForm[] = ['date', 'local', 'zoned', 'clock', 'zonedClock'];
+export const timeForms: readonly TimeForm[] = ['date', 'local', 'zoned', 'clock', 'zonedClock', 'duration'];
+/** The comparable text of each duration begins with this character, and that of no other time does. */
+export const durationStart = ';';
 
 export const secondNanos = 1_000_000_000n;
 export const dayNanos = 86_400n * secondNanos;
@@ -42,8 +46,9 @@ const dateText = new RegExp(
   'i',
 );
 
+/** Whether times of this form have no date, and so are no points in time. */
 export function isClock(form: TimeForm): boolean {
-  return form === 'clock' || form === 'zonedClock';
+  return form === 'clock' || form === 'zonedClock' || form === 'duration';
 }
 
 /**
@@ -108,6 +113,7 @@ export function clockTextOf(nanos: bigint): string {
  * digits after the second.
  */
 export function comparableText({ form, nanos }: Time): string {
+  if (form === 'duration') return durationStart + String(infinity + nanos).padStart(30, '0');
   const isOfDay = isClock(form);
   // ISO 8601 text sorts correctly only for the years 0 to 9999, and a time of day only from 0 up to 100 hours. Write
   // other times as a padded number with a prefix. Earlier times get `-`, which sorts before the digits, and later times
@@ -122,8 +128,9 @@ export function comparableText({ form, nanos }: Time): string {
   return form === 'date' && ofDay === 0n ? day : `${day}T${clockTextOf(ofDay)}${form === 'zoned' ? 'Z' : ''}`;
 }
 
-/** Turns a result of `comparableText` into a text for people, which `parseTime` accepts. */
+/** Turns a result of `comparableText` into a text for people, which `parseTime` or `parseDuration` accepts. */
 export function readableText(comparable: string, form: TimeForm): string {
+  if (form === 'duration') return durationText(BigInt(comparable.slice(1)) - infinity);
   if (/^\d/.test(comparable)) return comparable.replace(/(\.\d{3}(?:\d{3})??)(?:000)+(?=Z?$)/, '$1');
   const nanos = BigInt(comparable.slice(1)) - (comparable[0] === '-' ? infinity : 0n);
   const [sign, size] = nanos < 0n ? ['-', -nanos] : ['', nanos];
@@ -151,7 +158,7 @@ export function comparableTimeJson(time: Time, view: Exclude<JsonForm, 'shown'>)
  */
 export function withoutTimeMarks(json: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are the marks.
-  return json.replace(/[\x01-\x05]/g, '');
+  return json.replace(/[\x01-\x06]/g, '');
 }
 
 /**
@@ -165,6 +172,14 @@ export function timeTextJson(json: string, view: JsonForm): string {
   // the time in a requested key, which must still match a stored key that has no zone.
   const form = view === 'comparable' && time.form === 'local' ? 'zoned' : time.form;
   return comparableTimeJson({ form, nanos: time.nanos }, view as Exclude<JsonForm, 'shown'>);
+}
+
+/**
+ * Converts a duration in a JSON string without escapes to the JSON that queries see. Any other value stays as it is.
+ */
+export function queriedDuration(json: string): string {
+  const nanos = parseDuration(json.slice(1, -1));
+  return nanos === undefined ? json : comparableTimeJson({ form: 'duration', nanos }, 'queried');
 }
 
 /**

@@ -1,9 +1,11 @@
 import { stringAt } from '../../formats/documents/fold.ts';
 import { type Path, shown } from '../../formats/documents/path.ts';
 import { momentAt } from '../../formats/documents/time-value.ts';
-import { epochDigits, type FieldType, plausibleSeconds } from '../../formats/documents/types/field-type.ts';
+import { epochDigits, type FieldType, isTimeText, plausibleSeconds } from '../../formats/documents/types/field-type.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, missing, quote } from '../../formats/json/bytes.ts';
+import { parseDuration } from '../../formats/times/duration.ts';
+import { hasNoFixedOrder, noFixedOrder } from '../../formats/times/spellings.ts';
 import { type FieldFilter, operatorsIn } from '../filter.ts';
 import type { Hint } from './field-check.ts';
 
@@ -14,7 +16,7 @@ import type { Hint } from './field-check.ts';
 export type TypeCheck = (document: Document, at: number) => Hint | boolean;
 
 /** Matches a date with a time of day, and captures the separator between them and the zone. */
-const dateAndClock = /^\d{4}-\d\d-\d\d([T ])\d\d[\d:.,]* ?(Z|UTC|GMT|[+-][\d:]+)?$/i;
+const dateAndClock = /^\d{4}-\d\d-\d\d([T ])\d\d[\d:.,]* ?(Z|UTC|GMT|[+-][\d:]+)?(?:[[ ].*)?$/i;
 
 /**
  * Returns a check that warns of a value that does not fit the field's configured type, because range filters and sums
@@ -58,6 +60,25 @@ function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
 }
 
 /**
+ * Returns a check for a field without a type that a query sorts, or compares with a bound. It warns of durations, and
+ * of times in another spelling than ISO 8601, because their order as text is not their order in time.
+ */
+export function spellingCheck({ name: field }: Path): TypeCheck {
+  return (document, at) => {
+    if (at === missing || kindAt(document, at) === kinds.null) return false;
+    if (kindAt(document, at) !== kinds.string || timeMarkAt(document, at) > 0) return true;
+    const value = stringAt(document, at);
+    if (/^\d{4}-\d\d-\d\d/.test(value)) return true;
+    const type = isTimeText(value) ? 'time' : parseDuration(value) !== undefined && !value.includes(':') && 'duration';
+    // A short text may stand for a missing value, as `NA` does.
+    if (!type && !hasNoFixedOrder(value)) return value.length > 4;
+    const remedy = type ? `Give the field the type ${type} in the table's setting "types".` : `${noFixedOrder} in SQL.`;
+    const message = `${shown(field)} holds text such as ${shown(value)}, which compares and sorts as text. ${remedy}`;
+    return { code: 'time_as_text', field, message };
+  };
+}
+
+/**
  * Returns a check that warns if a filter compares times as plain text although they are written differently. The stored
  * time and the filter's bound must have the same zone, and the same character (`T` or a space) after the date.
  * Otherwise their text order is not their time order. Returns undefined if no bound of the filter has a time of day.
@@ -68,10 +89,11 @@ export function textTimeCheck({ path: { name: field }, json }: FieldFilter): Typ
   if (bounds.length === 0) return undefined;
   return (document, at) => {
     if (timeMarkAt(document, at) > 0) return true;
-    const value = Number.isNaN(momentAt(document, at)) ? '' : stringAt(document, at);
-    const bound = dateAndClock.test(value)
-      ? bounds.find((each) => separatorAndZoneOf(each) !== separatorAndZoneOf(value))
-      : undefined;
+    const value = at !== missing && kindAt(document, at) === kinds.string ? stringAt(document, at) : '';
+    const bound =
+      dateAndClock.test(value) && isTimeText(value)
+        ? bounds.find((each) => separatorAndZoneOf(each) !== separatorAndZoneOf(value))
+        : undefined;
     if (bound === undefined) return false;
     const message = `${shown(field)} holds text such as ${shown(value)}, so it was compared with ${shown(bound)} as text, not as a time. Write the bound with the same separator and zone, or give the field the type time in the table's setting "types".`;
     return { code: 'time_as_text', field, message };

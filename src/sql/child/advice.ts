@@ -1,47 +1,184 @@
+// Replaces PostgreSQL's hints for the errors that people make first, with forms that work on the statement's tables.
+
 import { shown } from '../../formats/documents/path.ts';
-import type { TableShape, WidenedColumn } from '../copy/shape.ts';
+import type { TypeName } from '../../formats/documents/types/field-type.ts';
+import { noFixedOrder } from '../../formats/times/spellings.ts';
+import { memberSql, type Need, remedyFor, typeOf, valuesOf } from '../advice/remedy.ts';
+import type { Contents, TableShape, WidenedColumn } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import type { Route } from '../routing/route.ts';
 import { SqlError, type SqlFault } from '../sql-error.ts';
 
 const columnsMax = 3;
+const needsMax = 20;
 /** PostgreSQL reports these SQLSTATEs if no function, operator or cast accepts a value's type. */
 const typeStates = new Set(['42883', '42846', '42804']);
+/** PostgreSQL reports these SQLSTATEs if a text cannot be cast to a number or a time. */
+const castStates = new Set(['22P02', '22007', '22008']);
+
+/** The hints that depend only on the error's message. */
+const fixedHints: readonly (readonly [message: RegExp, hint: string])[] = [
+  [/^function median\(/, 'Write percentile_cont(0.5) within group (order by x).'],
+  [/^function round\(double precision, integer\)/, 'Write round(x::numeric, 2).'],
+  [/^function unnest\(json\)/, 'Write json_array_elements_text(x) for texts, or json_array_elements(x) for objects.'],
+  [/^function (array_length|cardinality)\(json\b/, 'Write json_array_length(x).'],
+  [/^op ANY\/ALL \(array\) requires array/, `For an array in a JSON column, write x::jsonb @> '["item"]'.`],
+  [
+    /^(cannot subscript type json|column notation .* applied to type json)\b/,
+    "Write x->>'name', or x->>0 for an item.",
+  ],
+  [/^operator does not exist: json (@>|<@|\?[|&]?|@[?@]) /, 'Write x::jsonb in front of this operator.'],
+];
+const jsonHint = "Read a member as text with x->>'name', or compare whole values as x::jsonb.";
 
 /** Returns the error of a statement on these tables, with a better hint than PostgreSQL's if there is one. */
-export function withHint(error: unknown, { words }: Route, shapes: readonly TableShape[]): unknown {
+export function withHint(error: unknown, route: Route, shapes: readonly TableShape[]): unknown {
   if (!(error instanceof SqlError)) return error;
-  return new SqlError({ ...error.fault, hint: typeHint(error.fault, words, shapes) ?? error.fault.hint });
+  const { fault } = error;
+  const hint =
+    fixedHint(fault, route, shapes) ??
+    nameHint(fault, route, shapes) ??
+    typeHint(fault, route, shapes) ??
+    otherHint(fault, shapes);
+  return new SqlError({ ...fault, hint: hint ?? fault.hint });
 }
 
-/** Returns a better hint than PostgreSQL's for a type error, or undefined. `words` are the names in the statement. */
-export function typeHint(
-  { state, message }: SqlFault,
-  words: ReadonlySet<string>,
-  shapes: readonly TableShape[],
-): string | undefined {
-  if (!typeStates.has(state)) return undefined;
-  if (message.startsWith('function median(')) return 'Write percentile_cont(0.5) within group (order by x).';
-  const named = new Set(message.split(/\W+/));
-  const hints = shapes.flatMap(({ name: table, widened = [] }) =>
-    widened.filter(({ name, type }) => words.has(name) && named.has(type)).map((column) => hintFor(table, column)),
+/**
+ * Returns a hint of `fixedHints`. If the statement names just one column that `x` may stand for, the hint has its name.
+ */
+function fixedHint({ message }: SqlFault, { words }: Route, shapes: readonly TableShape[]): string | undefined {
+  const [, hint] = fixedHints.find(([pattern]) => pattern.test(message)) ?? [];
+  const meant = shapes.flatMap(({ columns }) => columns).filter(({ name, type }) => words.has(name) && type === 'json');
+  return meant.length === 1 && /json|ANY/.test(message) ? hint?.replace(/\bx\b/g, () => quoted(meant[0]!.name)) : hint;
+}
+
+/** Returns the right spelling of a field that the statement names in a way that SQL does not find. */
+function nameHint({ state, position }: SqlFault, { text }: Route, shapes: readonly TableShape[]): string | undefined {
+  if ((state !== '42703' && state !== '42P01') || position === undefined) return undefined;
+  const rest = [...text].slice(position - 1, position + 500).join('');
+  const [written = ''] = /^(?:"[^"]*"|[\p{L}\p{N}_$.])+/u.exec(rest) ?? [];
+  const parts = written.replaceAll('"', '').split('.');
+  // The name may begin with that of a table or an alias.
+  for (const skipped of parts.length > 1 ? [0, 1] : [0]) {
+    const sought = parts.slice(skipped).join('.').toLowerCase();
+    const qualifier = skipped === 0 ? '' : written.startsWith('"') ? `${quoted(parts[0]!)}.` : `${parts[0]}.`;
+    for (const { columns, contents } of shapes) {
+      const column = columns.find(({ name }) => name.toLowerCase() === sought);
+      const right = column && qualifier + quoted(column.name);
+      if (right === written || (column !== undefined && parts.at(-1) === column.name && state === '42P01')) {
+        return undefined;
+      }
+      if (right !== undefined) return `A name with capitals or dots needs double quotes. Write ${right}.`;
+      const paths = (contents?.looks.paths ?? []).map((path) => [path, path.toLowerCase()] as const);
+      const [path] =
+        paths.find(([, each]) => each === sought) ?? paths.find(([, each]) => each.endsWith(`.${sought}`)) ?? [];
+      const outer = columns.find(({ name, type }) => type === 'json' && path?.startsWith(`${name}.`));
+      if (outer === undefined) continue;
+      const member = qualifier + memberSql(outer.name, path!.slice(outer.name.length + 1).split('.'));
+      return `The field ${shown(path!)} is inside a JSON column. Write ${member}, or take the items of an array with json_array_elements.`;
+    }
+  }
+  const isQuoted = state === '42703' && /^"[^"]*"$/.test(written);
+  return isQuoted
+    ? `Double quotes enclose a name. For a text, write '${written.slice(1, -1).replaceAll("'", "''")}'.`
+    : undefined;
+}
+
+/** Returns a hint that names the columns whose types may have caused the error, and says how to change those. */
+function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]): string | undefined {
+  const isOfCast = castStates.has(fault.state) && fault.position === undefined;
+  if (!typeStates.has(fault.state) && !isOfCast) return undefined;
+  const named = new Set(isOfCast ? ['text', 'json'] : fault.message.split(/\W+/));
+  const wantsTime = /\b(timestamp|date|interval|date_\w+|extract|age|to_char|timezone)\b/.test(fault.message);
+  const sentences: string[] = [];
+  const needs: Need[] = [];
+  for (const { name: table, columns, widened = [], contents } of shapes) {
+    for (const { name, type } of columns) {
+      if (!route.words.has(name) || !named.has(type.replace(/\W.*/, '')) || isUsedAsText(name, route)) continue;
+      const odd = widened.find((column) => column.name === name);
+      const field = contents?.fieldIn(name)?.field;
+      // Numbers in quotes are numbers too, which a test of JSON's kinds would drop.
+      const hasNumerals =
+        field !== undefined && odd?.usual !== 'time' && /^(number|epoch)/.test(contents!.looks.of(field) ?? '');
+      if (odd !== undefined) sentences.push(aboutWidened(table, hasNumerals ? { ...odd, usual: 'numeral' } : odd));
+      if (contents === undefined || field === undefined) continue;
+      if (contents.looks.of(field) === 'dayAndMonth') {
+        sentences.push(`${quoted(name)} holds dates as text. ${noFixedOrder}.`);
+      }
+      const members = isOfCast ? contents.looks.paths.filter((path) => isNamedMember(path, field, route)) : [];
+      const isScalar = type === 'text' || odd !== undefined || (type !== 'json' && wantsTime);
+      for (const path of isScalar ? [field, ...members] : members) {
+        const needed = neededType(contents, path, wantsTime);
+        if (needed === undefined || (type !== 'text' && type !== 'json' && !needed.startsWith('epoch'))) continue;
+        needs.push({ contents, field: path, type: needed });
+        if (odd === undefined) sentences.push(`${shown(path)} of "${table}" seems to hold ${valuesOf(needed)}.`);
+      }
+    }
+  }
+  const remedy = needs.length === 0 ? [] : [remedyFor(needs.slice(0, needsMax), shapes)];
+  return [...sentences.slice(0, columnsMax), ...remedy].join(' ') || undefined;
+}
+
+/**
+ * Returns the type that the field needs, or undefined if it has no look, or has its type in a strict column already.
+ */
+function neededType(contents: Contents, path: string, wantsTime: boolean): TypeName | undefined {
+  const declared = typeOf(contents, path);
+  if (declared !== undefined) return contents.hasStrictColumns ? undefined : declared;
+  const look = contents.looks.of(path);
+  return look === 'dayAndMonth' ? undefined : look?.startsWith('epoch') && !wantsTime ? 'number' : look;
+}
+
+/** Whether the statement gives the column to a function or an operator of texts, which would fail on another type. */
+function isUsedAsText(name: string, { text }: Route): boolean {
+  const column = `"?${name.replace(/[^\p{L}\p{N}_]/gu, '.')}\\b"?`;
+  const functions = 'substr\\w*|left|right|length|lower|upper|[lr]pad|split_part|replace|\\w*trim|to_date';
+  return new RegExp(`\\b${column}\\s*(not\\s+)?(i?like\\b|!?~)|\\b(${functions})\\(\\s*(\\w+\\.)?${column}`, 'iu').test(
+    text,
   );
-  return hints.slice(0, columnsMax).join(' ') || undefined;
 }
 
-function hintFor(table: string, column: WidenedColumn): string {
+function isNamedMember(path: string, field: string, { constants }: Route): boolean {
+  const last = path.slice(path.lastIndexOf('.') + 1);
+  return path.startsWith(`${field}.`) && constants.some((text) => text === last || text.endsWith(`${last}}`));
+}
+
+function aboutWidened(table: string, column: WidenedColumn): string {
   const key = column.oddKey();
   const example = key === undefined ? '' : `; see the row with the _key ${shown(key)}`;
   const cause = `The column ${quoted(column.name)} of "${table}" has the type ${column.type}, because ${column.why}${example}.`;
-  return `${cause} To take the odd values for NULL, write: ${usualValues(column)}`;
+  return `${cause} To take the odd values for NULL, write (${usualValues(column)}).`;
 }
 
+const targets = {
+  number: 'numeric',
+  numeral: 'numeric',
+  boolean: 'boolean',
+  string: 'text',
+  time: 'timestamptz',
+  duration: 'interval',
+};
+
 function usualValues({ name, type, usual }: WidenedColumn): string {
-  const text = type === 'json' ? `(${quoted(name)} #>> '{}')` : quoted(name);
-  const target = { number: 'numeric', numeral: 'numeric', boolean: 'boolean', string: 'text', time: 'timestamptz' }[
-    usual
-  ];
-  const isByKind = type === 'json' && usual !== 'numeral' && usual !== 'time';
+  const text = type === 'json' ? `(${memberSql(name, [])})` : quoted(name);
+  const target = targets[usual];
+  const isByKind = type === 'json' && (usual === 'number' || usual === 'boolean' || usual === 'string');
   const test = isByKind ? `json_typeof(${quoted(name)}) = '${usual}'` : `pg_input_is_valid(${text}, '${target}')`;
   return `case when ${test} then ${text}::${target} end`;
+}
+
+function otherHint({ state, message }: SqlFault, shapes: readonly TableShape[]): string | undefined {
+  if (state === '42883' && /^operator .*\bjson\b|operator for type json$/.test(message)) return jsonHint;
+  const isStrict = shapes.some(({ contents }) => contents?.hasStrictColumns);
+  if (isStrict && castStates.has(state) && /^invalid input syntax .*: "\D*"$/.test(message)) {
+    return 'In a strict column, such a value is NULL. Write IS NULL or IS NOT NULL, or look into the column _unfit.';
+  }
+  if (state === '22P05' && !isStrict) {
+    return 'A text inside this JSON has the character NUL. With the table\'s setting "strictColumns" (--strict-columns), SQL gets such texts in base64.';
+  }
+  const [, alias, column] = /^column "(.*?)\.(.*)" must appear in the GROUP BY/.exec(message) ?? [];
+  if (alias === undefined || !shapes.some(({ columns }) => columns.some(({ name }) => name === column))) {
+    return undefined;
+  }
+  return `The primary key of each table is _key. If each group has one row of the table, add ${quoted(alias)}._key to GROUP BY. Otherwise write any_value(${quoted(alias)}.${quoted(column!)}).`;
 }

@@ -2,7 +2,8 @@ import { type ColumnType, storedType } from './shape.ts';
 
 /**
  * Says how a column's values are written as text for DuckDB. `epochMs` is a `timestamptz` written as milliseconds
- * since 1970. Other times with a zone are written in UTC, and bytes in base64.
+ * since 1970. Other times with a zone are written in UTC, an `interval` in microseconds, and bytes in
+ * base64.
  */
 export type CellType = ColumnType | 'epochMs';
 
@@ -139,6 +140,7 @@ export function literalsSql(cells: Buffer, type: CellType): string[] {
 
 function castSql(text: string, type: CellType): string {
   if (type === 'epochMs') return `make_timestamptz(1000 * ${text}::bigint)`;
+  if (type === 'interval') return `to_microseconds(${text}::bigint)`;
   // Convert through microseconds. A direct cast to `timestamptz` is slow, and would use the time zone of the DuckDB
   // instance.
   if (type === 'timestamptz') return `make_timestamptz(epoch_us(${text}::timestamp))`;

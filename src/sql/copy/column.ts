@@ -1,56 +1,44 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import type { FieldType } from '../../formats/documents/types/field-type.ts';
-import { type Document, openBrace, quote, skipString } from '../../formats/json/bytes.ts';
-import { replaceTokens } from '../../formats/json/text.ts';
+import type { FieldTypes } from '../../formats/documents/types/types.ts';
+import { type Document, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
 import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
-import { readableText, timeForms } from '../../formats/times/time.ts';
+import { parseDuration } from '../../formats/times/duration.ts';
+import { readableText, remainder, timeForms } from '../../formats/times/time.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { Cells } from './cells.ts';
+import {
+  InnerTypes,
+  isCompactJson,
+  jsonOf,
+  mayHaveOddText,
+  oddCharacter,
+  readableJson,
+  withoutOddTexts,
+} from './json-cells.ts';
 import { Numbers } from './numbers.ts';
-import type { ColumnType, WidenedColumn } from './shape.ts';
+import type { ColumnType, FieldFacts, WidenedColumn } from './shape.ts';
+import {
+  clockKinds,
+  dayKinds,
+  declaredKinds,
+  fittingKinds,
+  kinds,
+  nestedKinds,
+  numberKinds,
+  rankedKinds,
+  textKinds,
+  timeKinds,
+} from './value-kinds.ts';
 
-/** The kinds of values. Each kind is one bit, so a number can hold a set of kinds. */
-const kinds = {
-  boolean: 1 << 0,
-  number: 1 << 1,
-  /** The bit for a number that its schema declares as floating-point, and for NaN and the infinities. */
-  float: 1 << 2,
-  hugeNumber: 1 << 3,
-  text: 1 << 4,
-  /** The bit for a string that SQL's type `text` cannot hold, because it has a NUL or half of a surrogate pair. */
-  oddText: 1 << 5,
-  uuid: 1 << 6,
-  bytes: 1 << 7,
-  nested: 1 << 8,
-  date: 1 << 9,
-  local: 1 << 10,
-  zoned: 1 << 11,
-  clock: 1 << 12,
-  /** The bit for a time value that is more precise than a microsecond. */
-  fineTime: 1 << 13,
-  /**
-   * The bit for a time value that SQL's time types cannot hold: its year or hour is out of range, or it is a time of
-   * day with a zone.
-   */
-  oddTime: 1 << 14,
+const families = {
+  number: numberKinds,
+  time: dayKinds,
+  duration: kinds.duration,
+  string: textKinds,
+  boolean: kinds.boolean,
 } as const;
-
-const numberKinds = kinds.number | kinds.float;
-const textKinds = kinds.text | kinds.uuid | kinds.bytes;
-const dayKinds = kinds.date | kinds.local | kinds.zoned;
-const timeKinds = dayKinds | kinds.clock | kinds.fineTime | kinds.oddTime;
-const families = { number: numberKinds, time: dayKinds, string: textKinds, boolean: kinds.boolean } as const;
-
-/** Maps each type of a schema, except decimals, to its kind of value. */
-const declaredKinds: Readonly<Record<Extract<DeclaredType, string>, number>> = {
-  ...kinds,
-  int: kinds.number,
-  long: kinds.number,
-  double: kinds.float,
-  jsonText: kinds.nested,
-  zonedClock: kinds.oddTime,
-};
 
 /**
  * A kind of value (number, text and so on) is *rare* in a column if at most this many rows have it. The column tracks
@@ -76,11 +64,20 @@ export interface ColumnListener {
    * copied again.
    */
   lostCells(): void;
+  /** Reports that a value of the current row is NULL in SQL, because it does not fit the type of its `path`. */
+  foundUnfit(path: string, json: string): void;
+}
+
+/** The settings of a table that decide the types of its columns. */
+export interface ColumnRules {
+  readonly types: FieldTypes;
+  readonly isStrict: boolean;
 }
 
 /**
  * Infers the SQL type of one field from its values, and buffers those values as texts (cells) for DuckDB.
- * If a value does not fit the type, the type widens: no value is rounded or dropped.
+ * If a value does not fit, the type widens. In a strict column, a value that does not fit its declared type is NULL
+ * instead. See docs/adr/0053-declared-types-hold.md.
  */
 export class Column {
   readonly field: string;
@@ -102,11 +99,21 @@ export class Column {
   next: Column | undefined;
   writtenName: Buffer | undefined;
   readonly #setting: FieldType | undefined;
+  readonly #path: string;
+  readonly #isStrict: boolean;
+  /** Whether texts that SQL cannot hold are rewritten inside the column's JSON. */
+  readonly #rewritesOddTexts: boolean;
+  readonly #innerTypes: InnerTypes | undefined;
+  /** The result of `rankedKinds`. It is set only for a strict column with a type in the setting `types`. */
+  readonly #ranks: readonly number[] | undefined;
   readonly #listener: ColumnListener;
   readonly #numbers = new Numbers();
   #schema: DeclaredFields | undefined;
   #declared: DeclaredType | undefined;
+  #wasDeclaredInteger = false;
   #kinds = 0;
+  /** The kinds of value that the column holds. A value of another kind is NULL. */
+  #heldKinds = -1;
   /**
    * A bit set of the kinds of value that more than `rareRowsMax` rows have in this column. Rows with any other kind are
    * counted in `#rareCounts`.
@@ -119,12 +126,33 @@ export class Column {
    */
   #text: string | undefined;
 
-  constructor(field: string, storedName: string, setting: FieldType | undefined, listener: ColumnListener) {
+  /** `path` is the field's name in the setting `types`, such as `$record.key` for the member `key` of a record. */
+  constructor(field: string, path: string, storedName: string, rules: ColumnRules, listener: ColumnListener) {
+    const { types, isStrict } = rules;
+    const setting = types.get(path);
     this.field = field;
     this.storedName = storedName;
+    this.#path = path;
     this.#setting = setting;
+    this.#isStrict = isStrict;
+    this.#rewritesOddTexts = isStrict || path.startsWith('$record.header');
+    this.#innerTypes = isStrict ? InnerTypes.of(path, types) : undefined;
+    this.#ranks = isStrict && setting ? rankedKinds(setting) : undefined;
     this.#listener = listener;
+    this.#numbers.mayRound = this.#ranks !== undefined || setting?.name === 'decimal';
+    if (setting?.name === 'decimal') this.#numbers.keepNumeric();
     this.#retype();
+  }
+
+  get facts(): FieldFacts {
+    const has = (kind: number): boolean => (this.#commonKinds & kind) !== 0 || this.#rareCounts.has(kind);
+    const isInteger = this.type === 'integer' || this.type === 'bigint';
+    return {
+      field: this.#path,
+      isInferredInteger: isInteger && !this.#wasDeclaredInteger,
+      hasUnfit: has(kinds.unfit) || has(kinds.unfitArray),
+      hasUnfitArrays: has(kinds.unfitArray),
+    };
   }
 
   /**
@@ -135,8 +163,7 @@ export class Column {
     const has = (some: number): boolean => (this.#kinds & some) !== 0;
     if (this.type !== 'text' && this.type !== 'json') return undefined;
     if (has(kinds.oddText)) return 'a text has the character NUL or half of a surrogate pair';
-    if (has(kinds.nested)) return undefined;
-    if (has(kinds.fineTime)) return 'a time has parts of a microsecond';
+    if (has(nestedKinds)) return undefined;
     if (has(kinds.oddTime)) return "a time does not fit SQL's types";
     if (this.#hasTimes(this.#kinds)) return has(-1) ? 'not all of its values are times of one kind' : undefined;
     if (has(-1) && !has(~(numberKinds | kinds.hugeNumber))) return 'no type of number holds all of its values exactly';
@@ -154,11 +181,12 @@ export class Column {
    */
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
-    if (why === undefined || this.#kinds === kinds.nested) return undefined;
+    if (why === undefined || (this.#kinds & ~nestedKinds) === 0) return undefined;
     const countOf = (family: keyof typeof families): number =>
       [...this.#rareCounts].reduce((sum, [kind, count]) => sum + (kind & families[family] ? count : 0), 0);
     const names = Object.keys(families) as (keyof typeof families)[];
-    const expected = this.#hasTimes(this.#kinds) ? 'time' : this.#setting && 'number';
+    const ofTimes = this.#expectedKind() === kinds.duration ? 'duration' : 'time';
+    const expected = this.#hasTimes(this.#kinds) ? ofTimes : this.#setting && 'number';
     const family = expected ?? names.reduce((most, name) => (countOf(name) > countOf(most) ? name : most));
     if (this.type === 'text' && expected === undefined) return undefined;
     return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
@@ -169,6 +197,7 @@ export class Column {
     this.#schema = schema;
     if (type === this.#declared) return;
     this.#declared = type;
+    this.#wasDeclaredInteger ||= type === 'int' || type === 'long';
     if (type === 'long' || type === 'number' || typeof type === 'object') this.#numbers.declare(type);
     this.#retype();
   }
@@ -184,16 +213,28 @@ export class Column {
     const from = converted ? 0 : start;
     const to = converted?.end ?? end;
     const declared = schema === this.#schema && !converted ? this.#declared : undefined;
-    const kind = this.#kindOf(value, from, to, declared);
-    if ((this.#commonKinds & kind) === 0 || this.#numbers.hasGrown) this.#note(kind);
-    if (row < 0) return;
-    const { type, cells } = this;
     const { bytes } = value;
+    if (to - from === 2 && bytes[from] === quote && this.#isOfTimes(declared)) {
+      this.#listener.foundUnfit(this.#path, '""');
+      return;
+    }
+    const kind = this.#kindOf(value, from, to, declared);
+    const fits = !this.#isStrict || (this.#ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0);
+    if (fits && ((this.#commonKinds & kind) === 0 || this.#numbers.hasGrown)) this.#note(kind);
+    if (!fits || (this.#heldKinds & kind) === 0) {
+      this.#noteUnfit(this.#path, jsonOf(document, start, end));
+      return;
+    }
+    const { type, cells } = this;
     if (type === 'json') this.#putJson(document, start, end, declared, row);
+    else if (row < 0) return;
+    else if (type === 'interval') cells.putText(row, String(microsOf(bytes, from, to)));
     else if (type === 'text' && (kind & textKinds) === 0) {
-      // The column is text, but this value is not. If the setting `types` declares the field a time, store the readable
-      // time, not the count since 1970.
-      const json = this.#setting?.name === 'time' ? jsonOf(document, start, end) : jsonOf(value, from, to);
+      // The column is text, but this value is not. A time or duration in text keeps its spelling, and a count since
+      // 1970 becomes a readable time.
+      const json = /^(time|duration)$/.test(this.#setting?.name ?? '')
+        ? jsonOf(document, start, end)
+        : jsonOf(value, from, to);
       cells.putText(row, json.startsWith('"') ? (JSON.parse(json) as string) : json);
     } else if (this.#text !== undefined) cells.putText(row, this.#text);
     else if (bytes[from] !== quote) cells.put(row, bytes, from, to);
@@ -221,17 +262,31 @@ export class Column {
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
+    present &= ~(kinds.unfit | kinds.unfitArray);
     if (present === 0 || present === this.#kinds || (this.type !== 'text' && this.type !== 'json')) return;
     this.#kinds = present;
     this.#retype();
   }
 
+  #count(kind: number): void {
+    if ((this.#commonKinds & kind) !== 0) return;
+    addToCount(this.#rareCounts, kind, 1);
+    if (this.#rareCounts.get(kind)! > rareRowsMax) this.#commonKinds |= kind;
+    else this.#listener.foundRare(this, kind);
+  }
+
+  #noteUnfit(path: string, json: string): void {
+    this.#count(json.startsWith('[') ? kinds.unfitArray : kinds.unfit);
+    this.#listener.foundUnfit(path, json);
+  }
+
+  /** Whether the setting `types`, or else the row's schema, calls the field a time or a duration. */
+  #isOfTimes(declared: DeclaredType | undefined): boolean {
+    return this.#setting?.isTime ?? (typeof declared === 'string' && (declaredKinds[declared] & timeKinds) !== 0);
+  }
+
   #note(kind: number): void {
-    if ((this.#commonKinds & kind) === 0) {
-      addToCount(this.#rareCounts, kind, 1);
-      if (this.#rareCounts.get(kind)! > rareRowsMax) this.#commonKinds |= kind;
-      else this.#listener.foundRare(this, kind);
-    }
+    this.#count(kind);
     const before = this.#kinds;
     this.#kinds |= kind;
     if (this.#kinds !== before || this.#numbers.hasGrown) this.#retype(before);
@@ -240,7 +295,8 @@ export class Column {
   #retype(earlierKinds = this.#kinds): void {
     const before = this.type;
     this.#numbers.hasGrown = false;
-    this.type = this.#typeOf(this.#kinds || this.#expectedKind());
+    this.#heldKinds = this.#ranks?.find((rank) => rank & this.#kinds) ?? -1;
+    this.type = this.#typeOf(this.#kinds & this.#heldKinds || this.#expectedKind());
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
     if (this.type !== before && earlierKinds !== 0 && !isCast) this.#listener.lostCells();
   }
@@ -253,8 +309,11 @@ export class Column {
   #expectedKind(): number {
     const declared = this.#declared ?? 'text';
     const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
-    if (this.#setting === undefined || (kind & (timeKinds | kinds.nested)) !== 0) return kind;
-    return this.#setting.isTime ? kinds.zoned : kinds.number;
+    const setting = this.#setting;
+    if (setting === undefined) return kind;
+    // Arrays and times of a schema keep their kind. A strict column holds neither an object nor a time as a number.
+    if (kind === kinds.nested || (this.#ranks ?? [timeKinds]).some((rank) => rank & kind)) return kind;
+    return setting.name === 'duration' ? kinds.duration : setting.isTime ? kinds.zoned : kinds.number;
   }
 
   #hasTimes(all: number): boolean {
@@ -263,19 +322,22 @@ export class Column {
 
   #typeOf(all: number): ColumnType {
     const only = (some: number): boolean => (all & ~some) === 0;
-    if ((all & (kinds.nested | kinds.oddText)) !== 0) return 'json';
+    if ((all & (nestedKinds | kinds.oddText)) !== 0) return 'json';
     if (only(dayKinds)) return all & kinds.zoned ? 'timestamptz' : all & kinds.local ? 'timestamp' : 'date';
-    if (this.#hasTimes(all)) return all === kinds.clock ? 'time' : 'text';
+    if (all === kinds.clock) return 'time';
+    if (only(clockKinds) || all === kinds.duration) return 'interval';
+    if (this.#hasTimes(all)) return 'text';
     if (only(textKinds)) return all === kinds.uuid ? 'uuid' : all === kinds.bytes ? 'bytea' : 'text';
     if (all === kinds.number) return this.#numbers.type;
-    if (only(numberKinds) && this.#numbers.areDoubles) return 'double precision';
+    if (only(numberKinds) && (this.#numbers.areDoubles || this.#numbers.mayRound)) return 'double precision';
     return all === kinds.boolean ? 'boolean' : 'json';
   }
 
   #kindOf({ bytes, isTyped }: Document, start: number, end: number, declared: DeclaredType | undefined): number {
     const first = bytes[start]!;
     this.#text = undefined;
-    if ((first | 0x20) === openBrace || declared === 'jsonText') return kinds.nested;
+    if (first === openBrace || declared === 'jsonText') return kinds.nested;
+    if (first === openBracket) return kinds.array;
     if (first > 0x39) return kinds.boolean;
     if (isTyped && (first === quote ? declared === 'double' : bytes[end - 6] === 0x65)) {
       const [found, word, sign] = notFinite.exec(bytes.toString('latin1', start, end)) ?? [];
@@ -284,7 +346,7 @@ export class Column {
         return kinds.float;
       }
     }
-    if (first !== quote && declared === 'double') {
+    if (first !== quote && declared === 'double' && this.#setting?.name !== 'decimal') {
       return fitsFloat(bytes.toString('latin1', start, end), 64) ? kinds.float : kinds.hugeNumber;
     }
     if (first !== quote) {
@@ -296,7 +358,7 @@ export class Column {
     let backslashAt = start + 1;
     while (backslashAt < end && bytes[backslashAt] !== 0x5c) backslashAt += 1;
     if (backslashAt < end) this.#text = JSON.parse(bytes.toString('utf8', start, end)) as string;
-    if (this.#text !== undefined && /[\0\p{Surrogate}]/u.test(this.#text)) return kinds.oddText;
+    if (this.#text !== undefined && oddCharacter.test(this.#text)) return kinds.oddText;
     if (declared !== 'uuid' && declared !== 'bytes') return kinds.text;
     const text = this.#text ?? bytes.toString('latin1', start + 1, end - 1);
     const fits = declared === 'uuid' ? uuidText.test(text) : text.length % 4 === 0 && base64Text.test(text);
@@ -312,54 +374,51 @@ export class Column {
     const form = timeForms[bytes[start + 1]! - 1]!;
     const at = start + 2;
     if (form === 'zonedClock') return kinds.oddTime;
+    if (form === 'duration') return kinds.duration;
+    if (form === 'clock') {
+      const text = bytes.toString('latin1', at, end - 1);
+      if (text >= '0' && text <= '24:00:00.000000000') return kinds.clock;
+      return microsOf(bytes, start, end) === undefined ? kinds.oddTime : kinds.longClock;
+    }
     if (bytes[at]! < 0x30 || bytes[at]! > 0x39) {
       this.#text = readableText(bytes.toString('latin1', at, end - 1), form);
-      return this.#text.endsWith('infinity') && form !== 'clock' ? kinds[form] : kinds.oddTime;
+      return this.#text.endsWith('infinity') ? kinds[form] : kinds.oddTime;
     }
     const isZero = (from: number): boolean => bytes[from] === 0x30 && bytes[from + 1] === 0x30;
-    const isLate = form === 'clock' && bytes.toString('latin1', at, end - 1) > '24:00:00.000000000';
-    if (form === 'clock' ? isLate : isZero(at) && isZero(at + 2)) return kinds.oddTime;
-    const nanosAt = end - (form === 'zoned' ? 5 : 4);
-    return form === 'date' || (isZero(nanosAt) && isZero(nanosAt + 1)) ? kinds[form] : kinds.fineTime;
+    return isZero(at) && isZero(at + 2) ? kinds.oddTime : kinds[form];
   }
 
+  /**
+   * Buffers a value of a `json` column. If `row` is negative, it only reports the parts that do not fit their types.
+   */
   #putJson(document: Document, start: number, end: number, declared: DeclaredType | undefined, row: number): void {
     const { bytes, isTyped } = document;
-    if (declared === 'jsonText') this.cells.putText(row, openedColumn(jsonOf(document, start, end)));
-    else if (isCompactJson(bytes, start, end, isTyped)) this.cells.put(row, bytes, start, end);
-    else this.cells.putText(row, jsonOf(document, start, end));
+    const inner = this.#innerTypes;
+    if (row < 0 && inner === undefined) return;
+    const mayBeOdd = this.#rewritesOddTexts && mayHaveOddText(bytes, start, end);
+    if (declared !== 'jsonText' && inner === undefined && !mayBeOdd && isCompactJson(bytes, start, end, isTyped)) {
+      this.cells.put(row, bytes, start, end);
+      return;
+    }
+    const stored =
+      declared === 'jsonText' ? openedColumn(jsonOf(document, start, end)) : bytes.toString('utf8', start, end);
+    const onUnfit = (path: string, json: string): void => this.#noteUnfit(path, readableJson(json, isTyped));
+    const json = readableJson(inner?.apply(stored, onUnfit) ?? stored, isTyped);
+    if (row >= 0) this.cells.putText(row, mayBeOdd ? withoutOddTexts(json) : json);
   }
+}
+
+/**
+ * Returns the whole microseconds of the duration or time of day in `bytes[start, end)`, rounded down. Returns undefined
+ * if it is too long.
+ */
+function microsOf(bytes: Buffer, start: number, end: number): bigint | undefined {
+  const form = timeForms[bytes[start + 1]! - 1]!;
+  const nanos = parseDuration(readableText(bytes.toString('latin1', start + 2, end - 1), form));
+  return nanos && (nanos - remainder(nanos, 1_000n)) / 1_000n;
 }
 
 /** Returns whether the type is an integer or a decimal. */
 export function isExact(type: ColumnType): boolean {
   return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
-}
-
-/**
- * Returns true if the value can be copied as it is, because `jsonOf` would not change it. It may also return false for
- * some such values.
- */
-function isCompactJson(bytes: Buffer, start: number, end: number, isTyped: boolean): boolean {
-  for (let at = start; at < end; at += 1) {
-    const byte = bytes[at]!;
-    if (byte <= 0x20 || (isTyped && byte === 0x65 && bytes[at + 1] === 0x39)) return false;
-    if (byte !== quote) continue;
-    if (bytes[at + 1]! < 0x20) return false;
-    at = skipString(bytes, at, end) - 1;
-  }
-  return true;
-}
-
-/**
- * Returns the value's JSON without white space. Times and infinities are converted from their internal form to the form
- * that clients see.
- */
-export function jsonOf({ bytes, isTyped }: Document, start: number, end: number): string {
-  return replaceTokens(bytes.toString('utf8', start, end), (token) => {
-    if (token.charCodeAt(0) <= 0x20) return '';
-    const form = token.startsWith('"') ? timeForms[token.charCodeAt(1) - 1] : undefined;
-    if (form !== undefined) return `"${readableText(token.slice(2, -1), form)}"`;
-    return isTyped ? token.replace(/^(-?)1e99999$/, '"$1Infinity"') : token;
-  });
 }

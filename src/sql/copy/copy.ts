@@ -61,7 +61,8 @@ export class Copy {
 
   get shape(): TableShape {
     const { columns, widened } = this.#reader;
-    return { name: this.name, columns: columns.map(({ name, type }) => ({ name, type })), widened };
+    const contents = this.#reader.contentsOf(this.name);
+    return { name: this.name, columns: columns.map(({ name, type }) => ({ name, type })), widened, contents };
   }
 
   get storedNames(): string[] {

@@ -9,10 +9,13 @@ const doubleDigits = 15;
 /** A number with more digits after the point is probably a float rather than an amount of money. */
 const amountScaleMax = 9;
 
-/** Infers the SQL type that holds all numbers of a column exactly. The type can only widen. */
+/** Infers the SQL type that holds all numbers of a column, exactly if there is such a type. The type can only widen. */
 export class Numbers {
   /** Set when a newly seen number or schema may have widened the column's SQL type. The caller resets it. */
   hasGrown = false;
+  /** Whether the type stays a type of numbers if none holds all of them exactly. Otherwise it becomes `json` then. */
+  mayRound = false;
+  #isAlwaysNumeric = false;
   #integerBits: 32 | 64 | 128 = 32;
   /**
    * The largest number of digits before the point. `#wholeDigits` is for the numbers seen so far, and `#declaredDigits`
@@ -35,12 +38,18 @@ export class Numbers {
     const whole = this.#wholeDigits;
     if (this.#scale === 0 && this.#integerBits < 128) return this.#integerBits === 32 ? 'integer' : 'bigint';
     const fits = whole + this.#neededScale <= digitsMax;
-    if (this.#areDoubles && (!fits || (this.#neededScale > amountScaleMax && !this.#areDecimals))) {
-      return 'double precision';
-    }
-    if (!fits) return 'json';
+    const areFloats = this.#areDoubles && (!fits || (this.#neededScale > amountScaleMax && !this.#areDecimals));
+    if (areFloats && !this.#isAlwaysNumeric) return 'double precision';
+    if (!fits && !this.mayRound) return 'json';
+    if (whole > digitsMax) return 'double precision';
     const scale = Math.min(this.#scale, digitsMax - whole);
     return `numeric(${Math.max(1, whole + scale, Math.min(this.#declaredDigits + scale, digitsMax))},${scale})`;
+  }
+
+  /** Makes the type `numeric`, whatever the numbers are. A number with too many digits before the point is `huge`. */
+  keepNumeric(): void {
+    this.#isAlwaysNumeric = true;
+    this.#integerBits = 128;
   }
 
   /**
@@ -98,6 +107,7 @@ export class Numbers {
     const whole = Math.max(0, exponent);
     const scale = Math.max(0, digits.length - exponent);
     if (whole + scale > digitsMax && !isDouble(text)) return false;
+    if (whole > digitsMax && this.#isAlwaysNumeric) return false;
     this.#checkDouble(text);
     this.#widen(128, whole, scale, scale);
     return true;

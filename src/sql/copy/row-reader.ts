@@ -17,9 +17,11 @@ import {
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
 import { Cells, type CellType } from './cells.ts';
-import { Column, type ColumnListener, jsonOf } from './column.ts';
+import { Column, type ColumnListener, type ColumnRules } from './column.ts';
+import { jsonOf, withoutOddTexts } from './json-cells.ts';
+import { Looks } from './looks.ts';
 import { columnNames } from './names.ts';
-import type { ColumnType, WidenedColumn } from './shape.ts';
+import type { ColumnType, Contents, WidenedColumn } from './shape.ts';
 
 /**
  * A column of a copied table: its names, its type, and its buffered values (cells) that have not been written to DuckDB
@@ -69,6 +71,8 @@ export class RowReader implements ColumnListener {
    */
   hasLostCells = false;
   readonly #facts: FeedFacts;
+  readonly #rules: ColumnRules;
+  readonly #looks = new Looks();
   readonly #fields = new Map<string, Column>();
   /** The columns for the members of `$record`, and for a `value` that is not an object. */
   readonly #members = new Map<string, Column>();
@@ -82,6 +86,13 @@ export class RowReader implements ColumnListener {
    * no column of their own.
    */
   #rest: Cells | undefined;
+  /**
+   * The cells of the column `_unfit`, which has the originals of the values that are NULL because of their type.
+   * Without strict columns, it exists only once a row has an empty text as a time.
+   */
+  #unfit: Cells | undefined;
+  /** The JSON of the current row's values that do not fit their types, by their paths. */
+  readonly #unfitValues = new Map<string, string[]>();
   readonly #rareKinds = new Map<number, [column: Column, kind: number][]>();
   /**
    * The key of each row that has a value of an unusual kind for its column, such as a text among numbers. The map is
@@ -98,6 +109,9 @@ export class RowReader implements ColumnListener {
 
   constructor(facts: FeedFacts) {
     this.#facts = facts;
+    const types = new Map(Object.entries(facts.types).map(([path, name]) => [path, new FieldType(name)]));
+    this.#rules = { types, isStrict: facts.hasStrictColumns };
+    if (facts.hasStrictColumns) this.#unfit = new Cells();
     for (const member of facts.members ?? []) this.#field(member);
     for (const [member, [, type]] of facts.hasRecords ? recordColumns : []) {
       if (type !== undefined) this.#member(member).declare(new Map(), type);
@@ -109,7 +123,11 @@ export class RowReader implements ColumnListener {
       column === undefined ? [] : [{ name, storedName: column.storedName, type: column.type, cells: column.cells }];
     const own = (name: string, type: ColumnType, cells: Cells): ReadColumn => ({ name, storedName: name, type, cells });
     const place = [own('_partition', 'integer', this.#partition), own('_offset', 'bigint', this.#offset)];
-    this.#names ??= columnNames([...this.#fields.keys()], this.#facts.hasRecords ? recordNames : ownNames);
+    const unfit = this.#unfit ? [own('_unfit', 'json', this.#unfit)] : [];
+    this.#names ??= columnNames(
+      [...this.#fields.keys()],
+      [...(this.#facts.hasRecords ? recordNames : ownNames), ...unfit.map(({ name }) => name)],
+    );
     return [
       ...[...this.#fields].flatMap(([field, column]) => of(column, this.#names!.get(field)!)),
       ...(this.#rest ? [own('_rest', 'json', this.#rest)] : []),
@@ -119,7 +137,24 @@ export class RowReader implements ColumnListener {
       { ...own('_timestamp', 'timestamptz', this.#time), cellType: 'epochMs' },
       ...(this.#facts.hasRecords ? place : []),
       ...[...recordColumns].flatMap(([member, [name]]) => of(this.#members.get(member), name)),
+      ...unfit,
     ];
+  }
+
+  contentsOf(table: string): Contents {
+    const { types, hasStrictColumns, members } = this.#facts;
+    let columns: Map<string, Column | undefined> | undefined;
+    const byName = (): Map<string, Column | undefined> => {
+      const stored = new Map(this.#all.map((column) => [column.storedName, column]));
+      return new Map(this.columns.map(({ name, storedName }) => [name, stored.get(storedName)]));
+    };
+    return {
+      table: members === undefined ? table : undefined,
+      types,
+      hasStrictColumns,
+      looks: this.#looks,
+      fieldIn: (name) => (columns ??= byName()).get(name)?.facts,
+    };
   }
 
   /**
@@ -196,6 +231,8 @@ export class RowReader implements ColumnListener {
     if (root.bytes[root.start] === openBrace) this.#readFields(root, schema, row);
     else this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
     if (this.#rareKeys.size < this.#rareKinds.size) this.#rareKeys.set(this.#id, keyIn(batch, bytes, i));
+    if (this.#looks.wantsNext()) this.#looks.add(keyIn(batch, bytes, i), root);
+    if (this.#unfitValues.size > 0) this.#putUnfit(row);
     if (row < 0) return true;
     const timeMs = batch.timestampsMs[i]!;
     this.#key.put(row, bytes, i === 0 ? 0 : batch.valueEnds[i - 1]!, start);
@@ -262,6 +299,20 @@ export class RowReader implements ColumnListener {
 
   lostCells(): void {
     this.hasLostCells = true;
+  }
+
+  foundUnfit(path: string, json: string): void {
+    getOrAdd(this.#unfitValues, path, () => []).push(json);
+  }
+
+  #putUnfit(row: number): void {
+    if (this.#unfit === undefined) this.#names = undefined;
+    this.#unfit ??= new Cells();
+    const members = [...this.#unfitValues].map(
+      ([path, values]) => `${JSON.stringify(path)}:${values.length === 1 ? values[0] : `[${values}]`}`,
+    );
+    this.#unfitValues.clear();
+    if (row >= 0) this.#unfit.putText(row, withoutOddTexts(`{${members}}`));
   }
 
   get #all(): Column[] {
@@ -337,10 +388,8 @@ export class RowReader implements ColumnListener {
   }
 
   #newColumn(field: string, path: string): Column {
-    const { types } = this.#facts;
-    const setting = Object.hasOwn(types, path) ? new FieldType(types[path]!) : undefined;
     this.#names = undefined;
-    return new Column(field, `f${++this.#columnCount}`, setting, this);
+    return new Column(field, path, `f${++this.#columnCount}`, this.#rules, this);
   }
 }
 

@@ -1,3 +1,6 @@
+import type { TypeList } from '../../formats/documents/types/types.ts';
+import type { Looks } from './looks.ts';
+
 /** The types that a table's column can have, by their names in PostgreSQL. */
 export type ColumnType =
   | 'boolean'
@@ -12,6 +15,7 @@ export type ColumnType =
   | 'time'
   | 'timestamp'
   | 'timestamptz'
+  | 'interval'
   | 'json';
 
 /** Describes the columns of a table, as the catalogue shows them. */
@@ -20,6 +24,28 @@ export interface TableShape {
   readonly columns: readonly { readonly name: string; readonly type: ColumnType }[];
   /** Lists the columns that are `json` or `text` because their values fit no narrower type. */
   readonly widened?: readonly WidenedColumn[];
+  readonly contents?: Contents;
+}
+
+/** The facts about a table's rows and settings from which hints and notices are made. */
+export interface Contents {
+  /** The table's full name, or undefined for a named view, which has no settings of its own. */
+  readonly table: string | undefined;
+  readonly types: TypeList;
+  readonly hasStrictColumns: boolean;
+  readonly looks: Looks;
+  /** Returns the facts about a column that holds a field, and undefined for any other, such as `_key`. */
+  fieldIn(column: string): FieldFacts | undefined;
+}
+
+export interface FieldFacts {
+  readonly field: string;
+  /** Whether the column has a type of integers only because no row has a fraction. */
+  readonly isInferredInteger: boolean;
+  /** Whether some values in or below the field are NULL because they do not fit their type. */
+  readonly hasUnfit: boolean;
+  /** Whether some of the values that do not fit are arrays. */
+  readonly hasUnfitArrays: boolean;
 }
 
 export interface WidenedColumn {
@@ -27,7 +53,7 @@ export interface WidenedColumn {
   readonly type: ColumnType;
   readonly why: string;
   /** Most values are of this kind. A `numeral` is a number that may be written as a text. */
-  readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'time';
+  readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'time' | 'duration';
   /**
    * Returns the key of one row whose value in this column is of an unusual kind, such as a text among numbers. Error
    * messages show it as an example. Returns undefined if no such row is known, either because there is none or because

@@ -1,5 +1,7 @@
 import type { DuckDBConnection, DuckDBInstance, DuckDBPreparedStatement, DuckDBResult } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { type Uses, usesIn } from '../advice/column-uses.ts';
+import { noticesAbout } from '../advice/notices.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import type { CopiedTable } from '../copy/shape.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
@@ -41,6 +43,8 @@ interface Analysed extends Description, Remembered {
    * run.
    */
   kept?: { readonly sql: string; readonly relations: string };
+  /** What the statement does with its columns. It is set by the first translation. */
+  uses?: Uses;
 }
 
 /** The size limit of the cache of analysed statements, in characters. */
@@ -111,11 +115,11 @@ export class Dialect {
     const fail = (error: unknown): never => {
       throw sqlErrorOf(error);
     };
-    const { sql, columns } = await (async () => this.translate(statement, tables))().catch(fail);
+    const { sql, columns, notices } = await (async () => this.translate(statement, tables))().catch(fail);
     const result = await this.#stream(sql, connection).catch(fail);
     return {
       columns,
-      notices: [],
+      notices,
       async next() {
         const chunk = await result.fetchChunk().catch(fail);
         return chunk?.rowCount ? JSON.parse(`[${chunk.getColumnValues(0).join()}]`) : undefined;
@@ -129,12 +133,27 @@ export class Dialect {
    * packed as a JSON array of strings. The returned `columns` are those of the original statement, and describe the
    * items of that array.
    */
-  translate(statement: Statement, tables: readonly CopiedTable[]): { sql: string; columns: readonly ResultColumn[] } {
+  translate(
+    statement: Statement,
+    tables: readonly CopiedTable[],
+  ): { sql: string } & Omit<NoticedRows, 'next' | 'close'> {
     const session = this.#session(statement.settings ?? {});
     const analysed = this.#analyse(statement, tables);
     const parameters = this.#parameters(statement, analysed);
+    const sql = this.#sqlOf(statement, analysed, { session, tables, parameters });
+    analysed.uses ??= usesIn(analysed.tree, this.#definitions, analysed);
+    const notices = noticesAbout(analysed.uses, { tables, tableNames: analysed.tableNames, parameters });
+    return { sql, columns: analysed.columns, notices };
+  }
+
+  #sqlOf(
+    statement: Statement,
+    analysed: Analysed,
+    run: { session: Session; tables: readonly CopiedTable[]; parameters: readonly (string | null)[] },
+  ): string {
+    const { session, tables, parameters } = run;
     const relations = tables.map((table) => [table.relation, table.storedNames]).join();
-    if (analysed.kept?.relations === relations) return { sql: analysed.kept.sql, columns: analysed.columns };
+    if (analysed.kept?.relations === relations) return analysed.kept.sql;
     const translation = new Translation(this.#postgres, this.#definitions, {
       session,
       tree: analysed.tree,
@@ -148,7 +167,7 @@ export class Dialect {
       const sql = `select to_json([${texts.join(', ')}])::varchar from ${source.sql}`;
       analysed.size = Math.max(analysed.size, sql.length);
       if (!translation.varies) analysed.kept = { sql, relations };
-      return { sql, columns: analysed.columns };
+      return sql;
     } catch (error) {
       const { fault } = sqlErrorOf(error);
       const before = Buffer.from(statement.text).toString('utf8', 0, (fault.position ?? 1) - 1);

@@ -5,6 +5,8 @@ import type { SqlFault } from '../sql-error.ts';
 /** The longest name that PostgreSQL keeps whole. Table names are ASCII, so characters and bytes are the same. */
 export const nameLengthMax = 63;
 const listedMax = 20;
+/** These reserved words are usual names of fields. */
+const keywordNames = 'check column default desc end group limit offset order primary table to window'.split(' ');
 
 /**
  * Returns a table's name in PostgreSQL. A name that is too long is cut, and gets `~` and a hash. No topic's name
@@ -19,7 +21,7 @@ export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-/** Returns a hint to quote a table's name, if the error's position is at such a name and the name needs quotes. */
+/** Returns a hint to quote a name, if the error's position is at a table's name that needs quotes, or at a keyword. */
 export function quotingHint(text: string, { position }: SqlFault, tables: readonly string[]): string | undefined {
   if (position === undefined) return undefined;
   const at = [...text].slice(0, position - 1).join('').length;
@@ -30,6 +32,10 @@ export function quotingHint(text: string, { position }: SqlFault, tables: readon
   const name =
     tables.find((each) => each === written) ??
     tables.find((each) => [word, word.replace(/^public\./, '')].includes(each.toLowerCase()));
+  const startsValue = /(\b(select|where|and|or|by|on)\s|[,(])\s*$/i.test(text.slice(Math.max(0, start - 100), start));
+  if (name === undefined && startsValue && keywordNames.includes(word)) {
+    return `If ${written} is the name of a field, write it in double quotes: ${quoted(written)}.`;
+  }
   if (name === undefined || (!follows && /^[a-z_][a-z0-9_]*$/.test(name))) return undefined;
   return `Write the name of the table in double quotes: ${quoted(name)}.`;
 }

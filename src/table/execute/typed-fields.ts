@@ -4,7 +4,7 @@ import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
 import { timesIn } from '../../query/hints/time-fields.ts';
-import { type TypeCheck, textTimeCheck, unfitCheck } from '../../query/hints/type-checks.ts';
+import { spellingCheck, type TypeCheck, textTimeCheck, unfitCheck } from '../../query/hints/type-checks.ts';
 import { cutDocument } from '../../query/named-view.ts';
 import { parseQuery } from '../../query/query.ts';
 import type { Consistency } from '../consistency.ts';
@@ -30,6 +30,8 @@ const limits = {
   bytes: 128 * 1024,
   valueBytes: 64 * 1024,
 } as const;
+/** Matches a range whose bound is a text or `$now`. */
+const textBound = /"\$[gl]te?"\s*:\s*["{]/;
 const recordTime = '$record.time';
 
 export interface TimeFields {
@@ -94,8 +96,13 @@ export function typeHints(table: Sampled, query: ViewedQuery, examined: number):
   const unfit = types === undefined ? [] : unfitChecks(query, types);
   const textTimes: Checked[] = [];
   for (const field of query.filter.fields) {
-    const check = field.path.typeIn(types) === undefined ? textTimeCheck(field) : undefined;
+    if (field.path.typeIn(types) !== undefined || !textBound.test(field.json)) continue;
+    const check = textTimeCheck(field);
     if (check !== undefined) textTimes.push([field.path, check]);
+    textTimes.push([field.path, spellingCheck(field.path)]);
+  }
+  for (const { path } of query.grouping === undefined ? query.order.fields : []) {
+    if (path.typeIn(types) === undefined) textTimes.push([path, spellingCheck(path)]);
   }
   // Return before allocating more, because every query runs this code and few have a field to check.
   if (unfit.length + textTimes.length === 0) return [];

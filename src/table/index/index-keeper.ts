@@ -60,7 +60,9 @@ export class IndexKeeper implements PartKeeper {
 
   #nameOf({ fields, paths }: FieldIndex): PartName {
     const types = typesText(this.#types, paths);
-    const name = `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}`;
+    // Releases without the marker read fewer spellings of times, so their indexes lack the others.
+    const marker = paths.some((path) => path.typeIn(this.#types)?.isTime) ? ' (times 2)' : '';
+    const name = `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}${marker}`;
     return { name, version: paths.some(({ parts }) => parts.length > 1) ? nestedVersion : version };
   }
 

@@ -23,10 +23,14 @@ describe('the columns of a table in SQL', () => {
   type Case = readonly [values: string[], type: string, cells?: (string | undefined)[] | undefined, why?: string];
 
   /** Each case is a field of one table. Its values come one statement after the other, and then all at once. */
-  async function check(cases: readonly Case[], setting?: NonNullable<TopicOptions['types']>[string]): Promise<void> {
+  async function check(
+    cases: readonly Case[],
+    setting?: NonNullable<TopicOptions['types']>[string],
+    strictColumns = false,
+  ): Promise<void> {
     const rows = [0, 1, 2].map((i) => `{${cases.map(([values], n) => `"f${n}": ${values[i] ?? 'null'}`)}}`);
     const types = setting && Object.fromEntries(cases.map((_, n) => [`f${n}`, setting]));
-    const topic = await rig.add([], { types });
+    const topic = await rig.add([], { types, table: { strictColumns } });
     const seen: Seen[] = [];
     for (const [i, row] of rows.entries()) {
       topic.write(`k${i}`, row);
@@ -34,7 +38,7 @@ describe('the columns of a table in SQL', () => {
     }
     const found = [await rig.see('k0'), await rig.see('k1'), await rig.see('k2')];
     expect(found.flatMap(({ rows }) => rows)).to.deep.equal(seen[0]!.rows);
-    await rig.add(rows, { types });
+    await rig.add(rows, { types, table: { strictColumns } });
     seen.push(await rig.see());
     for (const { types, rows, notices } of seen) {
       for (const [n, [values, type, cells = values, why]] of cases.entries()) {
@@ -112,8 +116,10 @@ describe('the columns of a table in SQL', () => {
           ['2026-03-01 08:00:00', 'infinity', '2026-03-01 00:00:00'],
         ],
         [['"10:15"', '"24:00:00"'], 'time', ['10:15:00', '24:00:00']],
-        [['"10:15"', '"-838:59:59"'], 'text', ['10:15', '-838:59:59'], 'does not fit'],
-        [['"2026-03-01T10:00:00.000000001Z"'], 'text', ['2026-03-01T10:00:00.000000001Z'], 'microsecond'],
+        [['"10:15"', '"-838:59:59"', '"100:00:00"'], 'interval', ['10:15:00', '-838:59:59', '100:00:00']],
+        [['"2026-03-01"', '"+12026-03-01"'], 'text', ['2026-03-01', '+12026-03-01'], 'does not fit'],
+        [['"2026-03-01T10:00:00.123456999Z"', '""'], 'timestamptz', ['2026-03-01 10:00:00.123456', undefined]],
+        [['"1969-12-31 23:59:59.9999999"'], 'timestamp', ['1969-12-31 23:59:59.999999']],
         [['"2026-03-01T10:00+02:00"', '"soon"', '5'], 'text', ['2026-03-01T10:00+02:00', 'soon', '5'], 'not all'],
         [['null'], 'timestamptz', [undefined]],
       ],
@@ -130,6 +136,64 @@ describe('the columns of a table in SQL', () => {
       ],
       'number',
     );
+  });
+
+  it('hold decimals as numeric, and durations as intervals', async () => {
+    await check(
+      [
+        [['15', '"4"'], 'numeric(2,0)', ['15', '4']],
+        [['1', '0.30000000000000004'], 'numeric(18,17)', ['1.00000000000000000', '0.30000000000000004']],
+        [['1e36', '0.25'], 'numeric(38,1)', [`1${'0'.repeat(36)}.0`, '0.3']],
+      ],
+      'decimal',
+    );
+    await check(
+      [[['"10s"', '"PT1H0.5S"', '"-1500ns"'], 'interval', ['00:00:10', '01:00:00.5', '-00:00:00.000002']]],
+      'duration',
+    );
+  });
+
+  it('are NULL for a value that does not fit, if they are strict', async () => {
+    const none = undefined;
+    await check(
+      [
+        [['"NA"', '"10"', '7'], 'integer', [none, '10', '7']],
+        [['[1]', '2.5', '{"a":1}'], 'numeric(2,1)', [none, '2.5', none]],
+        [['["1","x"]', 'true', '[]'], 'json', ['[1,null]', none, '[]']],
+        [
+          ['1e30', '0.12345678901234567891', '1e400'],
+          'numeric(38,7)',
+          [`1${'0'.repeat(30)}.0000000`, '0.1234568', none],
+        ],
+      ],
+      'number',
+      true,
+    );
+    await check(
+      [
+        [['"10:15"', '"01/Mar/2026:10:00:00 +0100"', '5'], 'timestamptz', [none, '2026-03-01 09:00:00', none]],
+        [['"soon"', '"+12026-03-01"'], 'timestamptz', [none, none]],
+      ],
+      'time',
+      true,
+    );
+  });
+
+  it('keep the originals in _unfit, also those from inside of JSON', async () => {
+    const types = { n: 'number', 'items.at': 'epoch_ms' } as const;
+    const items = '[{"at":1000,"x":"\\u0000"},{"at":"no"},{"at":false}]';
+    await rig.add([`{"n":"NA","items":${items}}`, '{"n":1,"_unfit":2}'], { types, table: { strictColumns: true } });
+    expect(fieldsOf(await rig.see())).to.deep.equal([
+      {
+        items: '[{"at":"1970-01-01T00:00:01.000Z","x":{"base64":"AA=="}},{"at":null},{"at":null}]',
+        _unfit: '{"n":"NA","items.at":["no",false]}',
+      },
+      { n: '1', _unfit_1: '2' },
+    ]);
+    const topic = await rig.add(['{"at":"2026-03-01"}'], { types: { at: 'time' } });
+    expect((await rig.see()).types).to.deep.equal({ at: 'date', ...own });
+    topic.write('k1', '{"at":""}');
+    expect(fieldsOf(await rig.see())).to.deep.equal([{ at: '2026-03-01' }, { _unfit: '{"at":""}' }]);
   });
 
   it('narrow again when the row that did not fit is mended', async () => {

@@ -1,9 +1,28 @@
 import { type Document, documentOf, missing, quote, skipValue, type ValueType } from '../../json/bytes.ts';
 import { partsOf } from '../../numbers.ts';
-import { comparableTimeJson, readableText, timeTextJson, yearTenThousand, yearZero } from '../../times/time.ts';
+import { isoSpelling } from '../../times/spellings.ts';
+import {
+  comparableTimeJson,
+  parseTime,
+  queriedDuration,
+  readableText,
+  timeForms,
+  timeTextJson,
+  yearTenThousand,
+  yearZero,
+} from '../../times/time.ts';
 import { writeEpochTime, writeIsoTime } from './time-bytes.ts';
 
-export const typeNames = ['time', 'epoch_s', 'epoch_ms', 'epoch_us', 'epoch_ns', 'number'] as const;
+export const typeNames = [
+  'time',
+  'epoch_s',
+  'epoch_ms',
+  'epoch_us',
+  'epoch_ns',
+  'duration',
+  'number',
+  'decimal',
+] as const;
 export type TypeName = (typeof typeNames)[number];
 
 /**
@@ -33,13 +52,14 @@ const yearZeroSeconds = 62_167_219_200;
  */
 export class FieldType implements ValueType {
   readonly name: TypeName;
+  /** Whether the converted values are times or durations. Otherwise they are numbers. */
   readonly isTime: boolean;
   readonly #unitDigits: number | undefined;
   readonly #converted: Document = documentOf(Buffer.alloc(valueBytesMax + 1));
 
   constructor(name: TypeName) {
     this.name = name;
-    this.isTime = name !== 'number';
+    this.isTime = name !== 'number' && name !== 'decimal';
     this.#unitDigits = epochDigits.get(name);
   }
 
@@ -58,7 +78,7 @@ export class FieldType implements ValueType {
     const to = converted.bytes;
     converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
     if (converted.end === 0) {
-      converted.end = to.write(this.#convertUnusual(bytes.toString('latin1', at, end)) ?? '', 'latin1');
+      converted.end = to.write(this.#convertUnusual(bytes.toString('utf8', at, end)) ?? '', 'latin1');
     }
     // Put a zero byte after the value, because some parsers look one byte beyond its end.
     to[converted.end] = 0;
@@ -74,11 +94,13 @@ export class FieldType implements ValueType {
    * that year instead of the timestamp 2026, and a huge bound means infinity.
    */
   constant(json: string, isBound: boolean): string {
+    if (this.name === 'time') return json.startsWith('"') ? respelled(json) : json;
     // A bound such as "2026" means that year, and not a number since 1970.
-    if (this.name === 'time' || (this.isTime && isBound && /^"\d{4}"$/.test(json))) return json;
+    if (this.isTime && isBound && /^"\d{4}"$/.test(json)) return json;
     const converted = this.convert(documentOf(json), 0);
     const text = converted?.bytes.toString('latin1', 0, converted.end);
-    if (text !== undefined) return this.isTime ? `"${readableText(text.slice(2, -1), 'zoned')}"` : text;
+    const form = this.name === 'duration' ? 'duration' : 'zoned';
+    if (text !== undefined) return this.isTime ? `"${readableText(text.slice(2, -1), form)}"` : text;
     // Treat a huge bound as infinity, because programs pass the largest integer to mean a range without an end.
     const number = Number(json.replaceAll('"', ''));
     const isEndless = this.isTime && isBound && Math.abs(number) >= yearZeroSeconds * 10 ** this.#unitDigits!;
@@ -87,6 +109,7 @@ export class FieldType implements ValueType {
 
   #writeUsual(bytes: Buffer, start: number, end: number, to: Buffer): number {
     if (this.#unitDigits !== undefined) return writeEpochTime(bytes, start, end, this.#unitDigits, to);
+    if (this.name === 'duration') return 0;
     return this.isTime ? writeIsoTime(bytes, start, end, to) : writeDecimal(bytes, start, end, to);
   }
 
@@ -95,14 +118,16 @@ export class FieldType implements ValueType {
    * not fit the type. `json` may be invalid.
    */
   #convertUnusual(json: string): string | undefined {
-    // Decode only the `\u` escapes of ASCII characters. No valid time or number needs another escape, so the code below
-    // refuses a text that still has one.
+    // Decode only `\/` and the `\u` escapes of Latin-1's printable characters. No valid time or number needs another
+    // escape, so a text that still has one is refused.
     const text = json
       .replace(/^"(.*)"$/, '$1')
-      .replace(/\\u00([2-7][\dA-Fa-f])/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));
-    if (this.name === 'time') {
-      const time = text.includes('\\') ? undefined : timeTextJson(`"${text}"`, 'queried');
-      return time === `"${text}"` ? undefined : time;
+      .replace(/\\u00([2-7A-F][\dA-F])|\\\//gi, (_, code = '2f') => String.fromCharCode(Number.parseInt(code, 16)));
+    if (/["\\]/.test(text)) return undefined;
+    if (this.name === 'time' || this.name === 'duration') {
+      const converted =
+        this.name === 'time' ? timeTextJson(respelled(`"${text}"`), 'queried') : queriedDuration(`"${text}"`);
+      return converted.charCodeAt(1) <= timeForms.length ? converted : undefined;
     }
     const [, sign = '', size] = numberText.exec(text) ?? [];
     if (size === undefined) return undefined;
@@ -110,15 +135,21 @@ export class FieldType implements ValueType {
   }
 }
 
+/** Rewrites a JSON string in ISO 8601 if it is a time in another usual spelling. */
+function respelled(json: string): string {
+  const iso = isoSpelling(json.slice(1, -1).replaceAll('\\/', '/'));
+  return iso === undefined || parseTime(iso) === undefined ? json : `"${iso}"`;
+}
+
 /**
- * Converts a Unix timestamp to the JSON of a time. Returns undefined if the time is finer than a nanosecond, or outside
- * of the years 0 to 9999.
+ * Converts a Unix timestamp to the JSON of a time, cut to nanoseconds. Returns undefined if the time is outside of the
+ * years 0 to 9999.
  */
 function epochJson(number: string, unitDigits: number): string | undefined {
   const { isNegative, digits, exponent } = partsOf(number);
   const length = exponent + 9 - unitDigits;
-  if (length < digits.length || length > 21) return undefined;
-  const nanos = BigInt(digits.padEnd(length, '0')) * (isNegative ? -1n : 1n);
+  if (length > 21) return undefined;
+  const nanos = BigInt(digits.padEnd(length, '0').slice(0, Math.max(0, length))) * (isNegative ? -1n : 1n);
   return nanos >= yearZero && nanos < yearTenThousand
     ? comparableTimeJson({ form: 'zoned', nanos }, 'queried')
     : undefined;
@@ -135,4 +166,17 @@ function writeDecimal(bytes: Buffer, start: number, end: number, to: Buffer): nu
     to[at - start] = byte;
   }
   return end - start;
+}
+
+/** Whether the text is a time with a date, in a spelling that the type `time` reads. */
+export function isTimeText(text: string): boolean {
+  const iso = isoSpelling(text) ?? text;
+  return /^\d{4}-\d\d-\d\d/.test(iso) && parseTime(iso) !== undefined;
+}
+
+/** Returns the type in whose unit the JSON is a time of this century, if there is one. */
+export function epochUnitOf(json: string): TypeName | undefined {
+  const number = /^("?)[1-9][\d.]*(e\+?\d+)?\1$/i.test(json) ? Number(json.replaceAll('"', '')) : 0;
+  const { from, to } = plausibleSeconds;
+  return [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits)?.[0];
 }

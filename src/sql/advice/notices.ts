@@ -1,0 +1,127 @@
+// Warns where a statement runs without an error, but the types of its columns make it mean something else than it
+// seems.
+
+import { shown } from '../../formats/documents/path.ts';
+import type { TypeName } from '../../formats/documents/types/field-type.ts';
+import { noFixedOrder } from '../../formats/times/spellings.ts';
+import type { ColumnType, Contents, FieldFacts, TableShape } from '../copy/shape.ts';
+import { quoted } from '../routing/names.ts';
+import { SqlError } from '../sql-error.ts';
+import type { Origin, Use, Uses } from './column-uses.ts';
+import { memberSql, type Need, remedyFor, typeOf, valuesOf } from './remedy.ts';
+
+/** A statement's tables and parameters in one run. */
+export interface Run {
+  readonly tables: readonly TableShape[];
+  readonly tableNames: ReadonlyMap<number, string>;
+  readonly parameters: readonly (string | null)[];
+}
+
+interface UsedColumn {
+  readonly name: string;
+  readonly type: ColumnType;
+  /** The column and its table in words, such as `"fare" of "trips"`. */
+  readonly title: string;
+  readonly contents: Contents;
+  /** The facts are undefined for a column that holds no field, such as `_key`. */
+  readonly facts: FieldFacts | undefined;
+}
+
+/** A sentence about a use, with the type that would change it. */
+type Finding = readonly [sentence: string, need?: Need];
+
+const findingsMax = 8;
+const casts = { numbers: 'numeric', times: 'timestamptz', durations: 'interval' } as Readonly<Record<string, string>>;
+
+/**
+ * Returns the notices for a statement. Throws if it has the word `user` beside a column of that name, because
+ * PostgreSQL takes the word for the login's name, which nobody means there.
+ */
+export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] {
+  const findings = new Map<string, Need | undefined>();
+  for (const word of keywords) {
+    const table = run.tables.find(({ columns }) => columns.some(({ name }) => name === word));
+    if (table === undefined) continue;
+    const message = `Without quotes, ${word} is a function, and not the column of "${table.name}".`;
+    const hint = `Write "${word}" in double quotes for the column`;
+    if (word === 'user') {
+      throw new SqlError({ state: '42702', message, hint: `${hint}, or current_user for the login.` });
+    }
+    findings.set(`${message} ${hint}.`, undefined);
+  }
+  for (const use of ofColumns) {
+    const column = findings.size < findingsMax ? columnOf(use, run) : undefined;
+    const [sentence, need] = (column && findingOf(use, column, run)) ?? [];
+    if (sentence !== undefined) findings.set(sentence, need);
+  }
+  // The sentences that need types share one remedy, because a command takes only one list of types.
+  const typed = [...findings].filter(([, need]) => need !== undefined);
+  const others = [...findings.keys()].filter((sentence) => findings.get(sentence) === undefined);
+  if (typed.length === 0) return others;
+  const needs = typed.map(([, need]) => need!);
+  return [[...typed.map(([sentence]) => sentence), remedyFor(needs, run.tables)].join(' '), ...others];
+}
+
+function columnOf({ tableOid, column }: Origin, { tables, tableNames }: Run): UsedColumn | undefined {
+  const table = tables.find(({ name }) => name === tableNames.get(tableOid));
+  if (table?.contents === undefined) return undefined;
+  const { name, type } = table.columns[column]!;
+  const { contents } = table;
+  return { name, type, title: `${quoted(name)} of "${table.name}"`, contents, facts: contents.fieldIn(name) };
+}
+
+function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined {
+  const { title, contents, facts } = column;
+  if (use.kind === 'equated') {
+    return column.name === '_key' && facts === undefined ? aboutKey(use, column, run) : undefined;
+  }
+  if (facts === undefined) return undefined;
+  if (use.kind === 'read') {
+    if (!facts.hasUnfit) return undefined;
+    const arrays = facts.hasUnfitArrays ? ' Some are arrays, whose items a filter would test.' : '';
+    return [
+      `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`,
+    ];
+  }
+  if (use.kind !== 'divided') return aboutText(use, column, facts);
+  if (!facts.isInferredInteger) return undefined;
+  const sentence = `${title} is an integer only while no row has a fraction, so a division drops its remainder until then. Write ${quoted(column.name)}::numeric, or give it the type decimal.`;
+  return [sentence, { contents, field: facts.field, type: 'decimal' }];
+}
+
+/** Warns if numbers, times or durations are sorted or compared as text. */
+function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, facts: FieldFacts): Finding | undefined {
+  const { name, title, contents } = column;
+  if (steps === undefined ? column.type !== 'text' : !isMemberText) return undefined;
+  const field = [facts.field, ...(steps ?? [])].join('.');
+  const declared = typeOf(contents, field);
+  const look = contents.looks.of(field);
+  if (look === 'dayAndMonth') return [`${title} holds dates as text, which do not sort as dates. ${noFixedOrder}.`];
+  if (kind === 'sorted' && look === 'time' && contents.looks.sortsAsText(field)) return undefined;
+  // A number in a field without a type may be an id, although it is as large as a count of seconds since 1970.
+  const seeming: TypeName | undefined = look?.startsWith('epoch') ? 'number' : look;
+  const type = steps === undefined || contents.hasStrictColumns ? (declared ?? seeming) : seeming;
+  if (type === undefined) return undefined;
+  const values = valuesOf(type);
+  if (steps === undefined) {
+    return [`${title} holds ${values} as text, so they compare and sort as text.`, { contents, field, type }];
+  }
+  const member = memberSql(name, steps);
+  return [`${member} gives ${values} as text, so they compare and sort as text. Write (${member})::${casts[values]}.`];
+}
+
+/** Warns if keys that are JSON objects are compared with something that is no such object. */
+function aboutKey({ other }: Use, { title, contents }: UsedColumn, run: Run): Finding | undefined {
+  const { objectKey } = contents.looks;
+  if (objectKey === undefined || other === undefined) return undefined;
+  const side = typeof other === 'object' ? columnOf(other, run) : undefined;
+  const text = typeof other === 'number' ? run.parameters[other - 1] : other;
+  const mayBeObject = side
+    ? side.type === 'json' || (side.contents.looks.objectKey !== undefined && side.name === '_key')
+    : `${text}`.startsWith('{');
+  if (mayBeObject) return undefined;
+  const [, name = ''] = /^\{"([^"\\]*)"/.exec(objectKey) ?? [];
+  return [
+    `${title} holds keys such as ${objectKey.slice(0, 100)}, and equals only such a text. To compare the key's field ${shown(name)}, write _key::json->>'${name.replaceAll("'", "''")}', or use its own column.`,
+  ];
+}

@@ -1,0 +1,54 @@
+import { shown } from '../../formats/documents/path.ts';
+import type { TypeName } from '../../formats/documents/types/field-type.ts';
+import { flagsOf, flagsOpening } from '../../query/hints/type-remedy.ts';
+import type { Contents, TableShape } from '../copy/shape.ts';
+import { quoted } from '../routing/names.ts';
+
+/** A field that needs a type, and with most types also strict columns. */
+export interface Need {
+  readonly contents: Contents;
+  readonly field: string;
+  readonly type: TypeName;
+}
+
+/**
+ * Returns the sentences that say how to give the fields their types. `shapes` are all tables of the statement. The
+ * flags come last and have no full stop, so that they can be copied.
+ */
+export function remedyFor(needs: readonly Need[], shapes: readonly TableShape[]): string {
+  const untyped = needs.filter(({ contents, field, type }) => typeOf(contents, field) !== type);
+  const isStrict = needs.some(({ type, contents }) => type !== 'decimal' || contents.hasStrictColumns);
+  const added = [
+    ...new Set(untyped.map(({ field, type }) => `${/^[\w.]+$/.test(field) ? field : shown(field)}: ${type}`)),
+  ];
+  const steps = [
+    ...(added.length === 0 ? [] : [`add { ${added.join(', ')} } to "types"`]),
+    ...(isStrict && needs.some(({ contents }) => !contents.hasStrictColumns) ? ['set "strictColumns: true"'] : []),
+  ];
+  const effect = isStrict ? ' A value that does not fit its type is then NULL.' : '';
+  const inSettings = `In the settings of the table, ${steps.join(' and ')}.${effect}`;
+  if (needs.some(({ contents }) => contents.table === undefined)) return inSettings;
+  const types = shapes.flatMap(({ contents }) => {
+    if (contents?.table === undefined) return [];
+    const own = needs.filter((need) => need.contents === contents).map(({ field, type }) => [field, type] as const);
+    const all = new Map([...Object.entries(contents.types), ...own]);
+    return [...all].map(([field, type]) => ({ table: contents.table!, field, type }));
+  });
+  const flags = flagsOf({ types, isStrict });
+  return flags === undefined ? inSettings : `${inSettings} ${flagsOpening}${flags}`;
+}
+
+export function typeOf({ types }: Contents, field: string): TypeName | undefined {
+  return Object.hasOwn(types, field) ? types[field] : undefined;
+}
+
+/** Says in words what the values of a field with this type are, such as `numbers`. */
+export function valuesOf(type: TypeName): string {
+  return type === 'duration' ? 'durations' : type === 'number' || type === 'decimal' ? 'numbers' : 'times';
+}
+
+/** Returns the SQL that reads a member of a JSON column as text, such as `"address"->>'city'`. */
+export function memberSql(column: string, steps: readonly string[]): string {
+  const texts = steps.map((step, i) => `${i === steps.length - 1 ? '->>' : '->'}'${step.replaceAll("'", "''")}'`);
+  return quoted(column) + (texts.join('') || ` #>> '{}'`);
+}

@@ -1,0 +1,92 @@
+import { stringAt } from '../../formats/documents/fold.ts';
+import { epochUnitOf, isTimeText, type TypeName } from '../../formats/documents/types/field-type.ts';
+import { visitLeaves } from '../../formats/documents/types/leaves.ts';
+import { timeMarkAt } from '../../formats/documents/value-text.ts';
+import { type Document, quote, skipValue } from '../../formats/json/bytes.ts';
+import { parseDuration } from '../../formats/times/duration.ts';
+import { hasNoFixedOrder } from '../../formats/times/spellings.ts';
+import { isClock, timeForms } from '../../formats/times/time.ts';
+import { addToCount, getOrAdd } from '../../runtime/maps.ts';
+
+/**
+ * The type that a field's values seem to have. `dayAndMonth` stands for dates such as `03/01/2026`, which no type
+ * reads.
+ */
+export type Look = TypeName | 'dayAndMonth';
+
+interface Seen {
+  readonly counts: Map<Look | undefined, number>;
+  /** The layout of the field's times, such as `0000-00-00T00:00:00Z`. It is empty if they differ in that. */
+  layout: string | undefined;
+}
+
+/** The sample has the first rows of a table, and then one row of every `sampleStep`. */
+const firstRows = 64;
+const sampleStep = 509;
+const fieldsMax = 2_000;
+const valueBytesMax = 100;
+/** A field has a look if at least this share of its values has it, apart from those that stand for a missing value. */
+const lookShare = 0.8;
+const missingValue = /^(|n\/?a|#n\/a|null|nil|none|nan|unknown|-+|\.|\?|\\N)$/i;
+const numberText = /^[-+]?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
+
+/** Learns from a sample of a table's rows what its fields hold, so that hints can name the type that a field needs. */
+export class Looks {
+  /** A key that is a JSON object, as Debezium's keys are. It is undefined if the last sampled key is no such object. */
+  objectKey: string | undefined;
+  readonly #fields = new Map<string, Seen>();
+  #rowCount = 0;
+
+  /** The paths of the sampled fields, such as `address.city`. */
+  get paths(): string[] {
+    return [...this.#fields.keys()];
+  }
+
+  /** Counts a row, and returns whether it belongs to the sample. The caller must then pass it to `add`. */
+  wantsNext(): boolean {
+    this.#rowCount += 1;
+    return this.#rowCount <= firstRows || this.#rowCount % sampleStep === 0;
+  }
+
+  add(key: string, row: Document): void {
+    this.objectKey = key.startsWith('{"') ? key : undefined;
+    visitLeaves(row, (field, document, at) => {
+      if (this.#fields.size === fieldsMax && !this.#fields.has(field)) return;
+      const seen = getOrAdd(this.#fields, field, () => ({ counts: new Map(), layout: undefined }));
+      const text = textAt(document, at);
+      if (missingValue.test(text)) return;
+      const form = timeForms[timeMarkAt(document, at) - 1];
+      const look = form === undefined ? lookOf(text) : form === 'duration' ? form : isClock(form) ? undefined : 'time';
+      addToCount(seen.counts, look, 1);
+      const layout = /^\d{4}[-/]\d\d[-/]\d\d/.test(text) ? text.replace(/(?<![T ].*[-+].*)\d/g, '0') : '';
+      if (look === 'time') seen.layout = layout === (seen.layout ?? layout) ? layout : '';
+    });
+  }
+
+  of(path: string): Look | undefined {
+    const counts = [...(this.#fields.get(path)?.counts ?? [])];
+    const hasLook = (fits: (look: Look | undefined) => boolean): boolean =>
+      counts.reduce((sum, [look, count]) => sum + count * (Number(fits(look)) - lookShare), 0) >= 0;
+    if (counts.length === 0) return undefined;
+    const [only] = counts.find(([look]) => hasLook((each) => each === look)) ?? [];
+    return only ?? (hasLook((look) => /^(number|epoch)/.test(look ?? '')) ? 'number' : undefined);
+  }
+
+  /** Whether the field's times all have one layout and zone, so that they sort as text as they do as times. */
+  sortsAsText(path: string): boolean {
+    return Boolean(this.#fields.get(path)?.layout);
+  }
+}
+
+function textAt(document: Document, at: number): string {
+  const end = skipValue(document.bytes, at, Math.min(document.end, at + valueBytesMax + 1));
+  if (end - at > valueBytesMax) return 'a long text';
+  return document.bytes[at] === quote ? stringAt(document, at) : document.bytes.toString('latin1', at, end);
+}
+
+function lookOf(text: string): Look | undefined {
+  if (numberText.test(text)) return epochUnitOf(text) ?? 'number';
+  if (isTimeText(text)) return 'time';
+  if (hasNoFixedOrder(text)) return 'dayAndMonth';
+  return text.includes(':') || parseDuration(text) === undefined ? undefined : 'duration';
+}

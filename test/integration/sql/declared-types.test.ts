@@ -1,0 +1,208 @@
+import { fileURLToPath } from 'node:url';
+import { expect } from 'chai';
+import { build } from 'esbuild';
+import { remedyIn } from '../../../src/query/hints/type-remedy.ts';
+import { type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
+import { runCount, testCount } from '../../support/generators/counts.ts';
+import { fc } from '../../support/generators/fast-check.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
+import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
+import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
+import { runCli } from '../../support/nodes/cli-process.ts';
+import { Explored } from '../../support/nodes/explored.ts';
+import { filterOn, typedSchemas, typedTopics } from '../../support/sql/typed-rows.ts';
+
+type Translate = (table: object, columns: object[], filter: string, zone: string) => { sql: string; notes: string[] };
+
+/** Returns the function behind "Open in SQL". It is bundled, because the console's source needs the browser's types. */
+async function consoleTranslation(): Promise<Translate> {
+  const contents = `import { readAddress } from './base/address.ts'; import { Zone } from './base/time.ts';
+    import { translations } from './sql/translate.ts';
+    export default (table, columns, filter, zone) => translations(
+      readAddress('#/sql/' + table.table + '?q=' + encodeURIComponent(filter)).place, columns, { table, zone: new Zone(zone) })[0];`;
+  const resolveDir = fileURLToPath(new URL('../../../src/console', import.meta.url));
+  const { outputFiles } = await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', write: false });
+  return (await import(`data:text/javascript,${encodeURIComponent(outputFiles[0]!.text)}`)).default;
+}
+
+interface Outcome {
+  readonly rows?: unknown[][];
+  /** The hint of the error, or the notices. */
+  readonly advice: string;
+}
+
+describe(`declared types in SQL, on ${kafkaName}`, function () {
+  this.timeout(240_000);
+  let kafka: OwnKafka;
+  let registry: ScriptedRegistry;
+  let explored: Explored;
+
+  before(async function () {
+    kafka = await ownKafka(this);
+    registry = await scriptedRegistry({ ...typedSchemas });
+    explored = await Explored.start([kafka.brokerList, '--port', '0', '--schema-registry-url', registry.url]);
+  });
+  after(async () => {
+    await explored?.stop();
+    await registry?.stop();
+    await kafka?.stop();
+  });
+
+  async function fill(topic: string, values: readonly (string | Buffer)[], keyOf = (i: number) => `k${i}`) {
+    await createTopic(kafka, topic, { partitions: 1, config: { 'cleanup.policy': 'compact' } });
+    await produceRaw(
+      kafka,
+      topic,
+      values.map((value, i) => ({ key: keyOf(i), value })),
+    );
+  }
+
+  async function run(sql: string, zone = 'UTC'): Promise<Outcome> {
+    const headers = { 'Content-Type': 'application/json', Authorization: `Bearer ${explored.token}` };
+    const body = JSON.stringify({ sql, zone });
+    const response = await fetch(`http://127.0.0.1:${explored.port}/rpc/sql`, { method: 'POST', headers, body });
+    const { rows, notices, hint, detail } = (await response.json()) as {
+      rows: unknown[][];
+      notices: string[];
+      hint?: string;
+      detail: string;
+    };
+    return response.ok ? { rows, advice: notices.join('\n') } : { advice: hint ?? `No hint for: ${detail}` };
+  }
+
+  describe('a filter and its statement of "Open in SQL" select the same rows', () => {
+    for (const [name, topic] of Object.entries(typedTopics)) {
+      it(`in ${name} (TEST_SEED=${testSeed})`, async () => {
+        const translate = await consoleTranslation();
+        await fill(name, fc.sample(topic.value, { seed: testSeed, numRuns: 60 }));
+        const table = await explored.read(name, topic.settings);
+        const [{ columns }] = (await explored.ask('GET', `/rpc/sql?table=${name}`)).json().tables as [
+          { columns: object[] },
+        ];
+        const filters = fc.sample(filterOn(topic), { seed: testSeed, numRuns: runCount(testCount(150)) });
+        let telling = 0;
+        for (const where of filters) {
+          const found = await explored.ask('POST', `/rpc/query?table=${name}`, { where, limit: 100 });
+          const keys = (found.json().entries as { key: string }[]).map(({ key }) => key);
+          const { sql, notes } = translate(table, columns, JSON.stringify(where), 'Asia/Tokyo');
+          const about = `${JSON.stringify(where)}\n${sql}`;
+          expect(notes.join(), about).not.to.include('leaves out');
+          const { rows, advice } = await run(sql.replace('select *', 'select _key'), 'Asia/Tokyo');
+          expect(rows?.flat(), `${about}\n${advice}`).to.deep.equal(keys);
+          if (keys.length > 0 && keys.length < 60) telling += 1;
+        }
+        expect(telling).to.be.above(filters.length / 3);
+      });
+    }
+  });
+
+  describe('the remedy of a hint or a notice gives the right result', () => {
+    const flights = [
+      ['997', '5', '9s', 15, '03/01/2026'],
+      ['4983', 'NA', '10s', 4, '01/02/2026'],
+      ['NA', 20, '2m', 8, '12/31/2025'],
+    ].map(([distance, delay, took, fare, day], i) => ({
+      distance,
+      delay,
+      took,
+      fare,
+      day,
+      id: i,
+      departed: `2026-03-01T1${i}:00:00Z`,
+      seen: 1772359200000 + i,
+      userId: i,
+      user: ['ana', 'bo', 'ana'][i],
+      end: i,
+      'log.level': 'warn',
+      tags: ['a', `t${i}`],
+      ship: { city: 'Vigo', kg: `${9 + i}`, at: `2026-03-01T1${i}:00:00Z`, tax: ['1', 'NA', '3'][i] },
+    }));
+    const settings = { valueFormat: 'json', keyFormat: 'json', types: { id: 'number' } };
+    before(() =>
+      fill(
+        'flights',
+        flights.map((row) => JSON.stringify(row)),
+        (id) => JSON.stringify({ id }),
+      ),
+    );
+
+    it('if it names types', async () => {
+      for (const [sql, right] of [
+        ['select max(distance) from flights', 4983],
+        ['select d from (select distance d from flights) f order by 1 desc nulls last limit 1', 4983],
+        ["with f as (select * from flights) select count(*) from f where distance > '1000'", 1],
+        ['select avg(distance + delay) from flights', 1002],
+        ['select sum(distance::int) from flights', 5980],
+        ['select avg(delay) from flights', 12.5],
+        ['select max(took) from flights', '00:02:00'],
+        ['select sum(fare) / count(*) / 2 from flights', 4.5],
+        ["select count(*) from flights where departed >= '2026-03-01 11:00'", 2],
+        ["select max(extract(hour from departed)) from flights where distance like '9%'", 10],
+        ['select max(extract(hour from seen)) from flights', 10],
+        ["select sum((ship->>'tax')::numeric) from flights", 4],
+      ] as const) {
+        await explored.read('flights', settings);
+        const { rows, advice } = await run(sql);
+        expect(rows, sql).not.to.deep.equal([[right]]);
+        const remedy = remedyIn(advice);
+        expect(remedy?.types, `${sql}: ${advice}`).to.deep.include({ table: 'flights', field: 'id', type: 'number' });
+        const types = Object.fromEntries(remedy!.types.map(({ field, type }) => [field, type]));
+        await explored.read('flights', { ...settings, types, strictColumns: remedy!.isStrict });
+        const mended = await run(sql);
+        expect(mended.rows, `${sql}: ${mended.advice}`).to.deep.equal([[right]]);
+        expect(remedyIn(mended.advice), sql).to.equal(undefined);
+      }
+      expect((await run("select ship->>'tax' from flights")).advice).to.include('The column _unfit has them');
+      expect(await run('select max(id) from flights')).to.deep.equal({ rows: [[2]], advice: '' });
+    });
+
+    it('if it is pasted into the command', async () => {
+      const sql = 'select max(distance) from flights';
+      const { stderr } = await runCli(kafka, ['sql', '--json', sql]);
+      const flags = /use: (.*)$/m.exec(stderr)![1]!.split(' ');
+      expect((await runCli(kafka, ['sql', '--json', ...flags, sql])).stdout.toString()).to.equal('{"max":4983}\n');
+    });
+
+    it('if it shows a form of SQL', async () => {
+      await explored.read('flights', settings);
+      for (const [sql, wrong, form, right] of [
+        ['select max($) from flights', 'userId', /Write (.*)\.$/, 2],
+        ['select max($) from flights f', 'f.userId', /Write (.*)\.$/, 2],
+        ['select max($) from flights', '"flights.userId"', /Write (.*)\.$/, 2],
+        ['select max($) from flights', 'log.level', /Write (.*)\.$/, 'warn'],
+        ['select max($) from flights', 'ship.city', /Write (.*), or/, 'Vigo'],
+        ['select max($) from flights f', 'f.ship.city', /Write (.*), or/, 'Vigo'],
+        ['select max($) from flights', 'city', /Write (.*), or/, 'Vigo'],
+        ['select max($) from flights', 'end', /quotes: (.*)\.$/, 2],
+        ['select count(*) from flights where "user" = $', '"ana"', /write (.*)\.$/, 2],
+        ["select count(*) from flights where $ = 'ana'", 'user', /Write (".*") in/, 2],
+        ['select count(*) from flights, $', 'unnest(tags)', /Write (.*) for texts/, 6],
+        ['select max($) from flights', 'cardinality(tags)', /Write (.*)\.$/, 2],
+        ['select max($) from flights', "ship->>'kg'", /Write (.*)\.$/, 11],
+        ["select count(*) from flights where $ >= '2026-03-01 11:00'", "ship->>'at'", /Write (.*)\.$/, 2],
+        ['select $ / 4 from flights where id = 0', 'fare', /Write (.*), or give/, 3.75],
+        ['select avg($) from flights', 'delay', /write (\(.*\))\./, 12.5],
+        ["select count(*) from flights where $ = '2'", '_key', /write (.*), or use/, 1],
+        ['select count(*) from (select fare from flights group by $) g', 'id', /add (.*) to GROUP/, 3],
+        ['select $ from flights where id = 1 group by id', 'fare', /write (.*)\.$/, 4],
+      ] as const) {
+        const { advice } = await run(sql.replace('$', wrong));
+        expect(advice, wrong).to.match(form);
+        const mended = await run(sql.replace('$', form.exec(advice)![1]!));
+        expect(mended, `${wrong}: ${advice}`).to.deep.equal({ rows: [[right]], advice: '' });
+      }
+      expect((await run('select max(day) from flights')).advice).to.include('to_timestamp');
+      expect(await run('select max(departed) from flights')).to.deep.equal({
+        rows: [['2026-03-01T12:00:00Z']],
+        advice: '',
+      });
+    });
+  });
+
+  it('reads a header beside a binary one', async () => {
+    await createTopic(kafka, 'dead');
+    await produceRaw(kafka, 'dead', [{ value: '{}', headers: { why: 'too slow', offset: Buffer.of(0, 0, 0, 42) } }]);
+    const { rows } = await run("select _headers->>'why', _headers::jsonb->'offset' from dead");
+    expect(rows).to.deep.equal([['too slow', { base64: 'AAAAKg==' }]]);
+  });
+});
