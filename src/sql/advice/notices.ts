@@ -111,9 +111,9 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, facts
 }
 
 /** Warns if keys that are JSON objects are compared with something that is no such object. */
-function aboutKey({ other }: Use, { title, contents }: UsedColumn, run: Run): Finding | undefined {
+function aboutKey({ other, steps }: Use, { title, contents }: UsedColumn, run: Run): Finding | undefined {
   const { objectKey } = contents.looks;
-  if (objectKey === undefined || other === undefined) return undefined;
+  if (objectKey === undefined || other === undefined || steps !== undefined) return undefined;
   const side = typeof other === 'object' ? columnOf(other, run) : undefined;
   const text = typeof other === 'number' ? run.parameters[other - 1] : other;
   const mayBeObject = side

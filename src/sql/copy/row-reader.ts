@@ -15,6 +15,7 @@ import {
   valueAfter,
 } from '../../formats/json/bytes.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
 import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
 import { Cells, type CellType } from './cells.ts';
 import { Column, type ColumnListener, type ColumnRules } from './column.ts';
@@ -143,17 +144,16 @@ export class RowReader implements ColumnListener {
 
   contentsOf(table: string): Contents {
     const { types, hasStrictColumns, members } = this.#facts;
-    let columns: Map<string, Column | undefined> | undefined;
-    const byName = (): Map<string, Column | undefined> => {
+    const byName = onDemand(() => {
       const stored = new Map(this.#all.map((column) => [column.storedName, column]));
       return new Map(this.columns.map(({ name, storedName }) => [name, stored.get(storedName)]));
-    };
+    });
     return {
       table: members === undefined ? table : undefined,
       types,
       hasStrictColumns,
       looks: this.#looks,
-      fieldIn: (name) => (columns ??= byName()).get(name)?.facts,
+      fieldIn: (name) => byName().get(name)?.facts,
     };
   }
 
