@@ -2,6 +2,7 @@ import { maySql, prefixesOf, sqlRightsOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { SqlClient } from '../sql/service.ts';
+import type { TableApi } from '../table/api/table-api.ts';
 import type { ClientTables, Tables } from './tables.ts';
 
 /**
@@ -14,6 +15,8 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
   const { unopened } = tables;
   const allows = (name: string): boolean => client === undefined || maySql(client.latestEntry(), name);
   const isOpen = (name: string): boolean => tables.all.some((table) => table.name === name || table.views.has(name));
+  const apiOf = (name: string): TableApi =>
+    (client === undefined ? tables : tables.for({ ...client, entry: client.latestEntry() })).named(name, 'login');
   return {
     rights() {
       const rights = client && sqlRightsOf(client.latestEntry());
@@ -30,6 +33,16 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
       const names = new Set([...tables.all.map(({ name }) => name), ...views, ...((await unopened?.names()) ?? [])]);
       return [...names].filter(allows).map((name) => ({ name, isOpen: isOpen(name) }));
     },
+    async estimates() {
+      // Only `explore` has topics that are not open, and its one token may read all rows.
+      const counts = (await unopened?.recordCounts()) ?? new Map<string, number>();
+      for (const { name } of tables.all) {
+        const count = allows(name) && isOpen(name) ? await apiOf(name).scans.readableCount() : undefined;
+        if (count !== undefined) counts.set(name, count);
+      }
+      return counts;
+    },
+    samples: async (names, signal) => (await unopened?.samples(names.filter(allows), signal)) ?? new Map(),
     view: (name) => (tables.views.includes(name) ? tables.named(name) : undefined),
     noticesOf(name) {
       const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
@@ -40,12 +53,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     },
     async table(name, signal) {
       if (allows(name)) await unopened?.open(name, signal);
-      if (allows(name) && isOpen(name)) {
-        return (client === undefined ? tables : tables.for({ ...client, entry: client.latestEntry() })).named(
-          name,
-          'login',
-        );
-      }
+      if (allows(name) && isOpen(name)) return apiOf(name);
       if (isOpen(name)) client!.audit('sql', name);
       // Only a client that may read the table may learn that it exists.
       if (isOpen(name) && prefixesOf(client!.latestEntry(), 'read', name).length > 0) {

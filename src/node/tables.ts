@@ -1,6 +1,6 @@
 import { knowsOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
-import { type Client, TableApi } from '../table/api/table-api.ts';
+import { type Client, TableApi, type TableSample } from '../table/api/table-api.ts';
 import type { LogLimits, LogSource } from '../table/log/log-query.ts';
 import type { Table } from '../table/table.ts';
 
@@ -26,6 +26,10 @@ export interface Unopened {
   open(name: string, signal: AbortSignal): Promise<void>;
   /** Returns a topic for a query over the log. It opens no table, and changes none that is open. */
   openLog(name: string, signal: AbortSignal): Promise<LogSource>;
+  /** Returns a sample of each topic that it can read in time, or the reason for a failure. It opens no table. */
+  samples(names: readonly string[], signal: AbortSignal): Promise<Map<string, TableSample | string>>;
+  /** Returns the number of records of each topic for which Kafka tells it. */
+  recordCounts(): Promise<Map<string, number>>;
   /** Returns warnings about an open topic's settings that were guessed, and may be wrong. */
   doubtsOf(name: string): readonly string[];
 }

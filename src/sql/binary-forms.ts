@@ -47,6 +47,11 @@ function timestamp(text: string): Buffer {
   return bigint(BigInt(seconds) * 1_000_000n + BigInt((parts[7] ?? '').padEnd(6, '0')));
 }
 
+function time(text: string): Buffer {
+  const [hours, minutes, seconds] = text.split(':').map(Number) as [number, number, number];
+  return bigint(BigInt((hours * 60 + minutes) * 60_000_000 + Math.round(seconds * 1_000_000)));
+}
+
 /**
  * Encodes a numeric: the count of its groups of four digits, the exponent of the first group, the sign, the scale, and
  * then the groups.
@@ -80,10 +85,12 @@ export const binaryForms: ReadonlyMap<number, (text: string) => Cell> = new Map<
   // These are the OIDs of name, text, json, character and varchar.
   ...[19, 25, 114, 1042, 1043].map((oid) => [oid, String] as const),
   [16, (text) => integer(1, Number(text === 't'))],
+  [17, (text) => Buffer.from(text.slice(2), 'hex')],
   [20, (text) => bigint(BigInt(text))],
   [23, (text) => integer(4, Number(text))],
   [701, (text) => sized(8, (bytes) => bytes.writeDoubleBE(Number(text)))],
   [1082, date],
+  [1083, time],
   [1114, timestamp],
   [1184, timestamp],
   [1700, numeric],

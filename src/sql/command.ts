@@ -17,12 +17,31 @@ export interface TransactionModes {
   readonly isReadOnly?: boolean | undefined;
 }
 
+/** The options of COPY TO STDOUT, with PostgreSQL's defaults for those that are not given. */
+export interface CopyForm {
+  readonly format: 'text' | 'csv' | 'binary';
+  readonly hasHeader: boolean;
+  readonly delimiter: string;
+  readonly null: string;
+  readonly quote: string;
+  readonly escape: string;
+  /** The columns of FORCE_QUOTE. */
+  readonly quotedColumns: readonly string[] | 'all';
+}
+
+/** The query inside another statement. It has no offset if the client has not written it, as for COPY of a table. */
+export interface InnerQuery {
+  readonly text: string;
+  readonly offset: number | undefined;
+}
+
 /**
  * The kind of a statement, with its arguments. `SqlService` runs `query` and `show`. The door that owns the session
  * handles the other kinds.
  */
 export type Command =
   | { readonly kind: 'query' }
+  | { readonly kind: 'copy'; readonly query: InnerQuery; readonly form: CopyForm }
   /** `name` is the name of a setting, in lower case, here and in `set`. */
   | { readonly kind: 'show'; readonly name: string }
   /** `value` is undefined for RESET and for SET TO DEFAULT. */

@@ -1,8 +1,9 @@
 import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
+import type { TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
-import type { Cell, Description, ResultColumn, Statement } from './statement.ts';
+import type { Cell, Description, ListedTypes, ResultColumn, SettingChange, Statement } from './statement.ts';
 
 // The messages between a node and its SQL process. They must be plain data, because V8's serializer copies them.
 
@@ -20,6 +21,10 @@ export interface ResultHead {
   /** Holds the position of each partition, for each table that the statement reads. */
   readonly positions: Readonly<Record<string, readonly number[]>>;
   readonly notices: readonly string[];
+  /** Lists the statement's calls of `set_config`, in the order in which they take effect. */
+  readonly changes?: readonly SettingChange[] | undefined;
+  /** A statement that asks the catalogue for columns tells a door with sessions which types it may have shown. */
+  readonly listedTypes?: ListedTypes | undefined;
 }
 
 export interface Batch {
@@ -33,16 +38,23 @@ export interface ListedTable {
   readonly isOpen: boolean;
 }
 
+/** Holds a sample for each topic that was read in time, or the reason for which the topic cannot be read. */
+export type Sampled = ReadonlyMap<string, TableSample | string>;
+
 /** A request from the node to the SQL process. The node makes one call at a time for each job. */
 export type Call =
   | { readonly kind: 'split'; readonly text: string }
   | { readonly kind: 'setting'; readonly name: string; readonly value: string }
-  | { readonly kind: 'describe' | 'run'; readonly statement: Statement }
+  /** Begins a transaction that pins tables. It lasts as long as this call's job. */
+  | { readonly kind: 'begin'; readonly transaction: string }
+  /** With `transaction`, the statement sees each table as it was when that transaction first used it. */
+  | { readonly kind: 'describe' | 'run'; readonly statement: Statement; readonly transaction?: string | undefined }
   | { readonly kind: 'next' };
 
 export interface Replies {
   readonly split: Parsed[];
   readonly setting: string;
+  readonly begin: undefined;
   readonly describe: NamedDescription;
   readonly run: ResultHead & Batch;
   readonly next: Batch;
@@ -50,7 +62,8 @@ export interface Replies {
 
 /** A request from the SQL process to the node, on behalf of a job. */
 export type Question =
-  | { readonly kind: 'tables' }
+  | { readonly kind: 'tables' | 'estimates' }
+  | { readonly kind: 'samples'; readonly tables: readonly string[] }
   /**
    * Asks for rows. `tables` lists the tables that must meet the statement's consistency level. It is empty for a
    * statement on the catalogue.
@@ -111,6 +124,15 @@ export function errorOf(outcome: Exclude<Outcome, { value: unknown }>): Error {
 
 export function canceled(): SqlError {
   return new SqlError({ state: '57014', message: 'canceling statement due to user request' });
+}
+
+/** Returns the error of a transaction whose pinned tables are gone. `cause` is what an open result would be told. */
+export function lostPins(cause: string): SqlError {
+  return new SqlError({
+    state: '40001',
+    message: `The transaction has lost the rows that it began with. ${cause.replace(/^The result/, 'Its copy')}`,
+    hint: 'Roll back, and run the whole transaction again.',
+  });
 }
 
 export function outOfMemory(bytesMax: number): SqlError {

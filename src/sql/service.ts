@@ -13,8 +13,9 @@ import { type MemoryFacts, type Room, roomFor } from './parent/room.ts';
 import { SqlError } from './sql-error.ts';
 import type { Cell, Statement } from './statement.ts';
 
-export type { Command, Excerpt, Parsed, TransactionModes } from './command.ts';
+export type { Command, CopyForm, InnerQuery, Parsed, TransactionModes } from './command.ts';
 export type { ListedTable, NamedColumn, NamedDescription } from './link.ts';
+export { Pins } from './parent/pins.ts';
 export { sqlIsOff } from './parent/room.ts';
 export { changeableSettings, checkSetting } from './settings.ts';
 export type { ReadTable, RunOptions, SqlClient };
@@ -127,7 +128,7 @@ export class SqlService {
    * returned with the kind `refused`.
    */
   split(client: SqlClient, text: string, signal: AbortSignal): Promise<Parsed[]> {
-    return this.#once(client, { kind: 'split', text }, signal);
+    return this.#once(client, { kind: 'split', text }, { signal });
   }
 
   /**
@@ -135,11 +136,12 @@ export class SqlService {
    * `Statement.settings`.
    */
   setting(client: SqlClient, name: string, value: string, signal: AbortSignal): Promise<string> {
-    return this.#once(client, { kind: 'setting', name, value }, signal);
+    return this.#once(client, { kind: 'setting', name, value }, { signal });
   }
 
-  describe(client: SqlClient, statement: Statement, signal: AbortSignal): Promise<NamedDescription> {
-    return this.#once(client, { kind: 'describe', statement }, signal);
+  /** With `pins`, describing a statement counts as a use of its tables, so a later run has the same columns. */
+  describe(client: SqlClient, statement: Statement, options: RunOptions): Promise<NamedDescription> {
+    return this.#once(client, { kind: 'describe', statement, transaction: options.pins?.id }, options);
   }
 
   /**
@@ -154,10 +156,10 @@ export class SqlService {
       throw error;
     };
     this.#statements.started += 1;
-    const call = { kind: 'run', statement } as const;
+    const call = { kind: 'run', statement, transaction: options.pins?.id } as const;
     const job = await this.#job(client, call, options).catch(fail);
     if (release !== undefined) job.ended.addEventListener('abort', release);
-    const { rows, isLast, positions, columns, notices } = await job.call(call).catch(fail);
+    const { rows, isLast, positions, notices, ...head } = await job.call(call).catch(fail);
     const tables = Object.entries(positions).map(([name, own]) => ({ ...job.tables.get(name)!, positions: own }));
     let first: Cell[][] | undefined = rows;
     let isOver = isLast;
@@ -172,7 +174,7 @@ export class SqlService {
     };
     const all = [...tables.flatMap(({ name }) => client.noticesOf?.(name) ?? []), ...notices];
     return {
-      columns,
+      ...head,
       tables,
       notices: all,
       next: () => next().catch(fail),
@@ -186,8 +188,8 @@ export class SqlService {
     await Promise.all([...this.#processes.values()].map((each) => each.end('stop', shuttingDown())));
   }
 
-  async #once<C extends Call>(client: SqlClient, call: C, signal: AbortSignal): Promise<Replies[C['kind']]> {
-    const job = await this.#job(client, call, { signal });
+  async #once<C extends Call>(client: SqlClient, call: C, options: RunOptions): Promise<Replies[C['kind']]> {
+    const job = await this.#job(client, call, options);
     return job.call(call).finally(() => job.close());
   }
 
@@ -199,7 +201,9 @@ export class SqlService {
     this.#processes.delete(rights);
     this.#processes.set(rights, process);
     const { timeoutMs, idleMs, clock } = this.#options;
-    return new Job({ ...options, process, client, rights, timeoutMs, idleMs, clock });
+    const common = { process, client, rights, timeoutMs, idleMs, clock };
+    const transaction = options.pins?.use(() => new Job({ ...common, signal: new AbortController().signal }));
+    return new Job({ ...options, ...common, transaction });
   }
 
   #start(rights: string): SqlProcess {

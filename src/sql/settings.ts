@@ -6,6 +6,11 @@ interface Rule {
   readonly example: string;
 }
 
+/** These settings steer PostgreSQL's planner, or concern writes and objects that do not exist here. No result changes. */
+const harmless = `check_function_bodies cursor_tuple_fraction enable_hashjoin enable_mergejoin enable_nestloop enable_seqscan
+  jit max_parallel_workers_per_gather plan_cache_mode random_page_cost restrict_nonsystem_relation_kind row_security
+  synchronize_seqscans synchronous_commit`.split(/\s+/);
+
 /**
  * The settings that a client may change, by their names in lower case. A setting without a rule may have any value that
  * PostgreSQL accepts.
@@ -20,6 +25,7 @@ export const changeableSettings: ReadonlyMap<string, Rule | undefined> = new Map
   ['search_path', undefined],
   ['standard_conforming_strings', { values: /^on$/, example: 'on' }],
   ['timezone', undefined],
+  ...harmless.map((name): [string, Rule | undefined] => [name, undefined]),
 ]);
 
 /** Throws a `SqlError` if clients may not change the setting, or if `value` is given and is not supported. */

@@ -18,6 +18,16 @@ export interface Description {
   readonly columns: readonly ResultColumn[];
 }
 
+/** One call of `set_config`. The name is in lower case. */
+export interface SettingChange {
+  readonly name: string;
+  readonly value: string;
+  readonly isLocal: boolean;
+}
+
+/** Holds the types that the catalogue has shown, by table and then by column. */
+export type ListedTypes = ReadonlyMap<string, ReadonlyMap<string, string>>;
+
 export interface Statement {
   readonly text: string;
   /** The OIDs of the parameters' types, as the client declares them. PostgreSQL infers a type that is missing or 0. */
@@ -26,4 +36,11 @@ export interface Statement {
   /** Says which columns the client wants in binary form. A single item applies to all columns. */
   readonly binary?: readonly boolean[] | undefined;
   readonly settings?: Settings | undefined;
+  /**
+   * A door with sessions gives the values of the settings that it handles itself. The statement may then call
+   * `set_config`, and the door must check and apply the `changes` of the result.
+   */
+  readonly ownSettings?: Settings | undefined;
+  /** The client decodes the rows by these types. The statement fails if it names a column that has another type now. */
+  readonly listedTypes?: ListedTypes | undefined;
 }

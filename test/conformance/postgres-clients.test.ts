@@ -1,21 +1,17 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { goProgram } from '../support/conformance/go-program.ts';
 import { run, runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
-import { Postgres } from '../support/debezium/postgres.ts';
 import { briefJvmFlags, javaProgram } from '../support/kafka/java.ts';
-import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
+import { type Kafka, orSkip } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
-import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
+import { produceRaw } from '../support/kafka/topics.ts';
 import { Explored } from '../support/nodes/explored.ts';
-import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import type { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { BothServers, urlOf } from '../support/postgres-clients/both-servers.ts';
 import { dashboards } from '../support/postgres-clients/dashboards.ts';
-import { createOrders, orderRecords } from '../support/postgres-clients/orders.ts';
 import { WireClient, wire } from '../support/postgres-clients/wire-client.ts';
 import { until } from '../support/until.ts';
 
@@ -25,7 +21,7 @@ const pgjdbc = { name: 'pgjdbc', version: '42.7.15', megabytes: 2, pomPath: path
 const { parse, bind, describe: ask, execute, close, sync } = wire;
 const columns = 'id, customer, amount, placed, paid, due, ref, big, weight, details';
 const endless = 'select sum(a.id + b.id + c.id + d.id + e.id) from orders a, orders b, orders c, orders d, orders e';
-const urlOf = (port: number): string => `postgresql://postgres@127.0.0.1:${port}/postgres`;
+const awkward = String.raw`values (E'a\tb\nc\rd\\e\b\f\x0b\x01', 'é,"|;'''), ('', null), ('\N', 'NA'), ('\.', ' ^]-$& ')`;
 
 /** A step is a simple query, or messages that end with Sync. */
 const conversations: Record<string, (string | Buffer[])[]> = {
@@ -101,6 +97,77 @@ const conversations: Record<string, (string | Buffer[])[]> = {
     'reset datestyle',
     'reset all',
     'commit',
+  ],
+  set_config: [
+    "select set_config('TimeZone', 'europe/madrid', false), 1, pg_catalog.set_config('application_name', 'a' || 'b', false)",
+    "select set_config('application_name', 'report', false) as name, current_setting('application_name')",
+    "select min(placed) from orders; select current_setting('timezone'), current_setting('nothing.here', true)",
+    [parse('select set_config($1, $2, $3)'), bind({ values: ['statement_timeout', '120000', 'f'] }), ask('P'), execute(), sync],
+    "show statement_timeout; select current_setting('statement_timeout')",
+    "select set_config('timezone', 'Asia/Tokyo', true)",
+    "begin; select set_config('timezone', 'CET', false), set_config('timezone', 'Asia/Tokyo', true); savepoint a",
+    "select set_config('timezone', 'UTC', false); rollback to a; select min(placed) from orders",
+    'commit; show timezone',
+    "select set_config('timezone', 'UTC', false); select 1 / 0",
+    "select set_config('timezone', 'UTC', false) where false",
+    [parse("select set_config('timezone', 'nowhere', false)"), bind(), execute(), sync],
+    "show timezone; select pg_catalog.set_config('search_path', '', false); select count(*) from public.orders",
+    'select count(*) from orders',
+    'set jit = on; set row_security = off; set synchronize_seqscans to off; show jit; select count(*) from public.orders',
+    "set jit = 'perhaps'",
+  ],
+  'isolation levels': [
+    'begin isolation level repeatable read, read only; savepoint a; select count(*) from orders',
+    "reset all; select current_setting('transaction_isolation')",
+    'release a; set transaction isolation level read committed',
+    'rollback',
+    'begin; show timezone; set transaction isolation level repeatable read; commit and chain; show transaction_isolation',
+    'commit; begin; select 1; set transaction isolation level repeatable read',
+    'rollback; begin; savepoint a; set transaction isolation level repeatable read',
+    "rollback; begin; set default_transaction_isolation = 'repeatable read'; show transaction_isolation; commit",
+    'show transaction_isolation; select count(*) from orders',
+  ],
+  'COPY in text and CSV': [
+    `copy (select ${columns} from orders order by id) to stdout`,
+    `copy /* ( */ ((select ${columns} from orders where id < 9) order by id) to stdout with csv header`,
+    'copy loose to stdout (header); copy public . "loose" (_version, _key) to stdout (format csv, header 1)',
+    'copy (select from orders limit 2) to stdout (header off)',
+    ...[
+      '',
+      "(delimiter '|', null 'NA', header true, encoding 'utf-8')",
+      "using delimiters '^' with null as ''",
+      "(delimiter E'\\x01')",
+      '(format csv)',
+      "csv header delimiter ';' null 'NA' quote '''' escape '\\'",
+      "(format csv, force_quote *, header, quote '$')",
+      'with csv force quote column2',
+    ].map((options) => `copy (${awkward}) to stdout ${options}`),
+    `copy (select column1 "a,b" from (${awkward}) v) to stdout csv header`,
+    [parse('copy (select id from orders where id < 4 order by 1) to stdout'), ask('S'), bind({ formats: [1] }), ask('P'), execute('', 1), sync],
+  ],
+  'COPY in binary form': [
+    `copy (select ${columns}, placed::time, decode(md5(customer), 'hex'), placed - due, array[id], null from orders order by id) to stdout (format "binary");`,
+    'copy (select a.id from orders a, orders b where b.id < 30 order by 1 offset 1) to stdout with binary',
+    'copy binary loose to stdout',
+    [parse("copy (select 1::smallint, 'é', time '24:00') to stdout (format binary)", 'c'), bind({ statement: 'c' }), execute(), sync],
+  ],
+  'mistakes in COPY': [
+    "select 'é'; copy ( select nothing from orders) to stdout",
+    ...['nothing', 'orders (nothing)', 'orders (orders)', 'orders (id, id)'].map((table) => `copy ${table} to stdout`),
+    ...[
+      "delimiter 'ab'",
+      "delimiter 'n'",
+      "null E'\\n'",
+      "quote '\"'",
+      'force_quote *',
+      "format csv, quote ','",
+      "format csv, escape 'é'",
+      "format binary, null ''",
+      'format binary, header',
+      'header 2',
+      'header match',
+      'format csv, force_quote (nothing)',
+    ].map((options) => `copy (select id from orders) to stdout (${options})`),
   ],
   'statements and portals': [
     [parse(`select ${columns} from orders where id = $1 and customer <> $2`, 'one'), ask('S', 'one'), sync],
@@ -188,12 +255,11 @@ const conversations: Record<string, (string | Buffer[])[]> = {
 
 describe('clients of PostgreSQL, beside a real one with the same rows', function () {
   this.timeout(180_000);
+  const servers = new BothServers();
+  const { alike, topics } = servers;
   let kafka: Kafka;
-  let real: Postgres;
   let node: InProcessNode;
-  let folder: string | undefined;
   let port: number;
-  const topics = { orders: freshTopicName('orders'), loose: freshTopicName('loose') };
   const clients: WireClient[] = [];
 
   const connected = async (to = port): Promise<WireClient> => {
@@ -201,51 +267,19 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     return clients.at(-1)!;
   };
 
-  /** Returns what the client has seen at both. */
-  const alike = async <T>(use: (port: number) => Promise<T>): Promise<T> => {
-    const expected = await use(real.port);
-    const seen = await use(port);
-    // The first line that differs says more than a long difference does.
-    if (Array.isArray(expected)) {
-      for (const [i, line] of expected.entries()) expect((seen as T & unknown[])[i]).to.deep.equal(line);
-    }
-    expect(seen).to.deep.equal(expected);
-    return expected;
-  };
-
   const psql = (url: string, ...commands: string[]) =>
-    run(real.psql[0]!, ['-X', url, ...commands.flatMap((command) => ['-c', command])], { env: { PGTZ: 'UTC' } });
+    run(servers.real.psql[0]!, ['-X', url, ...commands.flatMap((command) => ['-c', command])], { env: { PGTZ: 'UTC' } });
 
   before(async function () {
-    kafka = await sharedKafka(this);
-    real = await orSkip(this, Postgres.launch());
-    await real.sql(`${createOrders} create table loose (_key text constraint "loose~pkey" primary key, _version text, _timestamp timestamptz);
-      alter database postgres set timezone = 'UTC'`);
-    for (const topic of Object.values(topics)) {
-      await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
-    }
-    await produceRaw(kafka, topics.orders, orderRecords.slice(0, 250));
-    await produceRaw(kafka, topics.orders, orderRecords.slice(250));
-    folder = await mkdtemp(join(tmpdir(), 'bitacora-postgres-clients-'));
-    const orders = { topic: topics.orders, keyFormat: 'connect', valueFormat: 'debezium' };
-    const CONFIG_FILE = join(folder, 'bitacora.json');
-    await writeFile(CONFIG_FILE, JSON.stringify({ tables: { orders, loose: { topic: topics.loose } } }));
-    port = await freePort();
-    const settings = { BITACORA_SQL_PORT: String(port), BITACORA_SQL_TIMEOUT_MS: '600000', READ_TIMEOUT_MS: '60000' };
-    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, DATA_DIR: folder, ...settings });
-    await node.ready();
-    // The start of the SQL process must not count against a client's limit of time.
-    expect(await (await node.fetch('/rpc/sql', { method: 'POST', body: 'select 1' })).text()).to.include('[1]');
+    await servers.start(this);
+    ({ kafka, node, port } = servers);
   });
 
   afterEach(() => {
     for (const client of clients.splice(0)) client.socket.destroy();
   });
 
-  after(async () => {
-    await Promise.all([node?.end(), real?.stop()]);
-    if (folder !== undefined) await rm(folder, { recursive: true });
-  });
+  after(() => servers.stop());
 
   it('psql shows tables, columns, rows and errors', async () => {
     const commands = ['\\dt', '\\d', '\\d orders', '\\di', `select ${columns} from orders order by id limit 8`];
@@ -354,6 +388,19 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
       'Z I',
     ]);
     expect(await client.query('select count(*) from orders')).to.include('D 500');
+
+    await client.query('reset all');
+    client.socket.write(wire.query('copy (select a.id from orders a, orders b, orders c, orders d) to stdout binary'));
+    await client.read(/^d/);
+    await client.cancel();
+    expect((await client.read(/^Z/)).slice(-2)).to.deep.equal(['E ERROR 57014', 'Z I']);
+    expect(await node.metric('bitacora_sql_open_statements')).to.equal(0);
+  });
+
+  it('find an estimate of the rows, but no pages', async () => {
+    const client = await connected();
+    const text = `select reltuples, relpages, n_live_tup from pg_class join pg_stat_user_tables on relid = oid where oid = 'orders'::regclass`;
+    expect(await client.query(text)).to.include('D 500 0 500');
   });
 
   it('[nightly] lose no SQL process, whenever a statement is canceled', async () => {
@@ -370,19 +417,31 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     for (const [text, state, hint] of [
       ['insert into orders (id) values (1)', '25006', 'write to the topic'],
       ['create temporary table t (a int)', '25006', 'use WITH'],
-      ['begin isolation level repeatable read', '0A000', 'READ COMMITTED'],
-      ["set default_transaction_isolation = 'serializable'", '0A000', 'READ COMMITTED'],
+      ['begin isolation level serializable', '0A000', 'REPEATABLE READ'],
+      ["set default_transaction_isolation = 'serializable'", '0A000', 'REPEATABLE READ'],
+      ["set transaction snapshot '1-1'", '0A000', 'SELECT'],
+      ["set transaction_timeout = '1s'", '0A000', 'statement_timeout'],
       ['declare c scroll cursor with hold for select 1', '0A000', 'forward'],
       ["set bitacora.consistency = 'session'", '0A000', 'linearizable'],
       ["set client_encoding = 'latin1'", '0A000', 'UTF8'],
-      ['copy (select 1) to stdout', '0A000', '--csv'],
-      ["select set_config('timezone', 'CET', false)", '0A000', 'Use SET'],
+      ['copy orders from stdin', '25006', 'write to the topic'],
+      ['copy (delete from orders returning id) to stdout', '25006', 'write to the topic'],
+      ["copy orders to '/dev/null'", '0A000', '\\copy'],
+      ["copy orders to program 'true'", '0A000', '\\copy'],
+      ["copy orders to stdout (encoding 'latin1')", '0A000', 'UTF8'],
+      ['copy orders to stdout (freeze)', '0A000', 'delimiter'],
+      ["select set_config('timezone', null, false)", '0A000', 'RESET'],
+      ["select set_config('datestyle', 'German', false)", '0A000', 'ISO'],
+      ["select set_config('client_encoding', 'latin1', false)", '0A000', 'UTF8'],
+      ["select set_config('role', 'none', false)", '55P02', 'statement_timeout'],
+      ["select set_config('bitacora.own_settings', '{}', false)", '55P02', 'statement_timeout'],
       ["select real_set_config('role', 'none', false)", '0A000', 'only reads'],
       ["set work_mem = '1GB'", '55P02', 'statement_timeout'],
     ]) {
       expect(await client.query(text!), text).to.deep.equal([`E ERROR ${state}`, 'Z I']);
       expect(client.fault.H, text).to.include(hint);
     }
+    expect(await client.query("select set_config('timezone', 'CET', false) from orders")).to.include('E ERROR 0A000 at 8');
     // A driver that got no parameters for a write would complain of their number, and never show the advice.
     const write = parse('insert into orders (id) values ($1)');
     expect(await client.ask(write, ask('S'), sync)).to.deep.equal(['E ERROR 25006', 'Z I']);
@@ -410,6 +469,19 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     }
     expect(await runs('plain', ask('P'))).to.deep.equal(['2', 'T n:1700', 'D 1.5', 'C SELECT 1', 'Z I']);
     expect(await client.query('fetch c')).to.include('D 1');
+
+    const list = "select atttypid from pg_attribute where attrelid = 'loose'::regclass";
+    const copy = 'copy loose (n) to stdout binary';
+    await client.query(list);
+    await write('{"n":"many"}');
+    expect(await client.query(copy)).to.deep.equal(['E ERROR 0A000', 'Z I']);
+    expect(client.fault.H).to.include('pg_clear_cache');
+    // The client has asked for the columns of `text` itself, as ADBC does before each COPY.
+    for (const harmless of ['copy loose (_key) to stdout binary', 'copy loose (n) to stdout', `copy (${text}) to stdout binary`]) {
+      expect(await client.query(harmless), harmless).to.include('C COPY 1');
+    }
+    await client.query(list);
+    expect(await client.query(copy)).to.include('C COPY 1');
   });
 
   it('[nightly] psql reads a topic through explore, with the address that it prints', async () => {

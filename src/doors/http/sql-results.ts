@@ -85,7 +85,7 @@ export async function tablesJson(
   sql.check(client);
   if (name === undefined) return JSON.stringify({ tables: (await client.tables()).map(({ name }) => ({ name })) });
   await client.table(name, signal);
-  const { columns } = await sql.describe(client, { text: `table public."${name}"` }, signal);
+  const { columns } = await sql.describe(client, { text: `table public."${name}"` }, { signal });
   return JSON.stringify({ tables: [{ name, columns: columns.map(columnJson) }] });
 }
 

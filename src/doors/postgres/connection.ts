@@ -101,7 +101,7 @@ export class Connection implements ServedConnection {
     void this.#serve()
       .catch((error: unknown) => this.#end(error))
       .finally(() => {
-        this.#conversation?.session.closePortals();
+        this.#conversation?.session.close();
         this.#conversation = undefined;
         this.#updateHeldBytes();
       });

@@ -3,6 +3,7 @@ import type { Parsed } from '../../sql/service.ts';
 import type { SqlError } from '../../sql/sql-error.ts';
 import type { ResultColumn } from '../../sql/statement.ts';
 import type { Channel } from './channel.ts';
+import { CopyOut } from './copy-out.ts';
 import {
   changedResult,
   dataRows,
@@ -16,7 +17,7 @@ import {
   textOf,
   violation,
 } from './messages.ts';
-import { type Portal, type Prepared, Session, type SessionOptions } from './session.ts';
+import { type Copy, type Portal, type Prepared, Session, type SessionOptions } from './session.ts';
 import { millisecondsOf, reportedOf } from './settings.ts';
 
 /** Answers the messages of a client that has logged in, one at a time. */
@@ -189,7 +190,8 @@ export class Conversation {
     if (rows === undefined) {
       if (portal.isDone) throw failure('55000', 'The portal has run already.');
       portal.isDone = true;
-      return channel.put(message('C', await session.perform(parsed, portal, signal)));
+      const tag = parsed.kind === 'copy' ? this.#copy(parsed, portal, signal) : session.perform(parsed, portal, signal);
+      return channel.put(message('C', await tag));
     }
     if (!portal.isDescribed) checkColumns(portal.prepared, rows.columns);
     if (portal.binary.length > 1 && portal.binary.length !== rows.columns.length) {
@@ -207,6 +209,26 @@ export class Conversation {
       await channel.room();
     }
     channel.put(message('s'));
+  }
+
+  /** Sends all rows of a COPY, whatever count an Execute message has. Returns the command tag. */
+  async #copy(copy: Copy, portal: Portal, signal: AbortSignal): Promise<string> {
+    const channel = this.#channel;
+    const rows = await this.session.openCopy(copy, portal, signal);
+    try {
+      const out = new CopyOut(copy.form, rows.columns);
+      channel.put(out.start());
+      for (;;) {
+        const batch = await rows.take(Number.POSITIVE_INFINITY, signal);
+        if (batch.length === 0) break;
+        channel.put(out.rows(batch));
+        await channel.room();
+      }
+      channel.put(out.end());
+      return `COPY ${rows.position}`;
+    } finally {
+      rows.close();
+    }
   }
 }
 

@@ -75,7 +75,7 @@ export function isBinaryAt(formats: readonly boolean[], index: number): boolean 
   return formats[index] ?? formats[0] ?? false;
 }
 
-function int16(value: number): Buffer {
+export function int16(value: number): Buffer {
   return Buffer.of(value >> 8, value);
 }
 
@@ -117,8 +117,11 @@ export function rowDescription(columns: readonly ResultColumn[] | undefined, for
   return message('T', int16(columns.length), ...fields);
 }
 
-/** Encodes a DataRow message for each row. Text cells that the client wants in binary form are converted in place. */
-export function dataRows(rows: Cell[][], columns: readonly ResultColumn[], formats: readonly boolean[]): Buffer {
+/**
+ * Encodes a DataRow message for each row, or with the kind `d` a row of a binary COPY, which has the same body. Text
+ * cells that the client wants in binary form are converted in place.
+ */
+export function dataRows(rows: Cell[][], columns: readonly ResultColumn[], formats: readonly boolean[], kind: 'D' | 'd' = 'D'): Buffer {
   for (const [index, { typeOid }] of columns.entries()) {
     const convert = isBinaryAt(formats, index) && binaryForms.get(typeOid);
     if (convert) for (const row of rows) if (typeof row[index] === 'string') row[index] = convert(row[index]);
@@ -132,7 +135,7 @@ export function dataRows(rows: Cell[][], columns: readonly ResultColumn[], forma
   let at = 0;
   for (const row of rows) {
     const start = at;
-    bytes.write('D', start);
+    bytes.write(kind, start);
     at = bytes.writeUInt16BE(row.length, start + 5);
     for (const cell of row) {
       if (cell instanceof Uint8Array) bytes.set(cell, at + 4);

@@ -66,9 +66,9 @@ export function sizeOf(cells: readonly Cell[]): number {
 
 /**
  * Adds `offset` to the position of a `SqlError`. The position then refers to the whole query text, not to one statement
- * in it.
+ * in it. Without an offset, the client has not written the statement, and the position is dropped.
  */
-export function shifted(error: unknown, offset: number): unknown {
+export function shifted(error: unknown, offset: number | undefined): unknown {
   if (!(error instanceof SqlError) || error.fault.position === undefined) return error;
-  return new SqlError({ ...error.fault, position: error.fault.position + offset });
+  return new SqlError({ ...error.fault, position: offset === undefined ? offset : error.fault.position + offset });
 }

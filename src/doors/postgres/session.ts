@@ -1,9 +1,13 @@
 import { withCommas } from '../../runtime/with-commas.ts';
 import { binaryForms } from '../../sql/binary-forms.ts';
 import {
-  type Excerpt,
+  checkSetting,
+  type InnerQuery,
   type Parsed,
+  type Pins,
+  type RunOptions,
   type SqlClient,
+  type SqlResult,
   type SqlService,
   statementBytesMax,
   type TransactionModes,
@@ -54,6 +58,7 @@ export interface Portal {
   isDone?: boolean;
 }
 
+export type Copy = Extract<Parsed, { kind: 'copy' }>;
 type Fetch = Extract<Parsed, { kind: 'fetch' | 'move' }>;
 
 const statementsMax = 2_000;
@@ -80,6 +85,11 @@ export class Session {
   readonly #options: SessionOptions;
   readonly #statements = new Map<string, Prepared>();
   readonly #portals = new Map<string, Portal>();
+  /** The types of columns that the catalogue has last shown to the client, by table. */
+  readonly #listedTypes = new Map<string, ReadonlyMap<string, string>>();
+  /** The text of the last query whose columns the client has asked for. */
+  #lastDescribed: string | undefined;
+  #listedCount = 0;
   #areSettingsChecked = false;
 
   constructor(options: SessionOptions) {
@@ -88,7 +98,7 @@ export class Session {
   }
 
   get heldBytes(): number {
-    let sum = this.transaction.heldBytes;
+    let sum = this.transaction.heldBytes + (this.#lastDescribed?.length ?? 0) + this.#listedCount * columnBytes;
     for (const { bytes, told = [] } of this.#statements.values()) sum += bytes + told.length * columnBytes;
     for (const { bytes, rows } of this.#portals.values()) {
       sum += bytes + (rows === undefined ? 0 : rows.heldBytes + rows.columns.length * columnBytes);
@@ -161,8 +171,14 @@ export class Session {
     for (const [name, portal] of this.#portals) if (test(portal)) this.closePortal(name);
   }
 
-  end(outcome: 'commit' | 'rollback'): void {
-    const first = this.transaction.end(outcome);
+  /** Frees all that the session holds in the SQL process. */
+  close(): void {
+    this.closePortals();
+    this.end('rollback');
+  }
+
+  end(outcome: 'commit' | 'rollback', isChained = false): void {
+    const first = this.transaction.end(outcome, isChained);
     this.closePortals(({ cursor, step }) => !cursor?.isHeld || (outcome === 'rollback' && step >= first));
   }
 
@@ -183,7 +199,9 @@ export class Session {
     const { sql, client } = this.#options;
     const { text, offset } = parsed.kind === 'declare' ? parsed.query : parsed;
     const statement = { text, parameterTypes: prepared.parameterTypes, settings: await this.#settings(signal) };
-    const { parameterTypes, columns } = await sql.describe(client, statement, signal).catch(failAt(offset));
+    const options = this.#runOptions(this.#pinsFor(parsed), signal);
+    const { parameterTypes, columns } = await sql.describe(client, statement, options).catch(failAt(offset));
+    if (parsed.kind === 'query') this.#lastDescribed = text.trim();
     prepared.parameterTypes = parameterTypes;
     return parsed.kind === 'declare' ? undefined : columns;
   }
@@ -200,7 +218,18 @@ export class Session {
     else if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
       const columns = [{ name: parsed.name, ...textColumn }];
       portal.rows ??= new Rows({ columns, next: async () => undefined }, [[this.transaction.own(parsed.name)]]);
-    } else portal.rows ??= await this.#run(parsed, { parameterTypes, parameters, binary }, signal);
+    } else portal.rows ??= await this.#run(parsed, { parameterTypes, parameters, binary }, signal, this.#pinsFor(parsed));
+    return portal.rows;
+  }
+
+  /** Starts the query of a COPY, and returns its rows. */
+  async openCopy(copy: Copy, portal: Portal, signal: AbortSignal): Promise<Rows> {
+    const { query, form } = copy;
+    const isBinary = form.format === 'binary';
+    // A client that has not just asked for the query's columns decodes binary rows by the catalogue's types.
+    const isDescribed = this.#lastDescribed !== undefined && query.text.includes(this.#lastDescribed);
+    const listedTypes = isBinary && !isDescribed ? this.#listedTypes : undefined;
+    portal.rows = await this.#run(query, { binary: [isBinary], listedTypes }, signal, this.#pinsFor(copy));
     return portal.rows;
   }
 
@@ -235,8 +264,7 @@ export class Session {
         if (parsed.isChained) this.#requireBlock(`${parsed.kind.toUpperCase()} AND CHAIN`);
         if (transaction.status === 'I') this.#warn('25P01', 'there is no transaction in progress');
         const outcome = transaction.status === 'E' ? 'rollback' : parsed.kind;
-        this.end(outcome);
-        if (parsed.isChained) transaction.status = 'T';
+        this.end(outcome, parsed.isChained);
         return outcome.toUpperCase();
       }
       case 'savepoint':
@@ -285,10 +313,19 @@ export class Session {
     }
   }
 
-  async #run({ text, offset }: Excerpt, more: Omit<Statement, 'text'>, signal: AbortSignal): Promise<Rows> {
-    const { sql, client, notify } = this.#options;
-    const statement = { ...more, text, settings: await this.#settings(signal) };
+  #pinsFor({ kind }: Parsed): Pins | undefined {
+    return kind === 'show' ? undefined : this.transaction.beginQuery();
+  }
+
+  #runOptions(pins: Pins | undefined, signal: AbortSignal): RunOptions {
     const level = this.transaction.own('bitacora.consistency') as 'local' | 'linearizable';
+    return { consistency: () => ({ level }), pins, signal };
+  }
+
+  async #run({ text, offset }: InnerQuery, more: Omit<Statement, 'text'>, signal: AbortSignal, pins?: Pins): Promise<Rows> {
+    const { sql, client, notify } = this.#options;
+    const own = Object.fromEntries([...ownSettings.keys()].map((name) => [name, this.transaction.own(name)]));
+    const statement = { ...more, text, settings: await this.#settings(signal), ownSettings: own };
     // Several messages may read from one result, each with its own abort signal. `during` forwards the current
     // message's signal to the statement.
     const ending = new AbortController();
@@ -300,9 +337,15 @@ export class Session {
         .catch(failAt(offset))
         .finally(() => current.removeEventListener('abort', abort));
     };
-    const options = { consistency: () => ({ level }), signal: ending.signal };
+    const options = this.#runOptions(pins, ending.signal);
     const { columns, notices, tables, next, checkRights, close, first } = await during(signal, async () => {
       const result = await sql.run(client, statement, options);
+      try {
+        this.#remember(result);
+      } catch (error) {
+        result.close();
+        throw error;
+      }
       // The first batch is already in the node's memory. Take it now, so that it is counted in `heldBytes`.
       return { ...result, first: await result.next() };
     });
@@ -311,6 +354,19 @@ export class Session {
       if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);
     }
     return new Rows({ columns, next: (current) => during(current, next), checkRights, close }, first);
+  }
+
+  /** Applies a statement's calls of `set_config` as SET would, and keeps the types that it has listed. */
+  #remember({ changes = [], listedTypes = new Map() }: SqlResult): void {
+    for (const { name, value, isLocal } of changes) {
+      const own = ownValueOf(name, value);
+      if (own === undefined) checkSetting(name, value);
+      this.transaction.set(name, own ?? value, isLocal);
+    }
+    for (const [table, types] of listedTypes) {
+      this.#listedCount += types.size - (this.#listedTypes.get(table)?.size ?? 0);
+      this.#listedTypes.set(table, types);
+    }
   }
 
   /**
@@ -415,7 +471,7 @@ export class Session {
   }
 }
 
-function failAt(offset: number): (error: unknown) => never {
+function failAt(offset: number | undefined): (error: unknown) => never {
   return (error) => {
     throw shifted(error, offset);
   };

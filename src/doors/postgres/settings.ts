@@ -34,8 +34,10 @@ const duration: OwnSetting = {
 const isolation: OwnSetting = {
   initial: 'read committed',
   read(value) {
-    if (/^read (un)?committed$/i.test(value)) return value.toLowerCase();
-    const hint = 'Each statement sees the newest rows. Use READ COMMITTED, and one statement for rows that must agree.';
+    if (/^(read (un)?committed|repeatable read)$/i.test(value)) return value.toLowerCase();
+    // Topics have no common order. A transaction may see a write to one table and miss an earlier write to another,
+    // which no serial order of transactions would allow.
+    const hint = 'Tables have no common moment. Use REPEATABLE READ, which keeps each table as it was at its first use.';
     throw unsupported(`The isolation level ${value.toUpperCase()}`, hint);
   },
 };
@@ -74,6 +76,16 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
   // This setting has no effect, because no statement ever waits for a lock.
   ['lock_timeout', duration],
   ['idle_in_transaction_session_timeout', duration],
+  [
+    'transaction_timeout',
+    {
+      initial: '0',
+      read(value) {
+        if (duration.read(value) === '0') return '0';
+        throw unsupported('A transaction_timeout', 'Set statement_timeout and idle_in_transaction_session_timeout.');
+      },
+    },
+  ],
   ['transaction_isolation', isolation],
   ['default_transaction_isolation', isolation],
   // A client may turn these two settings off, because some drivers ask for READ WRITE although they only read.

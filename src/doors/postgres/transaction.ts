@@ -1,4 +1,5 @@
 import { withCommas } from '../../runtime/with-commas.ts';
+import { Pins } from '../../sql/service.ts';
 import type { Settings } from '../../sql/statement.ts';
 import { failure } from './messages.ts';
 import { ownSettings } from './settings.ts';
@@ -16,6 +17,8 @@ interface Mark {
   readonly current: Changes;
 }
 
+const isolation = 'transaction_isolation';
+const repeatable = 'repeatable read';
 const savepointsMax = 10_000;
 /**
  * The approximate upper bound on the memory of one `Mark`: the settings that are saved at a savepoint or at the start
@@ -24,8 +27,8 @@ const savepointsMax = 10_000;
 const markBytes = 4_096;
 
 /**
- * Keeps a session's settings and savepoints. SQL writes nothing, so a transaction consists only of these and its open
- * cursors.
+ * Keeps a session's settings and savepoints. SQL writes nothing, so a transaction consists only of these, its open
+ * cursors, and the tables that REPEATABLE READ has pinned.
  */
 export class Transaction {
   /**
@@ -44,6 +47,8 @@ export class Transaction {
   #lasting: Changes = {};
   #current: Changes = {};
   #marks: Mark[] = [{ step: 0, lasting: {}, current: {} }];
+  #hasQueried = false;
+  #pins: Pins | undefined;
 
   constructor(initial: Settings) {
     this.initial = initial;
@@ -63,30 +68,44 @@ export class Transaction {
    * as `application_name` or `bitacora.consistency`.
    */
   own(name: string): string {
-    const given = this.#current[name] ?? this.initial[name];
-    return given ?? (name === 'transaction_isolation' ? this.own(`default_${name}`) : ownSettings.get(name)!.initial);
+    return this.#current[name] ?? this.#unchanged(name);
+  }
+
+  /** Notes that the transaction runs a query, which fixes its isolation level. Returns its pins, if that level has any. */
+  beginQuery(): Pins | undefined {
+    this.#hasQueried = true;
+    if (this.own(isolation) === repeatable) this.#pins ??= new Pins();
+    return this.#pins;
   }
 
   set(name: string, value: string | undefined, isLocal: boolean): void {
+    const isFixed = name === isolation && (this.#hasQueried || this.#marks.length > 1);
+    if (isFixed && ((value ?? this.#unchanged(name)) === repeatable) !== (this.own(name) === repeatable)) {
+      throw failure('25001', 'SET TRANSACTION ISOLATION LEVEL must be called before any query or savepoint');
+    }
     if (value === undefined && !(name in this.#current)) return;
     this.#current = { ...this.#current, [name]: value };
-    if (!isLocal && !name.startsWith('transaction_')) this.#lasting = { ...this.#lasting, [name]: value };
+    if (!isLocal && !isMode(name)) this.#lasting = { ...this.#lasting, [name]: value };
   }
 
   resetAll(): void {
     this.#lasting = {};
-    this.#current = {};
+    this.#current = this.#modes;
   }
 
   /**
    * Ends the transaction. Returns the value that the counter `step` had at its start, so that the caller can find the
-   * portals created since.
+   * portals created since. With `isChained`, a new transaction with the same modes begins.
    */
-  end(outcome: 'commit' | 'rollback'): number {
+  end(outcome: 'commit' | 'rollback', isChained: boolean): number {
     const first = this.#marks[0]!;
+    const modes = isChained && { ...this.#modes, [isolation]: this.own(isolation) };
+    this.#pins?.close();
+    this.#pins = undefined;
+    this.#hasQueried = false;
     if (outcome === 'rollback') this.#lasting = first.lasting;
-    this.#current = this.#lasting;
-    this.status = 'I';
+    this.#current = modes ? { ...this.#lasting, ...modes } : this.#lasting;
+    this.status = isChained ? 'T' : 'I';
     this.#marks = [this.#mark()];
     return first.step;
   }
@@ -119,6 +138,17 @@ export class Transaction {
     return step;
   }
 
+  get #modes(): Changes {
+    return Object.fromEntries(Object.entries(this.#current).filter(([name]) => isMode(name)));
+  }
+
+  /** Returns the value of an own setting without changes. The default isolation level counts as it was at the start. */
+  #unchanged(name: string): string {
+    const { initial } = this;
+    const byDefault = name === isolation ? (this.#marks[0]!.lasting[`default_${name}`] ?? initial[`default_${name}`]) : undefined;
+    return initial[name] ?? byDefault ?? ownSettings.get(name)!.initial;
+  }
+
   #mark(): Mark {
     this.step += 1;
     return { step: this.step, lasting: this.#lasting, current: this.#current };
@@ -129,4 +159,9 @@ export class Transaction {
     if (index < 0) throw failure('3B001', `savepoint "${name}" does not exist`);
     return index;
   }
+}
+
+/** Returns whether a setting is a mode of one transaction, such as its isolation level. */
+function isMode(name: string): boolean {
+  return name === isolation || name === 'transaction_read_only';
 }

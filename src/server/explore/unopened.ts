@@ -1,17 +1,15 @@
-import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import type { Unopened } from '../../node/tables.ts';
-import { type Clock, pause } from '../../runtime/clock.ts';
+import { pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
+import { type SampleParts, sampleTopics } from './samples.ts';
 import type { Opening, Topics } from './topics.ts';
 
-interface UnopenedParts {
+interface UnopenedParts extends SampleParts {
   readonly topics: Topics;
   readonly open: OpenTables<Opening>;
-  readonly kafka: KafkaClient;
-  readonly clock: Clock;
 }
 
 /** The list of topics is cached for this long, because tools send dozens of statements about the catalogue in a row. */
@@ -21,7 +19,8 @@ const lookEveryMs = 20;
 /**
  * Returns the object through which SQL lists Kafka's topics, and opens a topic as a table when a statement names it.
  */
-export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): Unopened {
+export function unopenedTopics(parts: UnopenedParts): Unopened {
+  const { topics, open, kafka, clock } = parts;
   let listed = { names: [] as readonly string[], untilMs: 0 };
   return {
     async names() {
@@ -34,6 +33,11 @@ export function unopenedTopics({ topics, open, kafka, clock }: UnopenedParts): U
       return names;
     },
     openLog: (name, signal) => topics.openLog(name, signal),
+    samples: (names, signal) => sampleTopics(parts, names, signal),
+    async recordCounts() {
+      const all = await kafka.listTopics();
+      return new Map(all.flatMap(({ name, records }) => (records === undefined ? [] : [[name, records]])));
+    },
     doubtsOf: (name) => open.about(name)?.notes ?? [],
     async open(name, signal) {
       if (!/^[\w.-]{1,249}$/.test(name)) return;

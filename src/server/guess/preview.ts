@@ -80,7 +80,7 @@ function recordEntry(record: SampledRecord, format: TableFormat): string {
 /**
  * Encodes the record as a table of records stores it. The result is a latin1 string, with one character for each byte.
  */
-function rowOf({ key, value, headers, partition, offset, timestampMs }: SampledRecord): string {
+export function rowOf({ key, value, headers, partition, offset, timestampMs }: SampledRecord): string {
   const head = Buffer.alloc(headBytes);
   const json = Buffer.from(headers === undefined ? '' : headersJson(headers));
   writeRowKey(head, partition, offset);

@@ -1,5 +1,6 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { TableShape } from '../copy/shape.ts';
+import { quoted as literal } from '../dialect/value.ts';
 import type { ListedTable, NamedColumn } from '../link.ts';
 import { quoted, shortName } from '../routing/names.ts';
 import type { Relation, Route } from '../routing/route.ts';
@@ -15,6 +16,11 @@ const aboutColumns =
   /^(pg_(attribute|attrdef|constraint|index|indexes)|relnatts|(rel)?hasindex(es)?|has_column_privilege|pg_get_serial_sequence|columns|column_\w+|\w+_column_\w+|\w+_constraints|constraint_\w+)$/;
 /** Matches the functions and types that take a table's name as input, such as `regclass` and `pg_table_size`. */
 const aboutTables = /^((to_)?reg(class|type)|has_\w+_privilege|pg_\w+_size|\w+_to_xml\w*|\w+_description)$/;
+/** Matches the columns and the function that estimate a table's rows. */
+const estimateColumns = /^(reltuples|n_live_tup|pg_stat_get_live_tuples)$/;
+const estimateRelations = /^pg_(class|stat_(all|user)_tables)$/;
+/** Tools write these constants for schemas and for kinds of relations, whatever topics have such names. */
+const commonConstants = /^(.|public|pg_catalog|information_schema)$/;
 /**
  * The number of a file that does not exist. Stand-in tables point to it, so a statement that reads one fails instead of
  * finding no rows. PostgreSQL opens a table's file when it plans the statement.
@@ -22,6 +28,12 @@ const aboutTables = /^((to_)?reg(class|type)|has_\w+_privilege|pg_\w+_size|\w+_t
 const missingFile = 4_000_000_000;
 /** Tables are created in batches of this size, because a transaction can hold only a limited number of locks. */
 const tablesAtOnce = 50;
+
+/** Names the tables whose columns a statement on the catalogue needs, by the way in which they are found. */
+export interface Concerned {
+  readonly read: readonly string[];
+  readonly sampled: readonly string[];
+}
 
 /**
  * Keeps an empty stand-in table in PGlite for each table that this process's clients may read, and answers statements
@@ -56,6 +68,21 @@ export class Catalogue {
     const has = (pattern: RegExp): boolean => [...words].some((word) => pattern.test(word));
     if (has(aboutColumns)) return 'columns';
     return relations.length > 0 || has(aboutTables) ? 'names' : 'nothing';
+  }
+
+  needsEstimates({ words }: Route): boolean {
+    return [...words].some((word) => estimateColumns.test(word) || (words.has('*') && estimateRelations.test(word)));
+  }
+
+  /**
+   * Sets the estimate of each table's rows. PostgreSQL's -1 says that there is none. `relpages` must stay 0, or DuckDB
+   * would read ranges of `ctid` through an exported snapshot.
+   */
+  estimate(counts: ReadonlyMap<string, number>): void {
+    const json = JSON.stringify(Object.fromEntries([...counts].map(([name, count]) => [shortName(name), count])));
+    const count = `coalesce((${literal(json)}::jsonb ->> relname::text)::real, -1)`;
+    this.#postgres.define(`update pg_class set reltuples = ${count}
+      where relnamespace = 'public'::regnamespace and relkind = 'r' and reltuples <> ${count}`);
   }
 
   /** Creates each listed table that PGlite lacks, without columns, and drops the tables that are not listed. */
@@ -96,23 +123,31 @@ export class Catalogue {
   /**
    * Selects the tables whose columns must be defined in PGlite before a catalogue statement runs. All tables that the
    * node has in memory (`isOpen`) are selected. `explore` also lists topics as tables before it has read them. Such a
-   * table is selected only if its name or OID appears in the statement's constants or parameters.
+   * table is read if its name or OID appears in the statement's constants or parameters. If the statement names no
+   * table, or has a pattern, the others are sampled.
    */
-  concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): ListedTable[] {
-    if (tables.every(({ isOpen }) => isOpen)) return [...tables];
+  concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): Concerned {
+    if (tables.every(({ isOpen }) => isOpen)) return { read: tables.map(({ name }) => name), sampled: [] };
     const texts = [...constants, ...parameters.flatMap(readingsOf)];
     const words = new Set(texts.flatMap((text) => text.replaceAll('\\', '').split(/[^\w.~-]+/)));
     const text = "select relname, oid from pg_class where relnamespace = 'public'::regnamespace";
     for (const [name, oid] of this.#postgres.rows({ text }) as string[][]) {
       if (words.has(oid!) || words.has(`public.${name}`)) words.add(name!);
     }
-    return tables.filter(({ name, isOpen }) => isOpen || words.has(name) || words.has(shortName(name)));
+    const isNamed = ({ name }: ListedTable): boolean => words.has(name) || words.has(shortName(name));
+    const isRead = (table: ListedTable): boolean => table.isOpen || isNamed(table);
+    const isSpecific =
+      tables.some((table) => isNamed(table) && !commonConstants.test(table.name)) && !texts.some((each) => /[\w.-]%/.test(each));
+    const sampled = isSpecific ? [] : tables.filter((table) => !isRead(table));
+    return { read: tables.filter(isRead).map(({ name }) => name), sampled: sampled.map(({ name }) => name) };
   }
 
   /** Runs a statement that names none of our tables. */
-  answer(statement: Statement): Answer {
+  answer(statement: Statement, { words }: Route): Answer {
+    // Passing the door's settings costs PGlite two statements, so only the functions that need them get them.
+    const isAboutSettings = words.has('set_config') || words.has('current_setting');
     try {
-      return this.#postgres.answer(statement);
+      return this.#postgres.answer(isAboutSettings ? statement : { ...statement, ownSettings: undefined });
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       const { state, message } = error.fault;

@@ -1,7 +1,8 @@
 import { PGlite, protocol } from '@electric-sql/pglite';
 import { withCommas } from '../../runtime/with-commas.ts';
+import { changeableSettings } from '../settings.ts';
 import { SqlError } from '../sql-error.ts';
-import type { Cell, Description, ResultColumn, Settings, Statement } from '../statement.ts';
+import type { Cell, Description, ResultColumn, SettingChange, Settings, Statement } from '../statement.ts';
 import { cacheFile, readCache, writeCache } from './data-files.ts';
 
 export interface Analysis extends Description {
@@ -12,9 +13,11 @@ export interface Analysis extends Description {
 export interface Answer {
   readonly columns: readonly ResultColumn[];
   readonly rows: Cell[][];
+  readonly changes: readonly SettingChange[];
 }
 
 interface Reply {
+  changes: SettingChange[];
   readonly rows: Cell[][];
   readonly parameterTypes: number[];
   readonly columns: ResultColumn[];
@@ -27,6 +30,7 @@ const { serialize } = protocol;
  * Linux leaves as it is.
  */
 const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
+const changesMax = 200;
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
 /** PostgreSQL's logging is turned off, because the log would contain the clients' statements. */
@@ -43,17 +47,48 @@ const harmlessVolatile =
  */
 const sizeFunctions =
   `relation_size(regclass) relation_size(regclass,text) total_relation_size(regclass) table_size(regclass)
-  indexes_size(regclass) database_size(name) database_size(oid) tablespace_size(name) tablespace_size(oid) stat_get_live_tuples(oid)`
+  indexes_size(regclass) database_size(name) database_size(oid) tablespace_size(name) tablespace_size(oid)`
     .split(/\s+/)
     .map((each) => `create or replace function pg_catalog.pg_${each} returns bigint stable return null::bigint;`);
+/** Lets `n_live_tup` show `reltuples`. The planner does not inline a body with a subquery, so there are two functions. */
+const liveTuples = `create function pg_catalog.estimated_rows(oid) returns bigint stable
+    return (select nullif(reltuples, -1)::bigint from pg_class where oid = $1);
+  create or replace function pg_catalog.pg_stat_get_live_tuples(oid) returns bigint stable return estimated_rows($1);`;
+/** PostgreSQL holds `Statement.ownSettings` as JSON in a setting of this name. */
+const ownSettingsName = 'bitacora.own_settings';
 /**
- * Replaces `set_config` with a version that accepts only the two calls that asyncpg and pgAdmin make on connecting.
- * Neither call changes a setting's value.
+ * Replaces `current_setting` and `set_config` with versions that know the door's own settings. `set_config` changes a
+ * setting only for the rest of the statement, and reports the call in a notice, so that the door can check and keep it.
+ * It does not touch a setting that clients may not change, or one that would disturb PGlite. Without a session, it
+ * accepts only two calls that change nothing.
  */
-const setConfig = `alter function set_config rename to real_set_config;
-  create function pg_catalog.set_config(text, text, boolean) returns text language plpgsql as $$ begin
-    if ($1, $2) in (('jit', 'off'), ('bytea_output', 'hex')) then return $2; end if;
-    raise feature_not_supported using message = 'The function set_config is not supported.', hint = 'Use SET.';
+const settingFunctions = `alter function set_config rename to real_set_config;
+  alter function current_setting(text) rename to real_current_setting;
+  alter function current_setting(text, boolean) rename to real_current_setting;
+  create function pg_catalog.own_settings() returns jsonb stable
+    return nullif(real_current_setting('${ownSettingsName}', true), '')::jsonb;
+  create function pg_catalog.current_setting(text, boolean default false) returns text stable strict
+    return coalesce(own_settings() ->> lower($1), real_current_setting($1, $2));
+  create function pg_catalog.set_config(text, text, boolean) returns text language plpgsql security definer as $$
+  declare setting text := lower($1); shown text := $2; own jsonb := own_settings();
+  begin
+    if own is null then
+      if ($1, $2) in (('jit', 'off'), ('bytea_output', 'hex')) then return $2; end if;
+      raise feature_not_supported using message = 'The function set_config is not supported outside the SQL port.',
+        hint = 'Each statement stands alone here. For a time zone, give "zone" or --zone.';
+    end if;
+    if $1 is null or $2 is null then
+      raise feature_not_supported using message = 'NULL in set_config is not supported.', hint = 'Use RESET.';
+    end if;
+    if (own ? setting or setting = any ('{${[...changeableSettings.keys()]}}'))
+      and setting not in ('client_encoding', 'transaction_timeout') then
+      shown := real_set_config(setting, $2, true);
+    end if;
+    if own ? setting then
+      perform real_set_config('${ownSettingsName}', (own || jsonb_build_object(setting, shown))::text, true);
+    end if;
+    raise info 'set_config' using detail = json_build_object('name', setting, 'value', shown, 'isLocal', $3 is true);
+    return shown;
   end $$;`;
 /**
  * The SQL that prepares PGlite's database. It includes a workaround for psql 15 and 16, which read the columns
@@ -68,7 +103,8 @@ const setUp = `create role reader;
   update pg_database set datname = 'bitacora' where datname = current_database();
   update pg_proc set proacl = '{postgres=X/postgres}' where proname in ('pg_prepared_statement', 'pg_cursor')
     or provolatile = 'v' and proname !~ '${harmlessVolatile}';
-  ${setConfig}`;
+  ${liveTuples}
+  ${settingFunctions}`;
 
 /**
  * PostgreSQL inside this process, with empty tables. All calls are synchronous, so statements that run at the same time
@@ -135,8 +171,8 @@ export class Postgres {
    * Runs a client's statement under the read-only database role `reader`, and returns its columns and rows. The result
    * is limited in size. Throws a `SqlError`.
    */
-  answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Answer {
-    this.#use('reader', settings);
+  answer({ text, parameterTypes = [], parameters = [], binary = [], settings, ownSettings }: Statement): Answer {
+    this.#use('reader', ownSettings ? { ...settings, [ownSettingsName]: JSON.stringify(ownSettings) } : settings);
     const rest = [serialize.describe({ type: 'P' }), serialize.execute({ rows: rowsMax + 1 })];
     return this.#run(text, parameterTypes, parameters, binary, rest);
   }
@@ -214,7 +250,7 @@ export class Postgres {
     if (this.#isBroken) throw broken();
     if (length > replyBytesMax) throw tooLarge();
     const bytes = Buffer.from(buffer, byteOffset, length);
-    const reply: Reply = { rows: [], parameterTypes: [], columns: [], tree: '' };
+    const reply: Reply = { rows: [], parameterTypes: [], columns: [], changes: [], tree: '' };
     for (let at = 0; at < bytes.length; at += 1 + bytes.readInt32BE(at + 1)) {
       const body = bytes.subarray(at + 5, at + 1 + bytes.readInt32BE(at + 1));
       const kind = String.fromCharCode(bytes[at]!);
@@ -223,7 +259,12 @@ export class Postgres {
       else if (kind === 'T') reply.columns.push(...columnsOf(body));
       else if (kind === 't') for (let i = 2; i < body.length; i += 4) reply.parameterTypes.push(body.readUInt32BE(i));
       else if (kind === 'N' && fieldsOf(body).M === 'parse tree:') reply.tree = fieldsOf(body).D!;
-      else if (kind === 'E') {
+      else if (kind === 'N' && fieldsOf(body).M === 'set_config') {
+        const change = JSON.parse(fieldsOf(body).D!) as SettingChange;
+        const others = reply.changes.filter(({ name, isLocal }) => name !== change.name || isLocal !== change.isLocal);
+        // Only names that the door will refuse can fill the list, so the rest need not be kept.
+        if (others.length < changesMax) reply.changes = [...others, change];
+      } else if (kind === 'E') {
         const { C, M, D, H, P } = fieldsOf(body);
         throw new SqlError({ state: C!, message: M!, detail: D, hint: H, position: P ? Number(P) : undefined });
       }

@@ -10,6 +10,7 @@ import { shortName } from '../routing/names.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { OpenResults } from './open-results.ts';
+import { PinnedTables } from './pinned-tables.ts';
 
 /** A job of the node, as the code in the SQL process sees it. */
 export interface Task {
@@ -28,11 +29,17 @@ export interface DuckOptions {
   onUnwell(health: Health): void;
 }
 
-export interface DuckRun {
-  readonly statement: Statement;
+/** Says which rows a statement reads. */
+export interface Reading {
   readonly tables: readonly string[];
+  /** The tables of the statement's transaction, if it pins them. */
+  readonly pinned: PinnedTables | undefined;
   /** If this is set, the statement reads only the row with this `_key`. */
-  readonly key: string | undefined;
+  readonly key?: string | undefined;
+}
+
+export interface DuckRun extends Reading {
+  readonly statement: Statement;
   /** Resolves with a function that defines a table's columns in PGlite. */
   readonly definer: Promise<(shape: TableShape) => void>;
 }
@@ -74,9 +81,22 @@ export class Duck {
     });
   }
 
-  async shapes(names: readonly string[], task: Task): Promise<TableShape[]> {
+  /** Begins a transaction that pins tables. It lasts until the task ends. */
+  begin(task: Task): PinnedTables {
+    const pinned = new PinnedTables(this.#options.clock);
+    this.#results.addTransaction(pinned, task.signal);
+    return pinned;
+  }
+
+  /** Returns the columns of the tables. With `pinned`, it pins the tables, so that they keep these columns. */
+  async shapes(tables: readonly string[], task: Task, pinned?: PinnedTables): Promise<readonly TableShape[]> {
+    if (pinned !== undefined) {
+      const open = await this.#open({ tables, pinned }, task).catch(this.#fail);
+      await open.close();
+      return open.tables;
+    }
     const copies = await this.#copies;
-    return copying(task, [], (ask) => copies.shapes(names, ask, task.signal)).catch(this.#fail);
+    return copying(task, [], (ask) => copies.shapes(tables, ask, task.signal)).catch(this.#fail);
   }
 
   /** Runs a statement on the copies of its tables. The result is freed when the task ends. */
@@ -84,23 +104,28 @@ export class Duck {
     return this.#results.withRoom(() => this.#run(run, task)).catch(this.#fail);
   }
 
-  async #run({ statement, tables, key, definer }: DuckRun, task: Task): Promise<DuckResult> {
+  async #open({ tables, key, pinned }: Reading, task: Task): Promise<OpenTables> {
     const copies = await this.#copies;
-    const copy = (): Promise<OpenTables> => copying(task, tables, (ask) => copies.open(tables, ask, key, task.signal));
-    const openTables = (): Promise<OpenTables> =>
-      this.#results.withRoom(copy).catch((error: unknown) => {
+    const { signal } = task;
+    const open = (ask: Ask) => pinned?.open(copies, tables, ask, signal) ?? copies.open(tables, ask, key, signal);
+    return this.#results
+      .withRoom(() => copying(task, tables, open))
+      .catch((error: unknown) => {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         throw error;
       });
+  }
+
+  async #run({ statement, definer, ...reading }: DuckRun, task: Task): Promise<DuckResult> {
     // Opening the tables copies their rows into DuckDB, and begins a transaction. The copying need not wait for the
     // translator from PostgreSQL's SQL (`Dialect`) to start. But the translator registers functions in DuckDB when it
     // starts, and an earlier transaction cannot see them. So copy the rows now, end that transaction, and open the
     // tables again once the translator has started.
     if (!this.#hasStarted) {
-      await (await openTables()).close();
+      await (await this.#open(reading, task)).close();
       await this.started;
     }
-    const open = await openTables();
+    const open = await this.#open(reading, task);
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
       // Do not await anything between defining the tables and `dialect.run`. Another statement could redefine their

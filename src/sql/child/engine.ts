@@ -3,11 +3,12 @@ import { systemClock } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { binaryForms } from '../binary-forms.ts';
-import { Catalogue } from '../catalogue/catalogue.ts';
+import { Catalogue, type Concerned } from '../catalogue/catalogue.ts';
 import { Postgres } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
-import type { Batch, Call, Health, ListedTable, NamedDescription, Replies, ResultHead } from '../link.ts';
+import { firstNotices } from '../limits.ts';
+import { type Batch, type Call, type Health, type ListedTable, lostPins, type NamedDescription, type Replies, type ResultHead } from '../link.ts';
 import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
 import { keyOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
 import { parsedOf, treesOf } from '../routing/split.ts';
@@ -16,13 +17,17 @@ import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
 import { withHint } from './advice.ts';
 import { Batches } from './batches.ts';
-import { Duck, type Task } from './duck.ts';
+import { Duck, type Reading, type Task } from './duck.ts';
+import { checkListedTypes, listedTypesOf } from './listed-types.ts';
+import type { PinnedTables } from './pinned-tables.ts';
+import { Samples } from './samples.ts';
 
 interface Parts {
   readonly postgres: Postgres;
   readonly catalogue: Catalogue;
 }
 
+const noticesMax = 20;
 const cachedTextsMax = 256;
 const cachedLengthMax = 16 * 1024;
 /** PostgreSQL gives these SQLSTATEs if a table's name needs quotes and lacks them. */
@@ -39,6 +44,8 @@ export class Engine {
   readonly #splits = new Map<string, Parsed[]>();
   readonly #routes = new Map<string, Route>();
   readonly #results = new WeakMap<Task, () => Promise<Batch>>();
+  readonly #transactions = new Map<string, PinnedTables>();
+  readonly #samples = new Samples(systemClock);
 
   constructor(bytesMax: number) {
     const onUnwell = (health: Health): void => {
@@ -51,6 +58,18 @@ export class Engine {
   }
 
   async answer(call: Call, task: Task): Promise<Replies[Call['kind']]> {
+    if (call.kind === 'begin') {
+      this.#transactions.set(call.transaction, this.#duck.begin(task));
+      task.signal.addEventListener('abort', () => this.#transactions.delete(call.transaction));
+      return undefined;
+    }
+    if (!('transaction' in call) || call.transaction === undefined) return this.#answer(call, task, undefined);
+    const pinned = this.#transactions.get(call.transaction);
+    if (pinned === undefined) throw lostPins('It has ended while the statement waited for its turn.');
+    return pinned.during(() => this.#answer(call, task, pinned));
+  }
+
+  async #answer(call: Exclude<Call, { kind: 'begin' }>, task: Task, pinned: PinnedTables | undefined): Promise<Replies[Call['kind']]> {
     await this.#parser;
     if (call.kind === 'next') return this.#results.get(task)!();
     if (call.kind === 'setting') return this.#setting(call.name, call.value);
@@ -62,8 +81,8 @@ export class Engine {
       const statement = { ...call.statement, text: route.text };
       return await this.#withTables<Replies['run' | 'describe']>(route, task, (tables) =>
         call.kind === 'run'
-          ? this.#run(statement, route, tables, task)
-          : this.#describe(statement, route, tables, task),
+          ? this.#run(statement, route, { tables, pinned }, task)
+          : this.#describe(statement, route, { tables, pinned }, task),
       );
     } catch (error) {
       if (!(error instanceof SqlError && quotingStates.has(error.fault.state))) throw error;
@@ -117,8 +136,8 @@ export class Engine {
     });
   }
 
-  async #describe(statement: Statement, route: Route, tables: string[], task: Task): Promise<NamedDescription> {
-    const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task);
+  async #describe(statement: Statement, route: Route, { tables, pinned }: Reading, task: Task): Promise<NamedDescription> {
+    const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task, pinned);
     const { postgres, catalogue } = await this.#parts;
     // PostgreSQL resolves constants such as 'orders'::regclass while it parses, so the tables must exist even to
     // describe the statement.
@@ -132,23 +151,25 @@ export class Engine {
     }
   }
 
-  async #run(statement: Statement, route: Route, tables: string[], task: Task): Promise<Replies['run']> {
-    if (tables.length === 0) return this.#runInPostgres(statement, route, task);
+  async #run(statement: Statement, route: Route, reading: Reading, task: Task): Promise<Replies['run']> {
+    const { tables, pinned } = reading;
+    if (tables.length === 0) return this.#runInPostgres(statement, route, pinned, task);
     if (route.hasBrokenName) throw unsupported('An alias with a line break', 'Choose a name on one line.');
     const shapes: TableShape[] = [];
     const definer = this.#parts.then(({ catalogue }) => (shape: TableShape) => {
+      checkListedTypes(statement.listedTypes, shape, route.words);
       shapes.push(shape);
       catalogue.define(shape);
     });
     const rows = await this.#duck
-      .run({ statement, tables, key: keyOf(route, statement), definer }, task)
+      .run({ ...reading, statement, key: keyOf(route, statement), definer }, task)
       .catch((error: unknown) => {
         throw withHint(error, route, shapes);
       });
     const parts = await this.#parts;
     const batches = new Batches(() => rows.next());
     const next = async (): Promise<Batch> => {
-      const batch = await batches.next();
+      const batch = await (pinned?.during(() => batches.next()) ?? batches.next());
       toBinary(batch.rows, rows.columns, statement.binary ?? [], parts);
       return batch;
     };
@@ -159,33 +180,45 @@ export class Engine {
     });
   }
 
-  async #runInPostgres(statement: Statement, route: Route, task: Task): Promise<Replies['run']> {
+  async #runInPostgres(statement: Statement, route: Route, pinned: PinnedTables | undefined, task: Task): Promise<Replies['run']> {
     // Do not run the statement before this process has sent `ready` to the node, because the node starts the
     // statement's timer only after that message. PGlite blocks the process, so a statement that began sooner would hold
     // up the message, and run without a time limit.
     await this.started;
     const { catalogue } = await this.#parts;
     const needs = catalogue.needsOf(route);
-    const notices: string[] = [];
-    if (needs !== 'nothing') {
-      const tables = await tablesFor(task);
-      catalogue.list(tables);
-      for (const { name } of needs === 'columns' ? catalogue.concerned(tables, route, statement) : []) {
-        try {
-          catalogue.define((await this.#duck.shapes([name], task))[0]!);
-        } catch (error) {
-          task.signal.throwIfAborted();
-          const reason = error instanceof BitacoraError ? error.detail : (error as Error).message;
-          notices.push(`The columns of table "${name}" may be missing or old. ${reason}`);
-        }
-      }
-    }
+    const tables = needs === 'nothing' ? undefined : await tablesFor(task);
+    if (tables !== undefined) catalogue.list(tables);
+    const { shapes, notices } =
+      needs === 'columns' ? await this.#columns(catalogue.concerned(tables!, route, statement), pinned, task) : { shapes: [], notices: [] };
+    const estimates = catalogue.needsEstimates(route) ? await task.ask<Map<string, number> | undefined>({ kind: 'estimates' }) : undefined;
     task.signal.throwIfAborted();
     task.enter('blocking');
-    const { columns, rows } = catalogue.answer(statement);
+    // Nothing is awaited from here to the answer, because another statement could define other columns meanwhile.
+    for (const shape of shapes) catalogue.define(shape);
+    if (estimates !== undefined) catalogue.estimate(estimates);
+    const { columns, rows, changes } = catalogue.answer(statement, route);
     const chunks = [rows];
     const batches = new Batches(async () => chunks.pop());
-    return this.#begin(task, () => batches.next(), { columns: catalogue.named(columns), positions: {}, notices });
+    const listedTypes = statement.ownSettings && listedTypesOf(shapes);
+    return this.#begin(task, () => batches.next(), { columns: catalogue.named(columns), positions: {}, notices, changes, listedTypes });
+  }
+
+  /** Finds the columns that a statement on the catalogue asks for. It pins no table, because it reads no rows. */
+  async #columns({ read, sampled }: Concerned, pinned: PinnedTables | undefined, task: Task): Promise<{ shapes: TableShape[]; notices: readonly string[] }> {
+    const isPinned = (name: string): boolean => pinned?.shapeOf(name) !== undefined;
+    const { shapes, notices } = await this.#samples.of(sampled.filter((name) => !isPinned(name)), task);
+    for (const name of [...read, ...sampled.filter(isPinned)]) {
+      const kept = pinned?.shapeOf(name);
+      try {
+        shapes.push(kept ?? (await this.#duck.shapes([name], task))[0]!);
+      } catch (error) {
+        task.signal.throwIfAborted();
+        const reason = error instanceof BitacoraError ? error.detail : (error as Error).message;
+        notices.push(`The columns of table "${name}" may be missing or old. ${reason}`);
+      }
+    }
+    return { shapes, notices: firstNotices(notices, noticesMax) };
   }
 
   async #begin(task: Task, next: () => Promise<Batch>, head: ResultHead): Promise<Replies['run']> {

@@ -1,6 +1,7 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { OpenTables } from '../copy/copies.ts';
 import type { Rows } from '../dialect/dialect.ts';
+import { lostPins } from '../link.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 
 /** A result counts as idle if nobody has asked for its next rows for this long. */
@@ -12,9 +13,19 @@ const workShareMax = 1 / 8;
 /** Interrupts are repeated at this interval, because DuckDB forgets one that comes before a query has begun. */
 const interruptEveryMs = 20;
 
-/** Keeps track of the results that are open in DuckDB, so that idle ones can give way when memory runs out. */
+/** Keeps versions of tables in memory, and can give them up. */
+export interface MemoryHolder {
+  readonly isIdle: boolean;
+  outdatedBytes(): number;
+  close(reason: unknown): Promise<void>;
+}
+
+/**
+ * Keeps track of the results that are open in DuckDB, and of the transactions that pin tables, so that idle ones can
+ * give way when memory runs out.
+ */
 export class OpenResults {
-  readonly #results = new Set<OpenResult>();
+  readonly #results = new Set<MemoryHolder>();
   readonly #workBytes: () => Promise<number>;
   readonly #bytesMax: number;
   readonly #clock: Clock;
@@ -48,6 +59,12 @@ export class OpenResults {
     }
   }
 
+  /** Keeps track of a transaction's tables, and frees them when the signal aborts. */
+  addTransaction(tables: MemoryHolder, signal: AbortSignal): void {
+    this.#results.add(tables);
+    signal.addEventListener('abort', () => this.#close(tables, signal.reason));
+  }
+
   /** Runs `work`. If memory runs out, it closes the idle results that hold memory, and runs `work` again. */
   async withRoom<T>(work: () => Promise<T>): Promise<T> {
     for (;;) {
@@ -66,24 +83,27 @@ export class OpenResults {
    */
   async #closeIdle(): Promise<boolean> {
     if (this.#idle.length === 0) return false;
-    let costly = this.#idle.filter(({ tables }) => tables.outdatedBytes() > outdatedBytesMax);
-    if (costly.length === 0 && (await this.#workBytes()) > this.#bytesMax * workShareMax) costly = this.#idle;
-    await Promise.all(costly.map((result) => this.#close(result, displaced())));
+    let costly = this.#idle.filter((each) => each.outdatedBytes() > outdatedBytesMax);
+    if (costly.length === 0 && (await this.#workBytes()) > this.#bytesMax * workShareMax) {
+      costly = this.#idle.filter((each) => each instanceof OpenResult);
+    }
+    const reasonFor = (each: MemoryHolder) => (each instanceof OpenResult ? displaced() : lostPins(displaced().message));
+    await Promise.all(costly.map((each) => this.#close(each, reasonFor(each))));
     return costly.length > 0;
   }
 
-  get #idle(): OpenResult[] {
+  get #idle(): MemoryHolder[] {
     return [...this.#results].filter(({ isIdle }) => isIdle);
   }
 
-  async #close(result: OpenResult, reason: unknown): Promise<void> {
+  async #close(result: MemoryHolder, reason: unknown): Promise<void> {
     if (this.#results.delete(result)) await result.close(reason);
   }
 }
 
 /** The result of one statement, with the transaction in which it reads its tables. */
-class OpenResult {
-  readonly tables: OpenTables;
+class OpenResult implements MemoryHolder {
+  readonly #tables: OpenTables;
   readonly #running: Promise<Rows>;
   readonly #clock: Clock;
   readonly #closing = new AbortController();
@@ -93,7 +113,7 @@ class OpenResult {
   #isRead = false;
 
   constructor(tables: OpenTables, running: Promise<Rows>, clock: Clock) {
-    this.tables = tables;
+    this.#tables = tables;
     this.#running = running;
     this.#work = running;
     this.#clock = clock;
@@ -101,6 +121,10 @@ class OpenResult {
 
   get isIdle(): boolean {
     return this.#clock.monotonicMs() - this.#waitsSinceMs >= idleAfterMs;
+  }
+
+  outdatedBytes(): number {
+    return this.#tables.outdatedBytes();
   }
 
   async next(): ReturnType<Rows['next']> {
@@ -117,7 +141,7 @@ class OpenResult {
   /** Interrupts the work if it is under way, and frees the result and its transaction. `next` then throws `reason`. */
   async close(reason: unknown): Promise<void> {
     this.#closing.abort(reason);
-    const { connection } = this.tables;
+    const { connection } = this.#tables;
     const isRead = this.#isRead;
     const timer = setInterval(() => connection.interrupt(), interruptEveryMs);
     const [, rows] = await Promise.allSettled([this.#work, this.#running]);
@@ -126,7 +150,7 @@ class OpenResult {
     // block this thread until they finish.
     connection.interrupt();
     if (rows.status === 'fulfilled') rows.value.close();
-    await this.tables.close(isRead);
+    await this.#tables.close(isRead);
   }
 }
 

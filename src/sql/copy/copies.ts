@@ -19,6 +19,23 @@ export interface OpenTables extends Snapshot {
   outdatedBytes(): number;
 }
 
+/** A table's copy as it was at one moment. */
+interface Version extends Pick<Copy, 'gapNotices' | 'columnNotices'> {
+  readonly table: CopiedTable;
+  readonly positions: readonly number[];
+  /** Estimates the version's size if the copy has since been replaced or dropped. Otherwise it returns 0. */
+  outdatedBytes(): number;
+}
+
+/** A version that later statements can open too, until it is released. */
+export interface Pin extends Version {
+  /** Never rejects. Statements that have opened the version keep their rows. */
+  release(): Promise<void>;
+}
+
+/** Takes the current versions of tables. Their copies stay locked until it has finished. */
+type Use<T> = (versions: Version[]) => Promise<T>;
+
 const noticesMax = 20;
 
 /**
@@ -48,13 +65,26 @@ export class Copies {
    * rows with that `_key` are then fetched, and the table is not copied.
    */
   async open(names: readonly string[], ask: Ask, key?: string, signal?: AbortSignal): Promise<OpenTables> {
-    try {
-      return await (key === undefined ? this.#openAll(names, ask, signal) : this.#openRow(names[0]!, key, ask, signal));
-    } catch (error) {
-      throw isOutOfMemory(error)
-        ? new SqlError({ state: '53200', message: 'The tables do not fit into memory.' })
-        : error;
-    }
+    if (key !== undefined) return this.#openRow(names[0]!, key, ask, signal).catch(fail);
+    return this.#openAll(names, ask, signal, (versions) => this.openPinned(versions)).catch(fail);
+  }
+
+  /** Updates the copies of the tables, and pins them. The caller must release each pin. */
+  async pin(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<Pin[]> {
+    const pinned = (version: Version): Pin => ({ ...version, release: this.#snapshots.pin(version.table.relation) });
+    return this.#openAll(names, ask, signal, async (versions) => versions.map(pinned)).catch(fail);
+  }
+
+  /** Opens versions for one statement. Each must be pinned, or its copy locked. */
+  async openPinned(versions: readonly Version[]): Promise<OpenTables> {
+    const tables = versions.map(({ table }) => table);
+    return {
+      ...(await this.#snapshots.take(tables.map(({ relation }) => relation))),
+      outdatedBytes: () => versions.reduce((sum, version) => sum + version.outdatedBytes(), 0),
+      tables,
+      positions: Object.fromEntries(versions.map(({ table, positions }) => [table.name, positions])),
+      notices: noticesOf(versions),
+    };
   }
 
   async #openRow(name: string, key: string, ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
@@ -75,15 +105,15 @@ export class Copies {
   }
 
   /**
-   * Brings DuckDB's copies of the tables up to date, and opens them for one statement. If memory runs out, it drops the
+   * Brings DuckDB's copies of the tables up to date, and passes them to `use`. If memory runs out, it drops the
    * idle copies of other tables from DuckDB, and tries once more. The table that ran out of memory is then copied
    * afresh, which also frees the space of its deleted rows.
    */
-  async #openAll(names: readonly string[], ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
+  async #openAll<T>(names: readonly string[], ask: Ask, signal: AbortSignal | undefined, use: Use<T>): Promise<T> {
     const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);
     for (let mayDrop = true; ; ) {
       try {
-        const opening = await this.#tryToOpen(names, ask, signal);
+        const opening = await this.#tryToOpen(names, ask, signal, use);
         if (opening !== undefined) return opening;
       } catch (error) {
         const others = [...this.#copies.values()].filter((copy) => copy.isDroppable && !names.includes(copy.name));
@@ -95,14 +125,15 @@ export class Copies {
   }
 
   /**
-   * Updates the copies of the tables, and begins a DuckDB transaction on them. Returns undefined if the node has ended
+   * Updates the copies of the tables, and passes them to `use`. Returns undefined if the node has ended
    * its stream of rows (feed) for one of the tables. The caller must then try again.
    */
-  async #tryToOpen(
+  async #tryToOpen<T>(
     names: readonly string[],
     ask: Ask,
     signal: AbortSignal | undefined,
-  ): Promise<OpenTables | undefined> {
+    use: Use<T>,
+  ): Promise<T | undefined> {
     // All statements lock tables in sorted order, so they cannot deadlock.
     const sorted = [...new Set(names)].sort();
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
@@ -120,19 +151,7 @@ export class Copies {
         if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
       }
       for (const copy of copies) await copy.flush(true);
-      const relations = copies.map(({ relation }) => relation!);
-      const sizes = copies.map(({ storedBytes }) => storedBytes);
-      return {
-        ...(await this.#snapshots.take(relations)),
-        outdatedBytes: () =>
-          sizes.reduce((sum, bytes, i) => sum + (copies[i]!.relation === relations[i] ? 0 : bytes), 0),
-        tables: names.map((name) => {
-          const { shape, relation, storedNames } = this.#copy(name);
-          return { ...shape, relation: relation!, storedNames };
-        }),
-        positions: Object.fromEntries(copies.map(({ name, moment }) => [name, moment!.positions])),
-        notices: noticesOf(copies),
-      };
+      return use(names.map((name) => versionOf(this.#copy(name))));
     });
   }
 
@@ -162,11 +181,26 @@ export class Copies {
   }
 }
 
+function versionOf(copy: Copy): Version {
+  const { shape, relation, storedNames, storedBytes, moment, gapNotices, columnNotices } = copy;
+  return {
+    table: { ...shape, relation: relation!, storedNames },
+    positions: moment!.positions,
+    gapNotices,
+    columnNotices,
+    outdatedBytes: () => (copy.relation === relation ? 0 : storedBytes),
+  };
+}
+
+function fail(error: unknown): never {
+  throw isOutOfMemory(error) ? new SqlError({ state: '53200', message: 'The tables do not fit into memory.' }) : error;
+}
+
 /**
  * Returns the warnings to send to the SQL client about the tables that its statement reads, at most `noticesMax`.
  * Warnings about missing rows and values take priority over those about columns.
  */
-function noticesOf(copies: readonly Copy[]): readonly string[] {
+function noticesOf(copies: readonly (Copy | Version)[]): readonly string[] {
   const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];
   return firstNotices(all, noticesMax);
 }

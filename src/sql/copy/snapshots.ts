@@ -1,4 +1,5 @@
 import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import { addToCount } from '../../runtime/maps.ts';
 
 /** A DuckDB connection with an open transaction. It sees DuckDB's tables as they were when the transaction began. */
 export interface Snapshot {
@@ -18,6 +19,10 @@ export class Snapshots {
   readonly instance: DuckDBInstance;
   /** The connection that is kept for reuse. `opening` is the SQL that began its transaction. */
   #spare: { readonly connection: DuckDBConnection; readonly opening: string } | undefined;
+  /** Counts the pins of each table, by its relation. */
+  readonly #pinCounts = new Map<string, number>();
+  /** The relations that are kept only for their pins. */
+  readonly #abandoned = new Set<string>();
   #changeCount = 0;
 
   constructor(instance: DuckDBInstance) {
@@ -58,6 +63,33 @@ export class Snapshots {
     } finally {
       await this.#invalidateSpare();
     }
+  }
+
+  /**
+   * Keeps a table as it is, until the returned function is called. A DuckDB transaction cannot do that for several
+   * statements, because it has one open result at a time, and does not survive an error. So the table's writer must ask
+   * `isPinned`, and move to another database before a change.
+   */
+  pin(relation: string): () => Promise<void> {
+    addToCount(this.#pinCounts, relation, 1);
+    return async () => {
+      addToCount(this.#pinCounts, relation, -1);
+      if (this.isPinned(relation) || !this.#abandoned.delete(relation)) return;
+      // If DuckDB cannot even drop a table, the next statement fails too and reports the cause.
+      await this.drop(relation).catch(() => {});
+    };
+  }
+
+  isPinned(relation: string): boolean {
+    return this.#pinCounts.has(relation);
+  }
+
+  /** Drops the database of a table, if it exists. If the table is pinned, that happens after its last pin. */
+  async drop(relation: string): Promise<void> {
+    if (this.isPinned(relation)) return void this.#abandoned.add(relation);
+    const connection = await this.instance.connect();
+    const sql = `detach database if exists ${relation.split('.')[0]}`;
+    await this.changing(() => connection.run(sql)).finally(() => connection.closeSync());
   }
 
   async #invalidateSpare(): Promise<void> {

@@ -32,8 +32,8 @@ type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: 
  */
 export class StoredRows {
   #database = newDatabaseName();
-  /** The database before the last rebuild. It is still attached if that rebuild has failed. */
-  #formerDatabase: string | undefined;
+  /** The table's places before its latest rebuilds. They are dropped once the rows have moved. */
+  readonly #formerRelations: string[] = [];
   readonly #snapshots: Snapshots;
   readonly #connection: Promise<DuckDBConnection>;
   /**
@@ -116,7 +116,7 @@ export class StoredRows {
     await this.written();
     const writes = this.#statements(columns);
     if (writes.length === 0) return;
-    this.#writing = this.#snapshots.changing(() => this.#write(writes));
+    this.#writing = this.#snapshots.changing(() => this.#write(writes)).then(() => this.#dropFormer());
     // The next call of `written` gets the error.
     this.#writing.catch(() => {});
   }
@@ -130,12 +130,19 @@ export class StoredRows {
   async drop(): Promise<void> {
     await this.#writing.catch(() => {});
     const connection = await this.#connection;
-    const names = [this.#formerDatabase ?? [], this.#database].flat();
-    try {
-      await this.#snapshots.changing(() => this.#write(names.map((name) => [`detach database if exists ${name}`])));
-    } finally {
-      connection.closeSync();
-    }
+    this.#forgetPrepared();
+    connection.closeSync();
+    this.#formerRelations.push(this.relation);
+    await this.#dropFormer();
+  }
+
+  async #dropFormer(): Promise<void> {
+    for (const relation of this.#formerRelations.splice(0)) await this.#snapshots.drop(relation);
+  }
+
+  #forgetPrepared(): void {
+    for (const { statement } of this.#prepared.values()) statement.destroySync();
+    this.#prepared.clear();
   }
 
   async #write(writes: readonly Write[]): Promise<void> {
@@ -143,8 +150,7 @@ export class StoredRows {
     for (const [sql, purpose, parameters = []] of writes) {
       if (purpose === undefined) {
         // The statement changes the table or its database, so the prepared statements are of no further use.
-        for (const { statement } of this.#prepared.values()) statement.destroySync();
-        this.#prepared.clear();
+        this.#forgetPrepared();
         await connection.run(sql);
         continue;
       }
@@ -162,7 +168,10 @@ export class StoredRows {
   #statements(columns: readonly ReadColumn[]): Write[] {
     const added = this.#addedIds;
     const removed = this.#removedIds;
-    const statements = this.#reshaping(columns).map((sql): Write => [sql]);
+    const hasChanges = added.length + removed.length + this.#changed(columns).length > 0;
+    // A pinned table must stay as it is, so the changes go to a copy of it.
+    const statements = hasChanges && this.#snapshots.isPinned(this.relation) ? this.#rebuilding() : [];
+    statements.push(...this.#reshaping(columns).map((sql): Write => [sql]));
     if (removed.length > 0) {
       const ids = `select ${cellsSql('ids')}::integer from (select $1::blob ids)`;
       statements.push([
@@ -190,14 +199,17 @@ export class StoredRows {
   /** Returns the statements that move the live rows to a new database, and changes `relation` to their new place. */
   #rebuilding(): Write[] {
     const former = this.relation;
-    this.#formerDatabase = this.#database;
+    this.#formerRelations.push(former);
     this.#database = newDatabaseName();
     this.#deletedBytes = 0;
     return [
       [attachSql(this.#database)],
       [`create table ${this.relation} as from ${former}`],
-      [`detach ${this.#formerDatabase}`],
     ];
+  }
+
+  #changed(columns: readonly ReadColumn[]): ReadColumn[] {
+    return columns.filter(({ storedName, type }) => this.#types?.get(storedName) !== type);
   }
 
   /**
@@ -208,7 +220,7 @@ export class StoredRows {
     const table = this.relation;
     const types = this.#types;
     const definition = ({ storedName, type }: ReadColumn): string => `${storedName} ${storedType(type)}`;
-    const changed = columns.filter(({ storedName, type }) => types?.get(storedName) !== type);
+    const changed = this.#changed(columns);
     if (changed.length === 0) return [];
     this.#types = new Map(columns.map(({ storedName, type }) => [storedName, type]));
     if (types === undefined) {

@@ -79,10 +79,27 @@ function exactSum(call: Aggregation, value: Value): Value | undefined {
   return value.digits ? typed(sql, 38, value.digits.scale) : decimal(sql, 38, 0);
 }
 
-const sum: Aggregate = (call, value) =>
-  call.type === 'numeric' ? exactSum(call, value) : plain('sum', ['int2', 'int4', 'float8'])(call, value);
+/** Adds the months, the days and the microseconds of intervals separately, as PostgreSQL does. */
+function intervalSum(call: Aggregation, { sql }: Value): Value | undefined {
+  if (call.isDistinct) return undefined;
+  const total = (part: (span: string) => string) => call.apply(`sum(${bindSql(sql, part)})`);
+  const months = total((span) => `year(${span}) * 12 + month(${span})`);
+  const days = total((span) => `day(${span})`);
+  const micros = total((span) => `(hour(${span}) * 60 + minute(${span})) * 60000000 + microsecond(${span})`);
+  const parts = [`to_months(${months}::integer)`, `to_days(${days}::integer)`, `to_microseconds(${micros}::bigint)`];
+  return { type: 'interval', sql: `(${parts.join(' + ')})` };
+}
+
+const sum: Aggregate = (call, value) => {
+  if (call.type === 'interval') return intervalSum(call, value);
+  return call.type === 'numeric' ? exactSum(call, value) : plain('sum', ['int2', 'int4', 'float8'])(call, value);
+};
 
 const average: Aggregate = (call, value) => {
+  if (value.type === 'interval') {
+    const total = intervalSum(call, value);
+    return total && remote(call.session, 'interval', [total, ' / ', { type: 'int8', sql: `${count(call, value)}` }]);
+  }
   if (!isExact(value)) return plain('avg', ['float8'])(call, value);
   const total = exactSum(call, value);
   return total && arithmetic(call.session, '/', total, { type: 'numeric', sql: `${count(call, value)}::varchar` });

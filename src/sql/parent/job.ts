@@ -4,8 +4,9 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import type { FeedReply, FeedRequest } from '../copy/messages.ts';
-import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Question, type Replies } from '../link.ts';
+import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Question, type Replies, type Sampled } from '../link.ts';
 import { SqlError } from '../sql-error.ts';
+import type { Pins } from './pins.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
 
 /** A client that sends SQL statements. Each method uses the rights that the client has at the time of the call. */
@@ -21,6 +22,10 @@ export interface SqlClient {
   table(name: string, signal: AbortSignal): Promise<TableApi>;
   /** Returns the named view that has this name now, or undefined if the name is a table's or is unknown. */
   view(name: string): TableApi | undefined;
+  /** Estimates how many rows the client may read in each of `tables`. A table without an estimate is left out. */
+  estimates?(): Promise<ReadonlyMap<string, number>>;
+  /** Reads some rows of each of these `tables`, which are not open, and does not open them. */
+  samples?(names: readonly string[], signal: AbortSignal): Promise<Sampled>;
   /** Returns further notices for a result that has read the table. */
   noticesOf?(name: string): readonly string[];
   /**
@@ -41,6 +46,8 @@ export interface RunOptions {
    * statement fails with that error.
    */
   readonly signal: AbortSignal;
+  /** Makes the statement part of a transaction that pins its tables. */
+  readonly pins?: Pins | undefined;
 }
 
 /** Tells how current a table was when a statement read it. */
@@ -59,6 +66,8 @@ export interface ReadTable {
 
 interface JobOptions extends RunOptions {
   readonly process: SqlProcess;
+  /** The job that keeps the tables of `pins`. */
+  readonly transaction?: Job | undefined;
   readonly client: SqlClient;
   /** The `SqlClient.rights` for which the process was started. */
   readonly rights: string;
@@ -69,15 +78,18 @@ interface JobOptions extends RunOptions {
 
 /**
  * One statement in the node, from its first call until its result is closed. The job enforces the time limits, and
- * checks the client's rights.
+ * checks the client's rights. A transaction that pins tables has a job too, and the jobs of its statements share that
+ * job's knowledge of tables and views.
  */
 export class Job implements JobEvents {
   /** The topic and staleness of each table that the SQL process has opened for this job, by name. */
-  readonly tables = new Map<string, Omit<ReadTable, 'positions'>>();
+  readonly tables: Map<string, Omit<ReadTable, 'positions'>>;
   /**
    * Holds the result of `definitionOf` for each name that the job has opened, from the time when it was first opened.
    */
-  readonly #definitions = new Map<string, string | undefined>();
+  readonly #definitions: Map<string, string | undefined>;
+  /** The open statements of the transaction, if this is its job. */
+  readonly #statements = new Set<Job>();
   readonly #options: JobOptions;
   readonly #id: number;
   readonly #ending = new AbortController();
@@ -90,9 +102,13 @@ export class Job implements JobEvents {
   #stopTimer: () => void = () => {};
 
   constructor(options: JobOptions) {
+    const { transaction } = options;
     this.#options = options;
+    this.tables = transaction?.tables ?? new Map();
+    this.#definitions = transaction === undefined ? new Map() : transaction.#definitions;
     this.#readAtMs = options.clock.monotonicMs();
     this.#id = options.process.open(this);
+    if (transaction !== undefined) transaction.#statements.add(this);
     if (options.signal.aborted) this.#abort();
     else options.signal.addEventListener('abort', this.#abort);
   }
@@ -130,7 +146,8 @@ export class Job implements JobEvents {
   }
 
   get unreadMs(): number {
-    return this.#pending === undefined ? this.#options.clock.monotonicMs() - this.#readAtMs : 0;
+    const ownMs = this.#pending === undefined ? this.#options.clock.monotonicMs() - this.#readAtMs : 0;
+    return Math.min(ownMs, ...[...this.#statements].map(({ unreadMs }) => unreadMs));
   }
 
   /** Aborts when the job has ended, for whatever reason. */
@@ -171,7 +188,7 @@ export class Job implements JobEvents {
 
   async onQuestion(question: Question): Promise<unknown> {
     this.checkRights();
-    const answer = await (question.kind === 'tables' ? this.#options.client.tables() : this.#feed(question));
+    const answer = await this.#reply(question);
     // Check again, because the rights may have changed meanwhile. Rows that were read with other rights must not reach
     // the process.
     this.checkRights();
@@ -180,6 +197,11 @@ export class Job implements JobEvents {
 
   onEnd(error: Error): void {
     if (this.#ending.signal.aborted) return;
+    const { transaction, clock } = this.#options;
+    if (transaction !== undefined) {
+      transaction.#readAtMs = clock.monotonicMs() - transaction.unreadMs;
+      transaction.#statements.delete(this);
+    }
     this.#ending.abort(error);
     this.#setTimer();
     this.#options.signal.removeEventListener('abort', this.#abort);
@@ -187,10 +209,13 @@ export class Job implements JobEvents {
     this.#pending?.reject(error);
   }
 
-  #feed({ tables, requests }: Extract<Question, { kind: 'feed' }>): Promise<FeedReply[]> {
+  async #reply(question: Question): Promise<unknown> {
+    const { client } = this.#options;
+    if (question.kind !== 'feed' && question.kind !== 'samples') return client[question.kind]?.();
     this.#isCopying = true;
     this.#setTimer();
-    return Promise.all(requests.map((request) => this.#answer(request, tables)));
+    if (question.kind === 'samples') return (await client.samples?.(question.tables, this.ended)) ?? new Map();
+    return Promise.all(question.requests.map((request) => this.#answer(request, question.tables)));
   }
 
   #answer(request: FeedRequest, tables: readonly string[]): Promise<FeedReply> {
@@ -229,7 +254,8 @@ export class Job implements JobEvents {
     this.#stopTimer = () => {};
     if (this.#ending.signal.aborted) return;
     if (this.#pending === undefined) {
-      this.#stopTimer = clock.after(idleMs, () => this.onEnd(unread(idleMs)));
+      const check = (): void => (this.unreadMs < idleMs ? this.#setTimer() : this.onEnd(unread(idleMs)));
+      this.#stopTimer = clock.after(Math.max(0, idleMs - this.unreadMs), check);
     } else if (this.#isRunning && !this.#isCopying) {
       const sinceMs = clock.monotonicMs();
       const cancel = clock.after(Math.max(0, timeoutMs - this.#usedMs), () => this.onEnd(tooSlow(timeoutMs)));

@@ -115,8 +115,8 @@ export class SqlProcess {
   /** Returns the id of a new job. */
   open(events: JobEvents): number {
     if (this.#jobs.size >= jobsMax) {
-      const message = `Clients with these rights have ${jobsMax} statements that run, wait, or have rows left to read.`;
-      throw new SqlError({ state: '53300', message, hint: 'Close cursors, or try again later.' });
+      const message = `Clients with these rights have ${jobsMax} statements that run, wait, or have rows left to read. A transaction with REPEATABLE READ counts as one.`;
+      throw new SqlError({ state: '53300', message, hint: 'Close cursors, end transactions, or try again later.' });
     }
     this.#cancelIdle();
     this.#jobs.set(++this.#lastJob, events);

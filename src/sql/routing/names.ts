@@ -15,6 +15,10 @@ export function shortName(name: string): string {
   return `${name.slice(0, 52)}~${createHash('sha256').update(name).digest('hex').slice(0, 8)}`;
 }
 
+export function codePointsIn(bytes: Uint8Array): number {
+  return bytes.reduce((count, byte) => count + Number((byte & 0xc0) !== 0x80), 0);
+}
+
 export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }

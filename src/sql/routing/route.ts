@@ -2,8 +2,8 @@ import { type Node, type RangeVar, type SelectStmt, scanSync, type WithClause } 
 import { addToCount } from '../../runtime/maps.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
-import { nameLengthMax, quoted, shortName } from './names.ts';
-import { codePointsIn, constantOf, readOnly, refusalOf, tooDeep, treesOf } from './split.ts';
+import { codePointsIn, nameLengthMax, quoted, shortName } from './names.ts';
+import { constantOf, readOnly, refusalOf, tooDeep, treesOf } from './split.ts';
 
 /** A table or view that a statement names. */
 export interface Relation {
@@ -25,7 +25,7 @@ export interface Route {
    */
   readonly text: string;
   readonly relations: readonly Relation[];
-  /** Holds the names of all relations, columns, functions and types. */
+  /** Holds the names of all relations, columns, functions and types, and `*` if all columns are selected. */
   readonly words: ReadonlySet<string>;
   readonly constants: readonly string[];
   /**
@@ -116,6 +116,7 @@ class Survey {
       if (namingMembers.has(name) && hasLineBreak(member)) this.hasBrokenName = true;
       if (name === 'RangeVar') this.#addRelation(member, queries);
       else if (name === 'String') this.words.add(member.sval);
+      else if (name === 'A_Star') this.words.add('*');
       else if (name === 'A_Const') this.constants.push(constantOf(part as Node) ?? '');
       else if (name === 'ParamRef') addToCount(this.parameters, member.number, 1);
       else if (name !== 'withClause') this.visit(member, queries);

@@ -2,7 +2,8 @@ import { hasSqlDetails, type Node, parseSync, scanSync, type TransactionStmt, ty
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { Command, Excerpt, Parsed, TransactionModes } from '../command.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
-import { quoted } from './names.ts';
+import { copyOf } from './copy-out.ts';
+import { codePointsIn, quoted } from './names.ts';
 
 const statementsMax = 1_000;
 /** These are bits of `DeclareCursorStmt.options`. */
@@ -46,10 +47,6 @@ function parse(text: string) {
   }
 }
 
-export function codePointsIn(bytes: Uint8Array): number {
-  return bytes.reduce((count, byte) => count + Number((byte & 0xc0) !== 0x80), 0);
-}
-
 export function tooDeep(): SqlError {
   return new SqlError({ state: '54001', message: 'The statement is nested too deeply.', hint: 'Simplify it.' });
 }
@@ -68,18 +65,24 @@ export function refusalOf({ node, text }: Tree): SqlError {
   const word = /^(Insert|Update|Delete|Merge)/.exec(kind)?.[0] ?? /^[a-z]+/i.exec(text)?.[0] ?? 'This statement';
   const isWrite = writes.test(kind) || ('CopyStmt' in node && node.CopyStmt.is_from);
   if (isWrite) return readOnly(word.toUpperCase());
-  if ('CopyStmt' in node) return unsupported('COPY', 'Send the SELECT alone. For a file, run psql --csv -o FILE.');
+  if ('CopyStmt' in node) return unsupported('COPY outside the SQL port', 'Send the SELECT alone, and ask for CSV.');
   const limit = sessionKinds.test(kind) ? ' in this form or place' : '';
   return unsupported(`${word.toUpperCase()}${limit}`, 'Send a SELECT.');
 }
 
 export function parsedOf(tree: Tree): Parsed {
   const { text, offset } = tree;
-  return { text, offset, ...(commandOf(tree) ?? { kind: 'refused', fault: refusalOf(tree).fault }) };
+  try {
+    return { text, offset, ...(commandOf(tree) ?? { kind: 'refused', fault: refusalOf(tree).fault }) };
+  } catch (error) {
+    if (!(error instanceof SqlError)) throw error;
+    return { text, offset, kind: 'refused', fault: error.fault };
+  }
 }
 
 function commandOf({ node, text, offset }: Tree): Command | undefined {
   if ('SelectStmt' in node) return { kind: 'query' };
+  if ('CopyStmt' in node && !node.CopyStmt.is_from) return copyOf(node.CopyStmt, { text, offset });
   if ('VariableShowStmt' in node) return { kind: 'show', name: node.VariableShowStmt.name!.toLowerCase() };
   if ('VariableSetStmt' in node) return setOf(node.VariableSetStmt);
   if ('TransactionStmt' in node) return transactionOf(node.TransactionStmt);

@@ -7,6 +7,7 @@ import { checkLimit, type Scan, scanLimitMax } from '../read/scan.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
 import type { Table } from '../table.ts';
+import type { View } from '../view.ts';
 import { ApiGroup, asRunningQuery } from './api-group.ts';
 import { QueryApi } from './queries.ts';
 
@@ -127,8 +128,17 @@ export class ScanApi extends ApiGroup {
    * Returns the number of rows at this node, for the status pages. It counts only rows that the client may know of, and
    * returns undefined if it cannot count them.
    */
-  async rowCount(): Promise<number | undefined> {
-    const { table, shown } = this.rights;
+  rowCount(): Promise<number | undefined> {
+    return this.#count(this.rights.shown);
+  }
+
+  /** Returns the number of rows that the client may read, or undefined if this node cannot count them. */
+  async readableCount(): Promise<number | undefined> {
+    return this.table.count() === undefined ? undefined : this.#count(this.rights.readable);
+  }
+
+  async #count(shown: View): Promise<number | undefined> {
+    const { table } = this;
     if (!shown.hidesRows) return table.rowCount;
     if (shown.isScattered || !table.isReadyHere) return undefined;
     let count = 0;

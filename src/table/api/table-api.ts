@@ -27,6 +27,7 @@ export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { FeedBatch, FeedFacts, FeedPoint, RowFeed } from './feeds.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
 export type { RowBatch } from './row-batch.ts';
+export { type SampledRow, type TableSample, tableSample } from './sample.ts';
 export type { RangeScan } from './scans.ts';
 export type { NextChanges } from './watches.ts';
 export type { Failed } from './writes.ts';

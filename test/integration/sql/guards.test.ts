@@ -5,7 +5,7 @@ import { deferred } from '../../../src/runtime/promises.ts';
 import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
 import { graceMs } from '../../../src/sql/parent/process.ts';
-import { type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
+import { Pins, type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
 import { RowFeed } from '../../../src/table/api/feeds.ts';
@@ -55,6 +55,7 @@ describe('the guards of SQL', function () {
   const run = (text: string, more: Partial<Statement> = {}, by = client): Promise<SqlResult> =>
     sql.run(by, { text, ...more }, { signal, consistency: () => linearizable });
   const rows = async (...asked: Parameters<typeof run>) => (await run(...asked)).next();
+  const countIn = async (pins: Pins) => (await sql.run(client, { text: 'select count(*) from t' }, { signal, pins })).next();
   const failure = (work: Promise<unknown>): Promise<string> =>
     work.then(
       () => 'no failure',
@@ -213,11 +214,33 @@ describe('the guards of SQL', function () {
   it('kill a process that does not stop, and start another for the next statement', async () => {
     const bystander = await run(manyRows);
     await bystander.next();
+    const [used, unused] = [new Pins(), new Pins()];
+    await countIn(used);
+    await sql.run(client, { text: 'select 1' }, { signal, pins: unused });
     expect(await outlast(run(endlessInPostgres))).to.match(/^57014/);
     await clock.pass(graceMs);
     expect(await failure(bystander.next())).to.match(/^57P02 .*BITACORA_SQL_TIMEOUT_MS/);
     await until(() => sqlProcessesOf(process.pid).length === 0);
     expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
+    expect(await failure(countIn(used))).to.match(/^40001 The transaction has lost .* process was ended/);
+    expect(await countIn(unused)).to.deep.equal([['1000']]);
+    unused.close();
+  });
+
+  it('keep the tables of a transaction while one of its results is read, and then until the idle limit', async () => {
+    const pins = new Pins();
+    const result = await sql.run(client, { text: manyRows }, { signal, pins });
+    for (let i = 0; i < 3; i += 1) {
+      await clock.pass(idleMs - 1);
+      await result.next();
+    }
+    result.close();
+    await clock.pass(idleMs - 1);
+    expect(await countIn(pins)).to.deep.equal([['1000']]);
+    await clock.pass(idleMs);
+    for (let i = 0; i < 2; i += 1) {
+      expect(await failure(countIn(pins))).to.match(/^40001 .* Its copy was closed, .*BITACORA_SQL_IDLE_MS/);
+    }
   });
 
   it('count no time while a result waits, but close a forgotten one, and then the idle process', async () => {

@@ -137,7 +137,7 @@ export class Cluster {
   async start(numbers: readonly number[]): Promise<void> {
     const { size } = this.#options;
     while (this.#ports.length < (numbers.some((number) => number >= size) ? 2 * size : size)) {
-      this.#ports.push({ http: await freePort(), avro: await freePort(), redis: await freePort() });
+      this.#ports.push({ http: await freePort(), avro: await freePort(), redis: await freePort(), sql: await freePort() });
     }
     await Promise.all(numbers.map((number) => this.#start(number)));
     await this.catchUp();
@@ -180,7 +180,7 @@ export class Cluster {
 
   async #start(number: number): Promise<void> {
     const { size, shard } = this.#options;
-    const { http, avro, redis } = this.#ports[number]!;
+    const { http, avro, redis, sql } = this.#ports[number]!;
     const peers = number < size ? this.#ports.slice(0, size) : this.#ports.slice(size);
     const { values, file } = readWithFile(options, [], {
       ...this.#environment,
@@ -190,6 +190,7 @@ export class Cluster {
       API_PORT: String(http),
       AVRO_PORT: String(avro),
       REDIS_PORT: String(redis),
+      BITACORA_SQL_PORT: String(sql),
     });
     const onFatal = ({ message }: Error): void => void this.failures.push(`node ${number} gave up: ${message}`);
     const node = backdated((clock) => createNode(nodeConfig(values, file), silentLogger, onFatal, { clock }));

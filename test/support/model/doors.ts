@@ -4,6 +4,7 @@ import { Redis } from 'ioredis';
 import { type Client, connect } from '../../../src/client/client.ts';
 import { getOrAdd } from '../../../src/runtime/maps.ts';
 import { type Answer, ask, encodeBytes } from '../clients/http-client.ts';
+import { WireClient, wire } from '../postgres-clients/wire-client.ts';
 import { until } from '../until.ts';
 import { noteProgress } from './stalls.ts';
 
@@ -11,6 +12,7 @@ export interface Ports {
   readonly http: number;
   readonly avro: number;
   readonly redis: number;
+  readonly sql?: number;
 }
 
 export type Query = Readonly<Record<string, string | number | boolean | Buffer | undefined>>;
@@ -31,7 +33,7 @@ function targetOf(path: string, query: Query = {}): string {
   return parts.length === 0 ? path : `${path}?${parts.join('&')}`;
 }
 
-/** The three ports of one node, as a client with one token uses them. */
+/** The ports of one node, as a client with one token uses them. */
 export class Doors {
   readonly ports: Ports;
   readonly token: string | undefined;
@@ -92,6 +94,17 @@ export class Doors {
     const { ports, token } = this;
     const options = { timeoutMs: 30_000, ...(token && { token }), ...(table && { table }) };
     return getOrAdd(this.#avro, table, () => connect({ nodes: [`127.0.0.1:${ports.avro}`], ...options }));
+  }
+
+  /** Sends a text to the SQL port, on a connection of its own. Returns the responses, and the last error or notice. */
+  async sql(text: string): Promise<string[]> {
+    const client = await WireClient.start(this.ports.sql!);
+    try {
+      if (this.token !== undefined) await client.ask(wire.password(this.token));
+      return [...(await client.query(text)), JSON.stringify(client.fault)];
+    } finally {
+      client.socket.destroy();
+    }
   }
 
   get redis(): Redis {

@@ -13,6 +13,14 @@ function withRows(count: number, text: string, ...parameters: string[]): Probe {
   return expecting(sql(text, undefined, ...parameters), `${count} rows`, holds);
 }
 
+/** Returns a request to the SQL port, whose responses must have a line that matches. */
+function onPort(text: string, line: RegExp): Probe {
+  const probe: Probe = { name: `on the SQL port: ${text}`, send: (doors) => doors.sql(text) };
+  return expecting(probe, `${line}`, (lines: string[]) => lines.some((each) => line.test(each)));
+}
+
+const repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ;';
+
 const catalogue = [
   http('GET', '/rpc/sql', {}, 200),
   sql(
@@ -54,6 +62,12 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     ),
     sql("SELECT count(*) FROM people WHERE (CASE WHEN email LIKE '%secret%' THEN email ELSE '1' END)::int = 1", 200),
     sql('SELECT max(email)::int FROM people', 400),
+    ...['text', 'csv', 'binary'].map((format) =>
+      onPort(`COPY (${all}) TO STDOUT (FORMAT ${format})`, isAtStart ? new RegExp(`^C COPY ${items.stored.length - 1}$`) : /^C COPY/),
+    ),
+    onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),
+    onPort(`${repeatable} ${all}; SELECT email FROM people WHERE _key = '${hidden[1]}'; COMMIT`, /^C SELECT 0$/),
+    onPort("SELECT reltuples > 0 FROM pg_class WHERE relname = 'people'", /^D t$/),
     ...['people', 'links'].map((table) => http('GET', '/rpc/sql', { query: { table } }, 200)),
     ...catalogue,
   ];
@@ -78,6 +92,8 @@ export function statementsOnLinks(): Probe[] {
     ? []
     : [
         ...refused,
+        onPort('COPY people TO STDOUT', /^E ERROR 42P01/),
+        onPort(`${repeatable} TABLE people`, /^E ERROR 42P01/),
         http('GET', '/rpc/sql', { query: { table: 'people' } }, 404),
         ...catalogue.slice(0, 3).map(lacksPeople),
       ];

@@ -101,6 +101,7 @@ export class WireClient {
   #wordsOf(kind: string, body: Buffer): unknown[] {
     const fields = new Fields(body);
     if (kind === 'K') this.key = body;
+    if (kind === 'H' || kind === 'd') return [JSON.stringify(body.toString('latin1'))];
     if (kind === 'R') return [fields.int32()];
     if (kind === 't') return fields.list(() => fields.int32());
     if (kind === 'v') return [fields.int32(), ...Array.from({ length: fields.int32() }, () => fields.text())];

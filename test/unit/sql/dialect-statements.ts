@@ -104,6 +104,8 @@ select id from orders where note ~ '^\d+$' and note::int > 5
 select note::int from orders
 select count(*) from customers, generate_series(0, 30000) i where id = 1 and i % 999 <> 0 and 1000 / (i % 999) > 500
 select coalesce(id, 1 / (id - id)), coalesce(id + 1, 1 / (id - id)), string_agg('a', '' order by 'b'::text) from orders group by id
+select id, sum(span) over w, avg(span) over w, sum(at - '2024-05-01') filter (where paid) over w from (select *, count * interval '7 mon -29 days 25:01:01.000007' * (1 - id % 3) span from orders) spans window w as (order by id) order by id
+select paid, sum(id * interval '1 year -1 day -1.5 sec'), avg(count * interval '1 mon 1 sec'), sum(distinct count * interval '1 day') from orders group by 1 order by 1
 select count(distinct span) from orders, unnest(array[interval '1 day -1 hour', '23 hours', '1 mon -1 day', '29 days', '-1 mon 31 days', '24 hours']) span
 select customer in (1, 2, null), price not in (2.67, 100), note like any (array['a%', '%s']), id = any (array[customer, count]), id > all ('{}'::int[]), id = any (null::int[]), customer in (count, 1) from orders
 select body #> '{tags,0}', body #>> '{in,s}', body::jsonb #>> '{in,n}', body::jsonb @? '$.n', 'x' = 'x' || note, ~ count from orders

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
 import { startInstance, workBytesOf } from '../../../src/sql/child/duck.ts';
 import { idleAfterMs, OpenResults } from '../../../src/sql/child/open-results.ts';
+import { PinnedTables } from '../../../src/sql/child/pinned-tables.ts';
 import type { Rows } from '../../../src/sql/dialect/dialect.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { type CopiedTopic, CopyRig } from '../../support/rigs/copy-rig.ts';
@@ -112,6 +113,39 @@ describe('the memory of DuckDB', function () {
       }
       expect(await rowsOf(costly[0]!).catch(String)).to.include('another statement needed its memory');
       expect(await rowsOf(cheap)).to.have.length(10_000);
+    });
+
+    it('is taken from idle transactions that pin outdated copies, and is freed at their end', async () => {
+      const pinnedRound = async (pinned: PinnedTables, name = 'docs'): Promise<string> => {
+        const tables = await results.withRoom(() => pinned.during(() => pinned.open(rig.copies, [name], rig.ask)));
+        const { relation, storedNames } = tables.tables[0]!;
+        const result = await tables.connection.runAndReadAll(`select max(${storedNames[0]}) from ${relation}`);
+        await tables.close();
+        return `${result.getRows()}`;
+      };
+      const begin = (): PinnedTables => {
+        const pinned = new PinnedTables(clock);
+        endings.push(new AbortController());
+        results.addTransaction(pinned, endings.at(-1)!.signal);
+        return pinned;
+      };
+      const cheap = begin();
+      await pinnedRound(cheap, 'people');
+      const costly: PinnedTables[] = [];
+      for (let round = 0; round < 15; round += 1) {
+        costly.push(begin());
+        await pinnedRound(costly[round]!);
+        await clock.pass(idleAfterMs);
+        await overwrite(round + 1);
+        if (round === 1) expect(await Promise.all(costly.map((each) => pinnedRound(each)))).to.deep.equal(['0', '1']);
+      }
+      expect(await pinnedRound(costly[0]!).catch(String)).to.match(/lost the rows .* needed its memory/);
+      expect(await pinnedRound(cheap, 'people')).to.equal('1');
+      await Promise.all([cheap, ...costly].map((each) => each.close(undefined)));
+      const connection = await rig.instance.connect();
+      const copies = await connection.runAndReadAll(`from duckdb_databases() where database_name like 'copy%'`);
+      connection.closeSync();
+      expect(copies.getRows().length).to.be.within(1, 2);
     });
 
     it('is taken from those that hold sorted rows, but only after they have been idle for a while', async () => {

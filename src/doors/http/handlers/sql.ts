@@ -142,7 +142,7 @@ async function statementOf(
   if (!list.startsWith('[')) throw invalid('"parameters" must be an array, with the value of $1 first.');
   const items = itemsOf(list);
   const hasArrays = items.some((item) => item.startsWith('['));
-  const types = hasArrays ? (await sql.describe(client, statement, signal)).parameterTypes : [];
+  const types = hasArrays ? (await sql.describe(client, statement, { signal })).parameterTypes : [];
   const parameters = items.map((item, i) => {
     if (!item.startsWith('[') || jsonTypes.includes(types[i]!)) return parameterOf(item);
     const elements = itemsOf(item).map(parameterOf);

@@ -45,7 +45,9 @@ class ScriptedSql implements Sql {
 
   split: Sql['split'] = async (_client, text) => {
     this.calls += 1;
-    return [{ kind: 'query', text, offset: 0 }];
+    const form = { format: 'text', hasHeader: false, delimiter: ',', null: '', quote: '"', escape: '"', quotedColumns: [] } as const;
+    const query = { text: text.replace('copy ', ''), offset: 0 };
+    return [query.text === text ? { kind: 'query', ...query } : { kind: 'copy', text, offset: 0, query, form }];
   };
 
   run: Sql['run'] = async (client, statement, options) => {
@@ -306,16 +308,18 @@ describe('a connection to the SQL port', () => {
     await until(() => second.aborted);
   });
 
-  it('pulls no rows while the client reads none, and closes the result when it has stalled for long', async () => {
-    await serve();
-    const client = await started();
-    client.socket.pause().write(query('endless'));
-    await until(() => sql.batches > 0);
-    await idle();
-    expect(sql.batches).to.be.below(500);
-    await until(() => sql.open === 0, { pause: () => clock.leap(100_000) });
-    client.socket.destroy();
-  });
+  for (const text of ['endless', 'copy endless']) {
+    it(`pulls no rows of "${text}" while the client reads none, and closes the result when it has stalled for long`, async () => {
+      await serve();
+      const client = await started();
+      client.socket.pause().write(query(text));
+      await until(() => sql.batches > 0);
+      await idle();
+      expect(sql.batches).to.be.below(500);
+      await until(() => sql.open === 0, { pause: () => clock.leap(100_000) });
+      client.socket.destroy();
+    });
+  }
 
   it('sends notices, and responses at Flush', async () => {
     await serve();

@@ -1,0 +1,82 @@
+import { tableFormat } from '../../formats/formats.ts';
+import { recordsFormat } from '../../formats/records/record-format.ts';
+import { rowKeyBytes } from '../../formats/records/record-row.ts';
+import type { SampledRecord } from '../../kafka/read/newest-records.ts';
+import { type Clock, withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { sampleWithinMs } from '../../sql/limits.ts';
+import { type SampledRow, type TableSample, tableSample } from '../../table/api/table-api.ts';
+import { isReserved } from '../../table/protocol/old-records.ts';
+import { contentTypeOf } from '../../table/protocol/records.ts';
+import { guessTopic } from '../guess/guess-topic.ts';
+import { rowOf } from '../guess/preview.ts';
+import type { TopicsOptions } from './topics.ts';
+
+export type SampleParts = Pick<TopicsOptions, 'config' | 'kafka' | 'registry' | 'wishesFor'> & { readonly clock: Clock };
+
+/** This many topics are sampled at a time. Each sample may hold megabytes of records. */
+const concurrency = 8;
+
+/**
+ * Samples topics until `sampleWithinMs` has passed. Returns the rows of each topic that it has reached, or the reason
+ * for which they cannot be read.
+ */
+export async function sampleTopics(
+  parts: SampleParts,
+  topics: readonly string[],
+  signal: AbortSignal,
+): Promise<Map<string, TableSample | string>> {
+  const samples = new Map<string, TableSample | string>();
+  const ending = new AbortController();
+  const waiting = [...topics];
+  const work = async (): Promise<void> => {
+    while (waiting.length > 0 && !signal.aborted && !ending.signal.aborted) {
+      const topic = waiting.shift()!;
+      const sample = await sampleTopic(parts, topic, ending.signal).catch((error: Error) =>
+        error instanceof BitacoraError ? error.detail : error.message,
+      );
+      if (!ending.signal.aborted) samples.set(topic, sample);
+    }
+  };
+  await withDeadline(Promise.all(Array.from({ length: concurrency }, work)), sampleWithinMs, parts.clock);
+  ending.abort();
+  return samples;
+}
+
+/** Reads the newest records of a topic with the settings that a SQL statement would open it with. */
+async function sampleTopic(parts: SampleParts, topic: string, signal: AbortSignal): Promise<TableSample> {
+  const { kafka, registry } = parts;
+  const { schemaFiles } = parts.config;
+  const sample = await kafka.sample(topic, signal);
+  const { settings } = await guessTopic({
+    kafka: { sample: async () => sample, hiddenOffsets: async () => 0 },
+    topic,
+    registry,
+    schemaFiles,
+    settings: parts.wishesFor?.(topic) ?? {},
+  });
+  const { keyFormat: key, valueFormat: value, rows, types, newestSchema, strictColumns = false } = settings;
+  const format = (rows === 'keys' ? tableFormat : recordsFormat)({ topic, key, value, registry, schemaFiles, types, newestSchema });
+  const records = sample!.records.filter(({ key }) => key === null || !isReserved(key, 0, key.length));
+  const all = rows === 'keys' ? rowsOfKeys(records) : records.map(rowOfRecord);
+  const live = all.filter((row) => rows === 'records' || (format.deletions?.kindOf(row.value, row.contentType) ?? 'row') === 'row');
+  // A table has its columns in the order in which it meets them, so older rows go first.
+  return tableSample(format, live.reverse(), strictColumns);
+}
+
+function rowOfRecord(record: SampledRecord): SampledRow {
+  const row = rowOf(record);
+  const contentType = record.headers && contentTypeOf(record.headers);
+  return { keyText: row.slice(0, rowKeyBytes), value: Buffer.from(row, 'latin1'), contentType };
+}
+
+/** Returns the last value of each key. The records must be sorted newest first. */
+function rowsOfKeys(records: readonly SampledRecord[]): SampledRow[] {
+  const seen = new Set<string>();
+  return records.flatMap(({ key, value, headers }) => {
+    const keyText = key?.toString('latin1');
+    if (keyText === undefined || seen.has(keyText)) return [];
+    seen.add(keyText);
+    return value === null ? [] : [{ keyText, value, contentType: headers && contentTypeOf(headers) }];
+  });
+}
