@@ -6,8 +6,11 @@ interface Rule {
   readonly example: string;
 }
 
-/** These settings steer PostgreSQL's planner, or concern writes and objects that do not exist here. No result changes. */
-const harmless = `check_function_bodies cursor_tuple_fraction enable_hashjoin enable_mergejoin enable_nestloop enable_seqscan
+/**
+ * These settings steer PostgreSQL's planner, or concern writes and objects that do not exist here. No result changes.
+ */
+const harmless =
+  `check_function_bodies cursor_tuple_fraction enable_hashjoin enable_mergejoin enable_nestloop enable_seqscan
   jit max_parallel_workers_per_gather plan_cache_mode random_page_cost restrict_nonsystem_relation_kind row_security
   synchronize_seqscans synchronous_commit`.split(/\s+/);
 

@@ -10,7 +10,7 @@ import { freePort } from '../support/kafka/ports.ts';
 import { produceRaw } from '../support/kafka/topics.ts';
 import { Explored } from '../support/nodes/explored.ts';
 import type { InProcessNode } from '../support/nodes/in-process-node.ts';
-import { BothServers, urlOf } from '../support/postgres-clients/both-servers.ts';
+import { BothServers } from '../support/postgres-clients/both-servers.ts';
 import { dashboards } from '../support/postgres-clients/dashboards.ts';
 import { WireClient, wire } from '../support/postgres-clients/wire-client.ts';
 import { until } from '../support/until.ts';
@@ -21,6 +21,7 @@ const pgjdbc = { name: 'pgjdbc', version: '42.7.15', megabytes: 2, pomPath: path
 const { parse, bind, describe: ask, execute, close, sync } = wire;
 const columns = 'id, customer, amount, placed, paid, due, ref, big, weight, details';
 const endless = 'select sum(a.id + b.id + c.id + d.id + e.id) from orders a, orders b, orders c, orders d, orders e';
+const urlOf = (port: number): string => `postgresql://postgres@127.0.0.1:${port}/postgres`;
 const awkward = String.raw`values (E'a\tb\nc\rd\\e\b\f\x0b\x01', 'é,"|;'''), ('', null), ('\N', 'NA'), ('\.', ' ^]-$& ')`;
 
 /** A step is a simple query, or messages that end with Sync. */
@@ -102,7 +103,13 @@ const conversations: Record<string, (string | Buffer[])[]> = {
     "select set_config('TimeZone', 'europe/madrid', false), 1, pg_catalog.set_config('application_name', 'a' || 'b', false)",
     "select set_config('application_name', 'report', false) as name, current_setting('application_name')",
     "select min(placed) from orders; select current_setting('timezone'), current_setting('nothing.here', true)",
-    [parse('select set_config($1, $2, $3)'), bind({ values: ['statement_timeout', '120000', 'f'] }), ask('P'), execute(), sync],
+    [
+      parse('select set_config($1, $2, $3)'),
+      bind({ values: ['statement_timeout', '120000', 'f'] }),
+      ask('P'),
+      execute(),
+      sync,
+    ],
     "show statement_timeout; select current_setting('statement_timeout')",
     "select set_config('timezone', 'Asia/Tokyo', true)",
     "begin; select set_config('timezone', 'CET', false), set_config('timezone', 'Asia/Tokyo', true); savepoint a",
@@ -143,13 +150,25 @@ const conversations: Record<string, (string | Buffer[])[]> = {
       'with csv force quote column2',
     ].map((options) => `copy (${awkward}) to stdout ${options}`),
     `copy (select column1 "a,b" from (${awkward}) v) to stdout csv header`,
-    [parse('copy (select id from orders where id < 4 order by 1) to stdout'), ask('S'), bind({ formats: [1] }), ask('P'), execute('', 1), sync],
+    [
+      parse('copy (select id from orders where id < 4 order by 1) to stdout'),
+      ask('S'),
+      bind({ formats: [1] }),
+      ask('P'),
+      execute('', 1),
+      sync,
+    ],
   ],
   'COPY in binary form': [
     `copy (select ${columns}, placed::time, decode(md5(customer), 'hex'), placed - due, array[id], null from orders order by id) to stdout (format "binary");`,
     'copy (select a.id from orders a, orders b where b.id < 30 order by 1 offset 1) to stdout with binary',
     'copy binary loose to stdout',
-    [parse("copy (select 1::smallint, 'é', time '24:00') to stdout (format binary)", 'c'), bind({ statement: 'c' }), execute(), sync],
+    [
+      parse("copy (select 1::smallint, 'é', time '24:00') to stdout (format binary)", 'c'),
+      bind({ statement: 'c' }),
+      execute(),
+      sync,
+    ],
   ],
   'mistakes in COPY': [
     "select 'é'; copy ( select nothing from orders) to stdout",
@@ -268,7 +287,9 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
   };
 
   const psql = (url: string, ...commands: string[]) =>
-    run(servers.real.psql[0]!, ['-X', url, ...commands.flatMap((command) => ['-c', command])], { env: { PGTZ: 'UTC' } });
+    run(servers.real.psql[0]!, ['-X', url, ...commands.flatMap((command) => ['-c', command])], {
+      env: { PGTZ: 'UTC' },
+    });
 
   before(async function () {
     await servers.start(this);
@@ -441,7 +462,9 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
       expect(await client.query(text!), text).to.deep.equal([`E ERROR ${state}`, 'Z I']);
       expect(client.fault.H, text).to.include(hint);
     }
-    expect(await client.query("select set_config('timezone', 'CET', false) from orders")).to.include('E ERROR 0A000 at 8');
+    expect(await client.query("select set_config('timezone', 'CET', false) from orders")).to.include(
+      'E ERROR 0A000 at 8',
+    );
     // A driver that got no parameters for a write would complain of their number, and never show the advice.
     const write = parse('insert into orders (id) values ($1)');
     expect(await client.ask(write, ask('S'), sync)).to.deep.equal(['E ERROR 25006', 'Z I']);
@@ -477,7 +500,11 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     expect(await client.query(copy)).to.deep.equal(['E ERROR 0A000', 'Z I']);
     expect(client.fault.H).to.include('pg_clear_cache');
     // The client has asked for the columns of `text` itself, as ADBC does before each COPY.
-    for (const harmless of ['copy loose (_key) to stdout binary', 'copy loose (n) to stdout', `copy (${text}) to stdout binary`]) {
+    for (const harmless of [
+      'copy loose (_key) to stdout binary',
+      'copy loose (n) to stdout',
+      `copy (${text}) to stdout binary`,
+    ]) {
       expect(await client.query(harmless), harmless).to.include('C COPY 1');
     }
     await client.query(list);

@@ -6,7 +6,7 @@ import { orSkip } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
 import { Explored } from '../support/nodes/explored.ts';
-import { BothServers, urlOf } from '../support/postgres-clients/both-servers.ts';
+import { BothServers } from '../support/postgres-clients/both-servers.ts';
 
 const script = fileURLToPath(new URL('../support/postgres-clients/tools.py', import.meta.url));
 const packages = [
@@ -30,6 +30,10 @@ describe('tools that read with COPY or REPEATABLE READ print what they print for
 
   after(() => servers.stop());
 
+  // ADBC lists the tables only of the database that its address names.
+  const urlOf = (port: number): string =>
+    `postgresql://postgres@127.0.0.1:${port}/${port === servers.port ? 'bitacora' : 'postgres'}`;
+
   async function psql(port: number, stdin: string): Promise<string[]> {
     const { stdout, stderr } = await run(servers.real.psql[0]!, ['-X', '-A', urlOf(port)], { stdin });
     return `${stdout}${stderr}`.split('\n');
@@ -49,13 +53,17 @@ describe('tools that read with COPY or REPEATABLE READ print what they print for
   }
 
   it("psql's \\copy", async () => {
-    const commands = `\\copy (select ${columns} from orders order by id) to stdout
+    const commands = `\\set VERBOSITY terse
+      \\copy (select ${columns} from orders order by id) to stdout
       \\copy (select ${columns} from orders order by id) to stdout csv header
       \\copy orders (id, customer, details) to program 'sort -n' with (format csv, delimiter ';', force_quote *, null 'NA')
       \\copy (select ${columns} from orders order by id) to program 'cksum' binary
       \\copy nothing to stdout`;
     const lines = await alike((to) => psql(to, commands));
-    expect(lines).to.include('COPY 500').and.include('ERROR:  relation "nothing" does not exist').and.have.length.above(1_500);
+    expect(lines)
+      .to.include('COPY 500')
+      .and.include('ERROR:  relation "nothing" does not exist')
+      .and.have.length.above(1_500);
   });
 
   it('postgres_fdw, with imports, joins, rescans and savepoints', async () => {
@@ -73,7 +81,7 @@ describe('tools that read with COPY or REPEATABLE READ print what they print for
       select customer, avg(weight), max(placed) from topics.orders where due > '2026-03-20' group by 1 order by 1;
       select a.id, b.amount from topics.orders a join topics.orders b on b.id = a.id + 1 where a.id < 5 order by 1;
       select name, (select max(amount) from topics.orders where customer = name) from own.people order by 1;
-      select id from topics.orders where _key = '7';
+      select id from topics.orders where _key = '{"id":7}';
       select count(*) from topics.orders a join topics.orders b on a.details::text = b.details::text and random() < 2;
       savepoint before_error;
       select 1 / (id - 300) from topics.orders where 1 / (id - 300) > 0;
@@ -93,13 +101,22 @@ describe('tools that read with COPY or REPEATABLE READ print what they print for
     const python = await orSkip(this, pythonWith(...packages));
     const topic = freshTopicName('counts');
     await createTopic(kafka, topic, { partitions: 1 });
-    await produceRaw(kafka, topic, [2 ** 40, ...Array(300).fill(1)].map((n) => ({ value: `{"n":${n}}` })));
+    await produceRaw(
+      kafka,
+      topic,
+      [2 ** 40, ...Array(300).fill(1)].map((n) => ({ value: `{"n":${n}}` })),
+    );
     const port = await freePort();
     const explored = await Explored.start([kafka.brokerList, '--port', '0', '--sql-port', `${port}`]);
     try {
       const url = `postgresql://explore:${explored.token}@127.0.0.1:${port}/bitacora`;
       const { stdout } = await runWell(python, [script, 'duckdb-on-a-sample', url, topic]);
       expect(stdout).to.match(/has the type bigint, but had integer.*pg_clear_cache.*\[\(1099511627776,\)\]/s);
+      const list =
+        "select column_name, data_type from information_schema.columns where column_name in ('amount', 'due') order by 1";
+      const listed = await runWell(servers.real.psql[0]!, ['-XAt', url, '-c', list]);
+      expect(listed.stdout).to.include('amount|numeric').and.include('due|date');
+      expect((await explored.tables()).map(({ table }) => table)).to.deep.equal([topic]);
     } finally {
       await explored.stop();
     }

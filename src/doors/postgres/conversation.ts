@@ -215,20 +215,16 @@ export class Conversation {
   async #copy(copy: Copy, portal: Portal, signal: AbortSignal): Promise<string> {
     const channel = this.#channel;
     const rows = await this.session.openCopy(copy, portal, signal);
-    try {
-      const out = new CopyOut(copy.form, rows.columns);
-      channel.put(out.start());
-      for (;;) {
-        const batch = await rows.take(Number.POSITIVE_INFINITY, signal);
-        if (batch.length === 0) break;
-        channel.put(out.rows(batch));
-        await channel.room();
-      }
-      channel.put(out.end());
-      return `COPY ${rows.position}`;
-    } finally {
-      rows.close();
+    const out = new CopyOut(copy.form, rows.columns);
+    channel.put(out.start());
+    for (;;) {
+      const batch = await rows.take(Number.POSITIVE_INFINITY, signal);
+      if (batch.length === 0) break;
+      channel.put(out.rows(batch));
+      await channel.room();
     }
+    channel.put(out.end());
+    return `COPY ${rows.position}`;
   }
 }
 

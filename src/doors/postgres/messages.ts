@@ -121,7 +121,12 @@ export function rowDescription(columns: readonly ResultColumn[] | undefined, for
  * Encodes a DataRow message for each row, or with the kind `d` a row of a binary COPY, which has the same body. Text
  * cells that the client wants in binary form are converted in place.
  */
-export function dataRows(rows: Cell[][], columns: readonly ResultColumn[], formats: readonly boolean[], kind: 'D' | 'd' = 'D'): Buffer {
+export function dataRows(
+  rows: Cell[][],
+  columns: readonly ResultColumn[],
+  formats: readonly boolean[],
+  kind: 'D' | 'd' = 'D',
+): Buffer {
   for (const [index, { typeOid }] of columns.entries()) {
     const convert = isBinaryAt(formats, index) && binaryForms.get(typeOid);
     if (convert) for (const row of rows) if (typeof row[index] === 'string') row[index] = convert(row[index]);

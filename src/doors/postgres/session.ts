@@ -214,11 +214,14 @@ export class Session {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
     if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'fetch') return undefined;
-    if (parsed.kind === 'fetch') portal.rows ??= await this.#fetch(parsed, binary, signal);
-    else if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
+    if (parsed.kind === 'fetch') {
+      portal.rows ??= await this.#fetch(parsed, binary, signal);
+    } else if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
       const columns = [{ name: parsed.name, ...textColumn }];
       portal.rows ??= new Rows({ columns, next: async () => undefined }, [[this.transaction.own(parsed.name)]]);
-    } else portal.rows ??= await this.#run(parsed, { parameterTypes, parameters, binary }, signal, this.#pinsFor(parsed));
+    } else {
+      portal.rows ??= await this.#run(parsed, { parameterTypes, parameters, binary }, signal, this.#pinsFor(parsed));
+    }
     return portal.rows;
   }
 
@@ -322,7 +325,12 @@ export class Session {
     return { consistency: () => ({ level }), pins, signal };
   }
 
-  async #run({ text, offset }: InnerQuery, more: Omit<Statement, 'text'>, signal: AbortSignal, pins?: Pins): Promise<Rows> {
+  async #run(
+    { text, offset }: InnerQuery,
+    more: Omit<Statement, 'text'>,
+    signal: AbortSignal,
+    pins?: Pins,
+  ): Promise<Rows> {
     const { sql, client, notify } = this.#options;
     const own = Object.fromEntries([...ownSettings.keys()].map((name) => [name, this.transaction.own(name)]));
     const statement = { ...more, text, settings: await this.#settings(signal), ownSettings: own };

@@ -37,7 +37,8 @@ const isolation: OwnSetting = {
     if (/^(read (un)?committed|repeatable read)$/i.test(value)) return value.toLowerCase();
     // Topics have no common order. A transaction may see a write to one table and miss an earlier write to another,
     // which no serial order of transactions would allow.
-    const hint = 'Tables have no common moment. Use REPEATABLE READ, which keeps each table as it was at its first use.';
+    const hint =
+      'Tables have no common moment. Use REPEATABLE READ, which keeps each table as it was at its first use.';
     throw unsupported(`The isolation level ${value.toUpperCase()}`, hint);
   },
 };

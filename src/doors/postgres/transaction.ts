@@ -71,7 +71,9 @@ export class Transaction {
     return this.#current[name] ?? this.#unchanged(name);
   }
 
-  /** Notes that the transaction runs a query, which fixes its isolation level. Returns its pins, if that level has any. */
+  /**
+   * Notes that the transaction runs a query, which fixes its isolation level. Returns its pins, if that level has any.
+   */
   beginQuery(): Pins | undefined {
     this.#hasQueried = true;
     if (this.own(isolation) === repeatable) this.#pins ??= new Pins();
@@ -145,7 +147,8 @@ export class Transaction {
   /** Returns the value of an own setting without changes. The default isolation level counts as it was at the start. */
   #unchanged(name: string): string {
     const { initial } = this;
-    const byDefault = name === isolation ? (this.#marks[0]!.lasting[`default_${name}`] ?? initial[`default_${name}`]) : undefined;
+    const byDefault =
+      name === isolation ? (this.#marks[0]!.lasting[`default_${name}`] ?? initial[`default_${name}`]) : undefined;
     return initial[name] ?? byDefault ?? ownSettings.get(name)!.initial;
   }
 

@@ -4,6 +4,7 @@ import { rowKeyBytes } from '../../formats/records/record-row.ts';
 import type { SampledRecord } from '../../kafka/read/newest-records.ts';
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { sampleWithinMs } from '../../sql/limits.ts';
 import { type SampledRow, type TableSample, tableSample } from '../../table/api/table-api.ts';
 import { isReserved } from '../../table/protocol/old-records.ts';
@@ -12,7 +13,9 @@ import { guessTopic } from '../guess/guess-topic.ts';
 import { rowOf } from '../guess/preview.ts';
 import type { TopicsOptions } from './topics.ts';
 
-export type SampleParts = Pick<TopicsOptions, 'config' | 'kafka' | 'registry' | 'wishesFor'> & { readonly clock: Clock };
+export type SampleParts = Pick<TopicsOptions, 'config' | 'kafka' | 'registry' | 'wishesFor'> & {
+  readonly clock: Clock;
+};
 
 /** This many topics are sampled at a time. Each sample may hold megabytes of records. */
 const concurrency = 8;
@@ -40,6 +43,10 @@ export async function sampleTopics(
   };
   await withDeadline(Promise.all(Array.from({ length: concurrency }, work)), sampleWithinMs, parts.clock);
   ending.abort();
+  // These topics have had all the time. Without a reason, they would hold up the others in each further call.
+  for (const topic of topics.slice(0, concurrency)) {
+    getOrAdd(samples, topic, () => 'Kafka did not send its records in time.');
+  }
   return samples;
 }
 
@@ -56,10 +63,20 @@ async function sampleTopic(parts: SampleParts, topic: string, signal: AbortSigna
     settings: parts.wishesFor?.(topic) ?? {},
   });
   const { keyFormat: key, valueFormat: value, rows, types, newestSchema, strictColumns = false } = settings;
-  const format = (rows === 'keys' ? tableFormat : recordsFormat)({ topic, key, value, registry, schemaFiles, types, newestSchema });
+  const format = (rows === 'keys' ? tableFormat : recordsFormat)({
+    topic,
+    key,
+    value,
+    registry,
+    schemaFiles,
+    types,
+    newestSchema,
+  });
   const records = sample!.records.filter(({ key }) => key === null || !isReserved(key, 0, key.length));
   const all = rows === 'keys' ? rowsOfKeys(records) : records.map(rowOfRecord);
-  const live = all.filter((row) => rows === 'records' || (format.deletions?.kindOf(row.value, row.contentType) ?? 'row') === 'row');
+  const live = all.filter(
+    (row) => rows === 'records' || (format.deletions?.kindOf(row.value, row.contentType) ?? 'row') === 'row',
+  );
   // A table has its columns in the order in which it meets them, so older rows go first.
   return tableSample(format, live.reverse(), strictColumns);
 }

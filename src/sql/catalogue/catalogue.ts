@@ -137,7 +137,8 @@ export class Catalogue {
     const isNamed = ({ name }: ListedTable): boolean => words.has(name) || words.has(shortName(name));
     const isRead = (table: ListedTable): boolean => table.isOpen || isNamed(table);
     const isSpecific =
-      tables.some((table) => isNamed(table) && !commonConstants.test(table.name)) && !texts.some((each) => /[\w.-]%/.test(each));
+      tables.some((table) => isNamed(table) && !commonConstants.test(table.name)) &&
+      !texts.some((each) => /[\w.-]%/.test(each));
     const sampled = isSpecific ? [] : tables.filter((table) => !isRead(table));
     return { read: tables.filter(isRead).map(({ name }) => name), sampled: sampled.map(({ name }) => name) };
   }

@@ -50,7 +50,9 @@ const sizeFunctions =
   indexes_size(regclass) database_size(name) database_size(oid) tablespace_size(name) tablespace_size(oid)`
     .split(/\s+/)
     .map((each) => `create or replace function pg_catalog.pg_${each} returns bigint stable return null::bigint;`);
-/** Lets `n_live_tup` show `reltuples`. The planner does not inline a body with a subquery, so there are two functions. */
+/**
+ * Lets `n_live_tup` show `reltuples`. The planner does not inline a body with a subquery, so there are two functions.
+ */
 const liveTuples = `create function pg_catalog.estimated_rows(oid) returns bigint stable
     return (select nullif(reltuples, -1)::bigint from pg_class where oid = $1);
   create or replace function pg_catalog.pg_stat_get_live_tuples(oid) returns bigint stable return estimated_rows($1);`;

@@ -8,7 +8,16 @@ import { Postgres } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { firstNotices } from '../limits.ts';
-import { type Batch, type Call, type Health, type ListedTable, lostPins, type NamedDescription, type Replies, type ResultHead } from '../link.ts';
+import {
+  type Batch,
+  type Call,
+  type Health,
+  type ListedTable,
+  lostPins,
+  type NamedDescription,
+  type Replies,
+  type ResultHead,
+} from '../link.ts';
 import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
 import { keyOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
 import { parsedOf, treesOf } from '../routing/split.ts';
@@ -69,7 +78,11 @@ export class Engine {
     return pinned.during(() => this.#answer(call, task, pinned));
   }
 
-  async #answer(call: Exclude<Call, { kind: 'begin' }>, task: Task, pinned: PinnedTables | undefined): Promise<Replies[Call['kind']]> {
+  async #answer(
+    call: Exclude<Call, { kind: 'begin' }>,
+    task: Task,
+    pinned: PinnedTables | undefined,
+  ): Promise<Replies[Call['kind']]> {
     await this.#parser;
     if (call.kind === 'next') return this.#results.get(task)!();
     if (call.kind === 'setting') return this.#setting(call.name, call.value);
@@ -136,7 +149,12 @@ export class Engine {
     });
   }
 
-  async #describe(statement: Statement, route: Route, { tables, pinned }: Reading, task: Task): Promise<NamedDescription> {
+  async #describe(
+    statement: Statement,
+    route: Route,
+    { tables, pinned }: Reading,
+    task: Task,
+  ): Promise<NamedDescription> {
     const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task, pinned);
     const { postgres, catalogue } = await this.#parts;
     // PostgreSQL resolves constants such as 'orders'::regclass while it parses, so the tables must exist even to
@@ -180,7 +198,12 @@ export class Engine {
     });
   }
 
-  async #runInPostgres(statement: Statement, route: Route, pinned: PinnedTables | undefined, task: Task): Promise<Replies['run']> {
+  async #runInPostgres(
+    statement: Statement,
+    route: Route,
+    pinned: PinnedTables | undefined,
+    task: Task,
+  ): Promise<Replies['run']> {
     // Do not run the statement before this process has sent `ready` to the node, because the node starts the
     // statement's timer only after that message. PGlite blocks the process, so a statement that began sooner would hold
     // up the message, and run without a time limit.
@@ -190,8 +213,12 @@ export class Engine {
     const tables = needs === 'nothing' ? undefined : await tablesFor(task);
     if (tables !== undefined) catalogue.list(tables);
     const { shapes, notices } =
-      needs === 'columns' ? await this.#columns(catalogue.concerned(tables!, route, statement), pinned, task) : { shapes: [], notices: [] };
-    const estimates = catalogue.needsEstimates(route) ? await task.ask<Map<string, number> | undefined>({ kind: 'estimates' }) : undefined;
+      needs === 'columns'
+        ? await this.#columns(catalogue.concerned(tables!, route, statement), pinned, task)
+        : { shapes: [], notices: [] };
+    const estimates = catalogue.needsEstimates(route)
+      ? await task.ask<Map<string, number> | undefined>({ kind: 'estimates' })
+      : undefined;
     task.signal.throwIfAborted();
     task.enter('blocking');
     // Nothing is awaited from here to the answer, because another statement could define other columns meanwhile.
@@ -201,13 +228,26 @@ export class Engine {
     const chunks = [rows];
     const batches = new Batches(async () => chunks.pop());
     const listedTypes = statement.ownSettings && listedTypesOf(shapes);
-    return this.#begin(task, () => batches.next(), { columns: catalogue.named(columns), positions: {}, notices, changes, listedTypes });
+    return this.#begin(task, () => batches.next(), {
+      columns: catalogue.named(columns),
+      positions: {},
+      notices,
+      changes,
+      listedTypes,
+    });
   }
 
   /** Finds the columns that a statement on the catalogue asks for. It pins no table, because it reads no rows. */
-  async #columns({ read, sampled }: Concerned, pinned: PinnedTables | undefined, task: Task): Promise<{ shapes: TableShape[]; notices: readonly string[] }> {
+  async #columns(
+    { read, sampled }: Concerned,
+    pinned: PinnedTables | undefined,
+    task: Task,
+  ): Promise<{ shapes: TableShape[]; notices: readonly string[] }> {
     const isPinned = (name: string): boolean => pinned?.shapeOf(name) !== undefined;
-    const { shapes, notices } = await this.#samples.of(sampled.filter((name) => !isPinned(name)), task);
+    const { shapes, notices } = await this.#samples.of(
+      sampled.filter((name) => !isPinned(name)),
+      task,
+    );
     for (const name of [...read, ...sampled.filter(isPinned)]) {
       const kept = pinned?.shapeOf(name);
       try {

@@ -1,5 +1,6 @@
-// The binary form of COPY does not name its types. A client such as DuckDB takes them from the catalogue, and keeps them.
-// If a column has widened since, or if its type came from a sample, that client would read wrong values without an error.
+// The binary form of COPY does not name its types. A client such as DuckDB takes them from the catalogue, and keeps
+// them. If a column has widened since, or if its type came from a sample, that client would read wrong values without
+// an error.
 import type { TableShape } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
@@ -14,7 +15,7 @@ export function checkListedTypes(listed: ListedTypes | undefined, table: TableSh
   const types = listed?.get(table.name);
   for (const { name, type } of types === undefined ? [] : table.columns) {
     const former = types!.get(name) ?? type;
-    if (former === type || !words.has(name)) continue;
+    if (former === type || type.startsWith(`${former}(`) || !words.has(name)) continue;
     throw new SqlError({
       state: '0A000',
       message: `The column ${quoted(name)} of "${table.name}" has the type ${type}, but had ${former} when this connection listed it.`,

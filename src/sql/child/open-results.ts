@@ -87,7 +87,8 @@ export class OpenResults {
     if (costly.length === 0 && (await this.#workBytes()) > this.#bytesMax * workShareMax) {
       costly = this.#idle.filter((each) => each instanceof OpenResult);
     }
-    const reasonFor = (each: MemoryHolder) => (each instanceof OpenResult ? displaced() : lostPins(displaced().message));
+    const reasonFor = (each: MemoryHolder) =>
+      each instanceof OpenResult ? displaced() : lostPins(displaced().message);
     await Promise.all(costly.map((each) => this.#close(each, reasonFor(each))));
     return costly.length > 0;
   }

@@ -2,7 +2,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableSample } from '../../table/api/table-api.ts';
 import { RowReader } from '../copy/row-reader.ts';
-import type { TableShape } from '../copy/shape.ts';
+import type { ColumnType, TableShape } from '../copy/shape.ts';
 import { sampleWithinMs } from '../limits.ts';
 import type { Sampled } from '../link.ts';
 import { quoted } from '../routing/names.ts';
@@ -30,7 +30,10 @@ export class Samples {
     const chosen = names.slice(0, topicsMax);
     const tables = chosen.filter((name) => !known.has(name));
     for (const [name, sample] of tables.length > 0 ? await task.ask<Sampled>({ kind: 'samples', tables }) : []) {
-      known.set(name, { shape: typeof sample === 'string' ? sample : shapeOf(name, sample), untilMs: nowMs + sampleLastsMs });
+      known.set(name, {
+        shape: typeof sample === 'string' ? sample : shapeOf(name, sample),
+        untilMs: nowMs + sampleLastsMs,
+      });
     }
     const found = chosen.map((name) => [name, known.get(name)?.shape] as const);
     const shapes = found.flatMap(([, shape]) => (typeof shape === 'object' ? [shape] : []));
@@ -52,7 +55,9 @@ export class Samples {
 /** Returns a notice about the columns of these tables, or none if there is no table. */
 function about(names: readonly string[], predicate: string): string[] {
   const more = names.length > namedMax ? ` and ${withCommas(names.length - namedMax)} more` : '';
-  return names.length === 0 ? [] : [`The columns of ${names.slice(0, namedMax).map(quoted).join(', ')}${more} ${predicate}`];
+  return names.length === 0
+    ? []
+    : [`The columns of ${names.slice(0, namedMax).map(quoted).join(', ')}${more} ${predicate}`];
 }
 
 function shapeOf(name: string, { facts, rows }: TableSample): TableShape {
@@ -61,5 +66,7 @@ function shapeOf(name: string, { facts, rows }: TableSample): TableShape {
   if (facts.expectedFields !== undefined) reader.declare(facts.expectedFields);
   for (const i of rows.ids.keys()) reader.read(rows, bytes, i, -1);
   reader.endBatch();
-  return { name, columns: reader.columns.map(({ name, type }) => ({ name, type })) };
+  // A numeric gets no scale, because postgres_fdw would round the values outside the sample to it.
+  const columns = reader.columns.map(({ name, type }) => ({ name, type: type.replace(/\(.*/, '') as ColumnType }));
+  return { name, columns };
 }

@@ -202,10 +202,7 @@ export class StoredRows {
     this.#formerRelations.push(former);
     this.#database = newDatabaseName();
     this.#deletedBytes = 0;
-    return [
-      [attachSql(this.#database)],
-      [`create table ${this.relation} as from ${former}`],
-    ];
+    return [[attachSql(this.#database)], [`create table ${this.relation} as from ${former}`]];
   }
 
   #changed(columns: readonly ReadColumn[]): ReadColumn[] {

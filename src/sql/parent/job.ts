@@ -4,7 +4,16 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import type { FeedReply, FeedRequest } from '../copy/messages.ts';
-import { type Call, canceled, errorOf, type ListedTable, type Outcome, type Question, type Replies, type Sampled } from '../link.ts';
+import {
+  type Call,
+  canceled,
+  errorOf,
+  type ListedTable,
+  type Outcome,
+  type Question,
+  type Replies,
+  type Sampled,
+} from '../link.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Pins } from './pins.ts';
 import type { JobEvents, SqlProcess } from './process.ts';

@@ -55,7 +55,8 @@ describe('the guards of SQL', function () {
   const run = (text: string, more: Partial<Statement> = {}, by = client): Promise<SqlResult> =>
     sql.run(by, { text, ...more }, { signal, consistency: () => linearizable });
   const rows = async (...asked: Parameters<typeof run>) => (await run(...asked)).next();
-  const countIn = async (pins: Pins) => (await sql.run(client, { text: 'select count(*) from t' }, { signal, pins })).next();
+  const countIn = async (pins: Pins) =>
+    (await sql.run(client, { text: 'select count(*) from t' }, { signal, pins })).next();
   const failure = (work: Promise<unknown>): Promise<string> =>
     work.then(
       () => 'no failure',
@@ -214,7 +215,8 @@ describe('the guards of SQL', function () {
   it('kill a process that does not stop, and start another for the next statement', async () => {
     const bystander = await run(manyRows);
     await bystander.next();
-    const [used, unused] = [new Pins(), new Pins()];
+    const used = new Pins();
+    const unused = new Pins();
     await countIn(used);
     await sql.run(client, { text: 'select 1' }, { signal, pins: unused });
     expect(await outlast(run(endlessInPostgres))).to.match(/^57014/);

@@ -275,19 +275,27 @@ describe('SQL over HTTP', function () {
   it('opens in explore only the topics that a statement names, and leaves no process if explore is killed', async () => {
     const clicks = freshTopicName('clicks');
     await createTopic(kafka, clicks, { partitions: 1 });
-    await produceRaw(kafka, clicks, [{ value: '{"page":"a","old":true}' }, ...Array(300).fill({ value: '{"page":"a"}' })]);
+    await produceRaw(kafka, clicks, [
+      { value: '{"page":"a","old":true}' },
+      ...Array(300).fill({ value: '{"page":"a"}' }),
+    ]);
     const explored = await Explored.start([kafka.brokerList, '--port', '0']);
     const { child } = explored.process;
     try {
       const run = async (sql: string) => (await explored.ask('POST', '/rpc/sql', { sql })).json();
       const open = async () => (await explored.tables()).map(({ table }) => table);
       expect((await run(`select count(*) from pg_tables where tablename = '${people}'`)).rows).to.deep.equal([[1]]);
-      const listed = await run(`select relname, attname, atttypid::regtype, reltuples from pg_attribute join pg_class c on c.oid = attrelid
+      const listed =
+        await run(`select relname, attname, atttypid::regtype, reltuples from pg_attribute join pg_class c on c.oid = attrelid
         where relnamespace = 'public'::regnamespace and attname in ('page', 'old')`);
-      expect(listed.rows).to.deep.include([clicks, 'page', 'text', 301]).and.not.deep.include([clicks, 'old', 'boolean', 301]);
+      expect(listed.rows)
+        .to.deep.include([clicks, 'page', 'text', 301])
+        .and.not.deep.include([clicks, 'old', 'boolean', 301]);
       expect(`${listed.notices}`).to.include('come from a sample of the newest records');
       expect(await open()).to.deep.equal([]);
-      expect((await run(`select page, count(*), count(old) from "${clicks}" group by 1`)).rows).to.deep.equal([['a', 301, 1]]);
+      expect((await run(`select page, count(*), count(old) from "${clicks}" group by 1`)).rows).to.deep.equal([
+        ['a', 301, 1],
+      ]);
       const named = await run(`select attname from pg_attribute where attrelid = '"${people}"'::regclass`);
       expect(named.rows).to.deep.include(['name']);
       expect(await open()).to.deep.equal([clicks, people]);

@@ -86,9 +86,20 @@ describe('an open SQL result', function () {
 
   it('in REPEATABLE READ has each table as it was at its first use, in all kinds of statements', async () => {
     const write = (table: string, key: string, value?: object) =>
-      node.until(async () => (await node.fetch(`/rpc?table=${table}&key=${key}`, value ? { method: 'PUT', body: JSON.stringify(value) } : { method: 'DELETE' })).ok);
-    const rowsOf = async (client: WireClient, text: string) => (await client.query(text)).filter((line) => /^[DdE]/.test(line));
-    const [first, second, other] = [await inTransaction('ana', repeatable), await inTransaction('ana', repeatable), await inTransaction()];
+      node.until(
+        async () =>
+          (
+            await node.fetch(
+              `/rpc?table=${table}&key=${key}`,
+              value ? { method: 'PUT', body: JSON.stringify(value) } : { method: 'DELETE' },
+            )
+          ).ok,
+      );
+    const rowsOf = async (client: WireClient, text: string) =>
+      (await client.query(text)).filter((line) => /^[DdE]/.test(line));
+    const first = await inTransaction('ana', repeatable);
+    const second = await inTransaction('ana', repeatable);
+    const other = await inTransaction();
     const all = 'select _key, n from guests order by 1';
     expect(await rowsOf(first, 'select count(*) from staff')).to.deep.equal(['D 3']);
     await write('guests', 'a', { n: 1 });
@@ -106,10 +117,12 @@ describe('an open SQL result', function () {
       "select n from guests where _key = 'b'": ['D 2'],
       "select n from guests where _key = 'c'": [],
       [`copy (${all}) to stdout csv`]: ['d "a,1\\n"', 'd "b,2\\n"'],
-      "select column_name, data_type from information_schema.columns where table_name = 'guests' and column_name !~ '^_'": ['D n integer'],
+      "select column_name, data_type from information_schema.columns where table_name = 'guests' and column_name !~ '^_'":
+        ['D n integer'],
       'savepoint s; select note from guests': ['E ERROR 42703 at 21'],
       'rollback to s; select 1 / (n - 2) from guests': ['E ERROR 22012'],
-      [`rollback to s; declare x cursor for ${all}; declare y cursor with hold for select n from guests, generate_series(1, 50000) order by 1`]: [],
+      [`rollback to s; declare x cursor for ${all}; declare y cursor with hold for select n from guests, generate_series(1, 50000) order by 1`]:
+        [],
       'fetch x; fetch y; select sum(n * pay) from guests, staff; fetch x': ['D a 1', 'D 1', 'D 63', 'D b 2'],
       [`commit and chain; ${all}; move 99998 y; fetch all y`]: ['D a 1.5', 'D c "many"', 'D 2'],
     })) {

@@ -137,7 +137,12 @@ export class Cluster {
   async start(numbers: readonly number[]): Promise<void> {
     const { size } = this.#options;
     while (this.#ports.length < (numbers.some((number) => number >= size) ? 2 * size : size)) {
-      this.#ports.push({ http: await freePort(), avro: await freePort(), redis: await freePort(), sql: await freePort() });
+      this.#ports.push({
+        http: await freePort(),
+        avro: await freePort(),
+        redis: await freePort(),
+        sql: await freePort(),
+      });
     }
     await Promise.all(numbers.map((number) => this.#start(number)));
     await this.catchUp();

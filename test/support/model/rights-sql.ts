@@ -63,7 +63,10 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     sql("SELECT count(*) FROM people WHERE (CASE WHEN email LIKE '%secret%' THEN email ELSE '1' END)::int = 1", 200),
     sql('SELECT max(email)::int FROM people', 400),
     ...['text', 'csv', 'binary'].map((format) =>
-      onPort(`COPY (${all}) TO STDOUT (FORMAT ${format})`, isAtStart ? new RegExp(`^C COPY ${items.stored.length - 1}$`) : /^C COPY/),
+      onPort(
+        `COPY (${all}) TO STDOUT (FORMAT ${format})`,
+        isAtStart ? new RegExp(`^C COPY ${items.stored.length - 1}$`) : /^C COPY/,
+      ),
     ),
     onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),
     onPort(`${repeatable} ${all}; SELECT email FROM people WHERE _key = '${hidden[1]}'; COMMIT`, /^C SELECT 0$/),

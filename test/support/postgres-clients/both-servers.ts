@@ -9,8 +9,6 @@ import { createTopic, freshTopicName, produceRaw } from '../kafka/topics.ts';
 import { InProcessNode } from '../nodes/in-process-node.ts';
 import { createOrders, orderRecords } from './orders.ts';
 
-export const urlOf = (port: number): string => `postgresql://postgres@127.0.0.1:${port}/postgres`;
-
 /** A real PostgreSQL and a node with a SQL port. Both have the same table `orders`, and an empty table `loose`. */
 export class BothServers {
   readonly topics = { orders: freshTopicName('orders'), loose: freshTopicName('loose') };
@@ -40,7 +38,12 @@ export class BothServers {
     await writeFile(CONFIG_FILE, JSON.stringify({ tables: { orders, loose: { topic: topics.loose } } }));
     this.port = await freePort();
     const settings = { BITACORA_SQL_PORT: `${this.port}`, BITACORA_SQL_TIMEOUT_MS: '600000', READ_TIMEOUT_MS: '60000' };
-    this.node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, DATA_DIR: folder, ...settings });
+    this.node = await InProcessNode.start({
+      BROKER_LIST: kafka.brokerList,
+      CONFIG_FILE,
+      DATA_DIR: folder,
+      ...settings,
+    });
     await this.node.ready();
     // The start of the SQL process must not count against a client's limit of time.
     expect(await (await this.node.fetch('/rpc/sql', { method: 'POST', body: 'select 1' })).text()).to.include('[1]');

@@ -51,7 +51,13 @@ export const orderRecords = orders.map((order) => {
 
 const rows = orders.map((order) => {
   const due = new Date(order.due * dayMs).toISOString();
-  return { ...order, amount: order.amount / 100, due, details: JSON.parse(order.details), _key: order.id };
+  return {
+    ...order,
+    amount: order.amount / 100,
+    due,
+    details: JSON.parse(order.details),
+    _key: JSON.stringify({ id: order.id }),
+  };
 });
 
 export const createOrders = `create table orders (id integer, customer text, amount numeric(10,2), placed timestamptz, paid boolean, due date,

@@ -71,7 +71,8 @@ def duckdb():
         groups,
         "select count(*) from orders",
         "select id from orders where customer = 'Zoë' and amount > 250 and placed > '2026-03-10' and due < '2026-04-05' order by 1",
-        "select id from orders where _key = '7' or id in (8, 9) order by 1",
+        """select id from orders where _key = '{"id":7}'""",
+        "select id from orders where id in (8, 9) order by 1",
         "select a.id, b.weight, c.note from orders a join orders b on a.id = 2 * b.id join (values (4, 'x')) c(id, note) on c.id = a.id",
         "select * from postgres_query('pg', 'select paid, avg(weight) from orders group by 1') order by 1",
     ):

@@ -50,7 +50,15 @@ describe('the tools of MCP', () => {
       waiting = signal;
       return new Promise(() => {});
     };
-    tables.unopened = { names: async () => [], doubtsOf: () => [], open, openLog: () => expect.fail('no log is read') };
+    const unused = () => expect.fail('nothing else is read');
+    tables.unopened = {
+      names: async () => [],
+      doubtsOf: () => [],
+      open,
+      openLog: unused,
+      samples: unused,
+      recordCounts: unused,
+    };
     const { signal } = new AbortController();
     const call = { tables, login: tables, sql: undefined, clock, signal, given: given({ table: 'large' }) };
     const failure = tools.describe_table.run(call).catch((error: Error) => error.message);

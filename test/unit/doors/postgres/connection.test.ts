@@ -45,7 +45,15 @@ class ScriptedSql implements Sql {
 
   split: Sql['split'] = async (_client, text) => {
     this.calls += 1;
-    const form = { format: 'text', hasHeader: false, delimiter: ',', null: '', quote: '"', escape: '"', quotedColumns: [] } as const;
+    const form = {
+      format: 'text',
+      hasHeader: false,
+      delimiter: ',',
+      null: '',
+      quote: '"',
+      escape: '"',
+      quotedColumns: [],
+    } as const;
     const query = { text: text.replace('copy ', ''), offset: 0 };
     return [query.text === text ? { kind: 'query', ...query } : { kind: 'copy', text, offset: 0, query, form }];
   };
