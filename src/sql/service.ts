@@ -6,8 +6,9 @@ import { onDemand } from '../runtime/on-demand.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { Parsed } from './command.ts';
 import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
-import { Job, type ReadTable, type RunOptions, type SqlClient } from './parent/job.ts';
+import { Job, type ReadTable, type SqlClient, type StatementOptions } from './parent/job.ts';
 import { checkPackages } from './parent/packages.ts';
+import type { Pins } from './parent/pins.ts';
 import { type EndReason, SqlProcess } from './parent/process.ts';
 import { type MemoryFacts, type Room, roomFor } from './parent/room.ts';
 import { SqlError } from './sql-error.ts';
@@ -18,7 +19,12 @@ export type { ListedTable, NamedColumn, NamedDescription } from './link.ts';
 export { Pins } from './parent/pins.ts';
 export { sqlIsOff } from './parent/room.ts';
 export { changeableSettings, checkSetting } from './settings.ts';
-export type { ReadTable, RunOptions, SqlClient };
+export type { ReadTable, SqlClient };
+
+export interface RunOptions extends StatementOptions {
+  /** Makes the statement part of a transaction that pins its tables. */
+  readonly pins?: Pins | undefined;
+}
 
 /** The result of one statement. The caller must close it, unless `next` has returned undefined or has rejected. */
 export interface SqlResult extends Omit<ResultHead, 'positions'> {

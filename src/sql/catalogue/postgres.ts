@@ -82,8 +82,8 @@ const settingFunctions = `alter function set_config rename to real_set_config;
     if $1 is null or $2 is null then
       raise feature_not_supported using message = 'NULL in set_config is not supported.', hint = 'Use RESET.';
     end if;
-    if (own ? setting or setting = any ('{${[...changeableSettings.keys()]}}'))
-      and setting not in ('client_encoding', 'transaction_timeout') then
+    if setting not in ('client_encoding', 'transaction_timeout')
+      and (own ? setting or setting = any ('{${[...changeableSettings.keys()]}}')) then
       shown := real_set_config(setting, $2, true);
     end if;
     if own ? setting then

@@ -15,7 +15,6 @@ import {
   type Sampled,
 } from '../link.ts';
 import { SqlError } from '../sql-error.ts';
-import type { Pins } from './pins.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
 
 /** A client that sends SQL statements. Each method uses the rights that the client has at the time of the call. */
@@ -44,7 +43,7 @@ export interface SqlClient {
   hold?(): (() => void) | undefined;
 }
 
-export interface RunOptions {
+export interface StatementOptions {
   /**
    * Returns the consistency level for one table. `topics` lists the topics of all tables that the statement reads. The
    * default is `local`.
@@ -55,8 +54,6 @@ export interface RunOptions {
    * statement fails with that error.
    */
   readonly signal: AbortSignal;
-  /** Makes the statement part of a transaction that pins its tables. */
-  readonly pins?: Pins | undefined;
 }
 
 /** Tells how current a table was when a statement read it. */
@@ -73,9 +70,9 @@ export interface ReadTable {
   readonly staleMs: number | undefined;
 }
 
-interface JobOptions extends RunOptions {
+interface JobOptions extends StatementOptions {
   readonly process: SqlProcess;
-  /** The job that keeps the tables of `pins`. */
+  /** The job that keeps the pinned tables of the statement's transaction. */
   readonly transaction?: Job | undefined;
   readonly client: SqlClient;
   /** The `SqlClient.rights` for which the process was started. */

@@ -41,7 +41,8 @@ describe('the samples of topics that are not open', () => {
     const { shapes } = await new Samples(new FakeClock()).of(['t'], task);
     expect(shapes[0]!.columns[1]).to.deep.equal({ name: 'price', type: 'numeric' });
     const columns = ['n', 'price'].map((name) => ({ name, type: 'numeric(9,4)' as const }));
-    const check = (name: string) => () => checkListedTypes(listedTypesOf(shapes), { name: 't', columns }, new Set([name]));
+    const check = (name: string) => () =>
+      checkListedTypes(listedTypesOf(shapes), { name: 't', columns }, new Set([name]));
     expect(check('price')).not.to.throw();
     expect(check('n')).to.throw('had integer');
   });
