@@ -32,7 +32,7 @@ import { type FileFormatName, fileTypeOf, isFileFormatName, type SchemaFiles } f
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
 
-export { betterFormats, envelopeRatio } from './connect/advice.ts';
+export { betterFormats, envelopeRatio, schemalessNotes } from './connect/advice.ts';
 
 export { type EncodingName, encodingNames, isEncodingName } from './encodings/encodings.ts';
 

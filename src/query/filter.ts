@@ -59,6 +59,8 @@ export class Filter implements Clause {
   readonly needsShownRow: boolean;
   /** Lists the conditions on fields from all levels of `$and` and `$or`, in their written order. */
   readonly fields: FieldFilter[] = [];
+  /** Lists the texts of all `$search` conditions as the client has written them. */
+  readonly searches: string[] = [];
   /** The time from which relative constants count. */
   readonly nowMs: number;
   /**
@@ -107,6 +109,7 @@ export class Filter implements Clause {
         filter.second = parts[1];
         filter.isRelative = first.isRelative || second.isRelative;
         filter.fields.push(...parts.flatMap(({ fields }) => fields));
+        filter.searches.push(...first.searches, ...second.searches);
         filter.#operators = first.#operators + second.#operators;
         filter.#searches = first.#searches + second.#searches;
         return joined(
@@ -215,6 +218,7 @@ export class Filter implements Clause {
     this.#countOperator();
     const text = this.#sought('$search', json);
     if (text.includes('\0')) throw invalid('$search takes text without the character NUL.');
+    this.searches.push(JSON.parse(json) as string);
     return { op: 'search', sought: new Sought(text) };
   }
 

@@ -15,6 +15,7 @@ const marks: ReadonlyArray<readonly [Encoding, Buffer]> = [
   ['utf-16be', Buffer.from([0xfe, 0xff])],
 ];
 const lineFeed = 0x0a;
+const ctrlZ = 0x1a;
 const loneSurrogate = /\p{Surrogate}/u;
 
 /** The encoding of a text that begins with these bytes, and the length of its BOM. */
@@ -37,6 +38,18 @@ export function decodeText(bytes: Buffer): string {
  */
 export function decodeLoosely(bytes: Buffer): string {
   return new TextDecoder(encodingOf(bytes).encoding).decode(bytes);
+}
+
+/**
+ * Like `toUtf8`, but also removes the Ctrl-Z with which Windows ends a file that `copy` has joined. That command
+ * appends a single byte, also to UTF-16.
+ */
+export function scriptInUtf8(bytes: Buffer): Buffer {
+  const text = toUtf8(bytes.length % 2 === 1 && bytes.at(-1) === ctrlZ ? bytes.subarray(0, -1) : bytes);
+  // A pipe of PowerShell adds a line end.
+  let last = text.length - 1;
+  while (last > text.length - 3 && (text[last] === lineFeed || text[last] === 0x0d)) last -= 1;
+  return text[last] === ctrlZ ? text.subarray(0, last) : text;
 }
 
 /** The bytes of a text, without a BOM, to append to a file in that encoding. */

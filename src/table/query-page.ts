@@ -1,6 +1,8 @@
 import { shownJson } from '../formats/documents/documents.ts';
 import type { Hint } from '../query/hints/field-check.ts';
+import { keylessHint } from '../query/hints/keyless.ts';
 import { passedOverHints } from '../query/hints/passed-over.ts';
+import { SearchCheck } from '../query/hints/search-check.ts';
 import type { Place } from '../query/order.ts';
 import { undecodedHint } from '../query/undecoded.ts';
 import { hasCode, orError, orThrow } from '../runtime/errors.ts';
@@ -143,7 +145,8 @@ export function* hintsOf(
   const doubted = isDoubtful
     ? [...(isEmpty ? query.filter.fields : []), ...(result.idleFields ?? []).map(needing)]
     : [];
-  const hints = doubted.length === 0 ? [] : yield* hintsFor(table, query, doubted, deadline);
+  const search = isDoubtful && isEmpty ? SearchCheck.of(query.filter) : undefined;
+  const hints = doubted.length === 0 && !search ? [] : yield* hintsFor(table, query, doubted, deadline, search);
   if (result.passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, result.passedOver));
   if (explains && query.after === undefined) {
     for (const hint of typeHints(table, query, result.examined)) hints.push(hint);
@@ -156,5 +159,8 @@ export function* hintsOf(
   if (query.after === undefined && !query.view.hidesRows) {
     for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
   }
+  // A record without a key has no prefix, so a query with one misses nothing.
+  const keyless = query.after === undefined && !query.texts.prefix?.length ? table.keylessCountFor(query.view) : 0;
+  if (keyless > 0) hints.push(keylessHint(keyless, table.topic));
   return hints;
 }

@@ -43,7 +43,7 @@ import { Samples } from './samples.ts';
 import type { Shard } from './shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
-import type { ViewedQuery } from './view.ts';
+import type { View, ViewedQuery } from './view.ts';
 import type { ChangePage } from './watch/change.ts';
 import { type KeyListener, listenToKeys } from './watch/key-listeners.ts';
 import { changesOfMatches, type WatchRequest, watchSelected } from './watch/watch-filter.ts';
@@ -271,6 +271,14 @@ export class Table implements Service {
   /** Returns how many rows this node keeps, including expired ones that are not removed yet. */
   get rowCount(): number {
     return this.store.size.values - (this.keys.finder?.index.hidden ?? 0);
+  }
+
+  /**
+   * Returns how many records the table has left out because they have no key. The count covers the whole table, so it
+   * is 0 for a client that may see only some rows.
+   */
+  keylessCountFor(view: View): number {
+    return view.hidesRows ? 0 : this.replica.skipped.keylessCount;
   }
 
   /** Returns `rowCount` as text for the log, such as "2,010 keys" or "2,010 records". */

@@ -103,10 +103,10 @@ export class ShownRow {
    * Returns whether the row contains the text, as `has` does, but lets other work run meanwhile. After each piece, it
    * awaits `pause` with the cost in bytes.
    */
-  async hasInSteps({ text }: Sought, pause: (bytes: number) => Promise<void>): Promise<boolean> {
+  async hasInSteps(sought: Sought, pause: (bytes: number) => Promise<void>): Promise<boolean> {
     for (const i of this.#allParts().keys()) {
-      for (const piece of foldedPieces(this.#read(i) ?? noFields)) {
-        if (hasPart(piece, text)) return true;
+      for (const piece of foldedPieces(this.#read(i) ?? noFields, sought)) {
+        if (hasPart(piece, sought.text)) return true;
         // `pause` adds up the bytes scanned, and yields to the event loop when they exceed a budget. Report four bytes
         // for each character, because normalizing case and accents is slower than plain scanning.
         await pause(4 * piece.length);
@@ -195,7 +195,9 @@ function hasValueWith(document: Document, sought: Sought): boolean {
   const { bytes, end } = document;
   for (let at = nextValue(document, document.start); at < end; ) {
     const after = skipValue(bytes, at, end);
-    if (sought.mayBeIn(bytes, at, after) && hasPart(folded(shownAt(document, at, after)), sought.text)) return true;
+    if (sought.mayBeIn(bytes, at, after) && hasPart(folded(searchedAt(document, at, after, sought)), sought.text)) {
+      return true;
+    }
     at = nextValue(document, after);
   }
   return false;
@@ -205,12 +207,12 @@ function hasValueWith(document: Document, sought: Sought): boolean {
  * Yields a document's values as text for a search, with case and accents normalized and a NUL after each value. Long
  * text comes in pieces, which overlap so that no match is lost between two of them.
  */
-function* foldedPieces(document: Document): Generator<string, void> {
+function* foldedPieces(document: Document, sought: Sought): Generator<string, void> {
   let texts = '';
   let overlap = '';
   for (let at = nextValue(document, document.start); at < document.end; ) {
     const after = skipValue(document.bytes, at, document.end);
-    texts += `${shownAt(document, at, after)}\0`;
+    texts += `${searchedAt(document, at, after, sought)}\0`;
     at = nextValue(document, after);
     while (texts.length > pieceLength) {
       // Each piece of the text has its case and accents normalized separately, by `folded`. So do not cut inside a
@@ -242,6 +244,8 @@ function nextValue({ bytes, end }: Document, from: number): number {
   return end;
 }
 
-function shownAt(document: Document, at: number, after: number): string {
-  return document.bytes[at] === quote ? stringAt(document, at) : document.bytes.toString('latin1', at, after);
+/** Returns a value's text as responses show it. The base64 of a sought id counts as that id's text. */
+function searchedAt(document: Document, at: number, after: number, { id, text }: Sought): string {
+  const shown = document.bytes[at] === quote ? stringAt(document, at) : document.bytes.toString('latin1', at, after);
+  return shown === id?.base64 ? text : shown;
 }

@@ -1,11 +1,16 @@
 import { backslash } from '../json/bytes.ts';
 import { folded } from './fold.ts';
+import { hexIdOf } from './hex-id.ts';
 
 /**
  * The pre-filter for text searches looks only for the last 30 characters of a longer search text. It needs one bit for
  * each character, and 30 bits fit into one of V8's small integers.
  */
 const bitsMax = 30;
+/** In a search for an id in hex, this many of those bits look for the id's base64. */
+const base64Bits = 8;
+/** A search finds only ids of at least this size in base64. A shorter text would slow the pre-filter down. */
+const idBytesMin = 8;
 const escapes: ReadonlyMap<number, number> = new Map(
   [...'"\\/bfnrt'].map((letter) => [letter.charCodeAt(0), (JSON.parse(`"\\${letter}"`) as string).charCodeAt(0)]),
 );
@@ -60,11 +65,21 @@ export class Sought {
    */
   readonly isInField: boolean;
   /**
+   * If a `$search` is for an id in hex, these are the id's bytes and their base64. The search then also finds a value
+   * that is exactly that base64, and the pre-filters look for both texts in the same pass.
+   */
+  readonly id: { readonly bytes: Buffer; readonly base64: string } | undefined;
+  /** The folded texts that the pre-filters look for. */
+  readonly #texts: readonly string[];
+  /**
    * The mask table for a bit-parallel (Shift-And) search. The pattern is the last `bitsMax` characters of the search
    * text. The entry for a character, at index `slotOf(code)`, has bit `n` set if that character is at index `n` of the
-   * pattern.
+   * pattern. The pattern of an id's base64 has the bits after those of the text.
    */
   readonly #places = new Int32Array(256);
+  /** The bits of the first character of each pattern. */
+  readonly #firstPlace: number;
+  /** The bits of the last character of each pattern. */
   readonly #lastPlace: number;
   /**
    * The length of a *gram*, from 1 to 4. Grams are short substrings of the search text: "kafka" has "kaf", "afk" and
@@ -83,15 +98,24 @@ export class Sought {
   constructor(text: string, isInField = false) {
     this.text = text;
     this.isInField = isInField;
-    this.#gramLength = Math.min(4, (text.length >> 1) + 1);
-    this.#stride = text.length - this.#gramLength + 1;
+    const bytes = isInField ? undefined : hexIdOf(text);
+    this.id =
+      bytes !== undefined && bytes.length >= idBytesMin ? { bytes, base64: bytes.toString('base64') } : undefined;
+    const base64 = this.id?.base64.toLowerCase();
+    this.#texts = base64 === undefined ? [text] : [text, base64];
+    const lengthMin = Math.min(...this.#texts.map(({ length }) => length));
+    this.#gramLength = Math.min(4, (lengthMin >> 1) + 1);
+    this.#stride = lengthMin - this.#gramLength + 1;
     this.#factor = 0x1e3779b1 << (32 - 8 * this.#gramLength);
-    const end = text.slice(-bitsMax);
-    this.#lastPlace = 1 << (end.length - 1);
-    for (let place = 0; place < end.length; place += 1) {
-      const code = end.charCodeAt(place);
+    const patterns = base64 === undefined ? [text.slice(-bitsMax)] : [idPattern(text), base64.slice(-base64Bits)];
+    const pattern = patterns.join('');
+    const { length: split } = patterns[0]!;
+    this.#firstPlace = base64 === undefined ? 1 : 1 | (1 << split);
+    this.#lastPlace = (1 << (split - 1)) | (1 << (pattern.length - 1));
+    for (let place = 0; place < pattern.length; place += 1) {
+      const code = pattern.charCodeAt(place);
       this.#places[slotOf(code)]! |= 1 << place;
-      if (code < 0x80) this.#places[end[place]!.toUpperCase().charCodeAt(0)]! |= 1 << place;
+      if (code < 0x80) this.#places[pattern[place]!.toUpperCase().charCodeAt(0)]! |= 1 << place;
     }
   }
 
@@ -102,11 +126,12 @@ export class Sought {
   mayBeIn(bytes: Buffer, start: number, end: number): boolean {
     if (this.text === '') return true;
     const places = this.#places;
+    const firstPlace = this.#firstPlace;
     const lastPlace = this.#lastPlace;
     for (let at = start, matched = 0; at < end; at += 1) {
       const byte = bytes[at]!;
       if (byte > 0x7f || byte === backslash) return this.#mayBeInRest(bytes, at, end, matched);
-      matched = ((matched << 1) | 1) & places[byte]!;
+      matched = ((matched << 1) | firstPlace) & places[byte]!;
       if ((matched & lastPlace) !== 0) return true;
     }
     return false;
@@ -119,6 +144,7 @@ export class Sought {
   mayBeInBinary(bytes: Buffer, start: number, end: number): boolean {
     if (this.text === '') return true;
     const places = this.#places;
+    const firstPlace = this.#firstPlace;
     const lastPlace = this.#lastPlace;
     for (let at = start, matched = 0; at < end; at += 1) {
       const byte = bytes[at]!;
@@ -126,13 +152,27 @@ export class Sought {
         if (byte === backslash && (escapes.has(bytes[at + 1]!) || bytes[at + 1] === 0x75)) {
           return this.#mayBeInRest(bytes, at, end, matched);
         }
-        matched = ((matched << 1) | 1) & places[byte]!;
+        matched = ((matched << 1) | firstPlace) & places[byte]!;
       } else {
         const size = byte < 0xc2 ? 0 : characterBytesAt(bytes, at, end);
         matched = size === 0 ? 0 : this.#stateAfter(matched, codeAt(bytes, at, end));
         at += Math.max(0, size - 1);
       }
       if ((matched & lastPlace) !== 0) return true;
+    }
+    return false;
+  }
+
+  /** Whether binary data, such as Avro, has the bytes of the sought id, which a field of bytes stores as they are. */
+  hasIdIn(bytes: Buffer, start: number, end: number): boolean {
+    const id = this.id!.bytes;
+    const { length } = id;
+    const last = id[length - 1]!;
+    for (let at = start + length - 1; at < end; at += 1) {
+      if (bytes[at] !== last) continue;
+      let same = 1;
+      while (same < length && bytes[at - same] === id[length - 1 - same]) same += 1;
+      if (same === length) return true;
     }
     return false;
   }
@@ -168,9 +208,11 @@ export class Sought {
 
   #allGrams(): Uint8Array {
     const grams = new Uint8Array(2 ** 14);
-    const bytes = Buffer.from(`${this.text}   `, 'latin1');
-    for (let at = 0; at + this.#gramLength <= this.text.length; at += 1) {
-      grams[gramSlot(bytes.readInt32LE(at), this.#factor)] = 1;
+    for (const text of this.#texts) {
+      const bytes = Buffer.from(`${text}   `, 'latin1');
+      for (let at = 0; at + this.#gramLength <= text.length; at += 1) {
+        grams[gramSlot(bytes.readInt32LE(at), this.#factor)] = 1;
+      }
     }
     return grams;
   }
@@ -206,17 +248,26 @@ export class Sought {
    * no harm, because each row that passes the pre-filter is then searched exactly.
    */
   #stateAfter(matched: number, code: number): number {
-    if (code < 0x80) return ((matched << 1) | 1) & this.#places[code]!;
+    if (code < 0x80) return ((matched << 1) | this.#firstPlace) & this.#places[code]!;
     if (Number.isNaN(code) || code === 0x306 || code === 0x308 || (code & 0xf800) === 0xd800) return this.#lastPlace;
     foldedByCode ??= new Array(0x10000);
     foldedByCode[code] ??= folded(String.fromCharCode(code));
     const text = foldedByCode[code];
     let state = matched;
     for (let i = 0; i < text.length && (state & this.#lastPlace) === 0; i += 1) {
-      state = ((state << 1) | 1) & this.#places[slotOf(text.charCodeAt(i))]!;
+      state = ((state << 1) | this.#firstPlace) & this.#places[slotOf(text.charCodeAt(i))]!;
     }
     return state;
   }
+}
+
+/**
+ * Returns the part of an id's text that the pre-filter looks for. That is its end, but the UUIDs of version 1 from one
+ * machine all end alike.
+ */
+function idPattern(text: string): string {
+  const length = bitsMax - base64Bits;
+  return /^.{13}-1/.test(text) ? text.slice(0, length) : text.slice(-length);
 }
 
 /**

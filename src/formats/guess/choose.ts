@@ -94,6 +94,8 @@ function formatFor(
   const wanted = new Set(counts.map(([kind]) => formatOf(kind)));
   const countOf = (...names: FormatName[]): number =>
     counts.reduce((sum, [kind, count]) => sum + (names.includes(formatOf(kind)) ? count : 0), 0);
+  // Only the format `registry` reads bytes that name no schema with the latest one of their subject.
+  if (findings.some(({ isUnframed }) => isUnframed) && 2 * countOf('registry') > findings.length) return 'registry';
   if (part === 'key') {
     // A key that names its schema in a record header has no schema id in its bytes, and a table decodes keys from their
     // bytes alone. If all keys are like that, choose `registry`. It is the only format that then falls back to the
@@ -127,6 +129,7 @@ function problemNotes(part: Part, findings: readonly Finding[], format: FormatNa
     if (problem === undefined || isChance(finding, findings)) return [];
     if (kind === 'unknown schema') return `Some ${part}s name a schema, and cannot be decoded. ${problem}`;
     if (kind === 'binary') return `${format === 'bytes' ? `The ${part}s` : `A ${part}`} cannot be decoded. ${problem}`;
+    if (finding.isUnframed) return format === 'registry' ? problem : [];
     if (kind === 'protobuf' || isFileFormatName(kind)) return problem;
     if (['int', 'long', 'float', 'double'].includes(kind)) return `The ${part}s look like numbers. ${problem}`;
     return part === 'value' && format !== 'debezium' ? `Some values are the JSON null. ${problem}` : [];

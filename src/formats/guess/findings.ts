@@ -1,5 +1,17 @@
+import type { Part } from '../codec.ts';
 import type { EncodingName } from '../encodings/encodings.ts';
-import type { FileFormatName } from '../schema-files/schema-files.ts';
+import type { SchemaRegistry } from '../registry.ts';
+import type { FileFormatName, SchemaFiles } from '../schema-files/schema-files.ts';
+
+/** Says where the samples come from, and where their schemas may be. */
+export interface Source {
+  readonly topic: string;
+  readonly part: Part;
+  readonly registry: SchemaRegistry | undefined;
+  readonly schemaFiles?: SchemaFiles | undefined;
+}
+
+export const registryWithinMs = 10_000;
 
 /**
  * The guess sorts each key and value into one of these kinds. A `scalar`, such as `42`, can be read both as JSON and as
@@ -25,8 +37,15 @@ export interface Finding {
   readonly kind: Kind;
   /** Whether the schema's id is in a record header, instead of in the bytes. */
   readonly isNamedInHeader?: boolean;
+  /** Whether the bytes name no schema, and fit the latest one of the topic's subject. */
+  readonly isUnframed?: boolean;
   /** Tells the user why the bytes cannot be decoded or may be of another kind, and what to do. */
   readonly problem?: string | undefined;
+}
+
+/** Spells the choice of a format for a note, both as a setting and as a flag. */
+export function choosing({ topic, part }: Pick<Source, 'topic' | 'part'>, format: string): string {
+  return `"${part}Format: ${format}" (--${part}-format ${topic}:${format})`;
 }
 
 /**

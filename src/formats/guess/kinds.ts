@@ -8,18 +8,13 @@ import { type Bytes, misfit } from '../format.ts';
 import { apicurioFields, apicurioName, keySchemaIdIn } from '../id-headers.ts';
 import { membersOf } from '../json/text.ts';
 import { pathOf } from '../registry/paths.ts';
-import type { SchemaRegistry } from '../registry.ts';
 import { decodedBytesMax, RegistryFormat } from '../registry-format.ts';
 import { confluentHeaderIn, framed, type SchemaName } from '../schema-id.ts';
 import { withEncodings } from './encoded.ts';
-import type { Finding, Kind } from './findings.ts';
-import { enormous, numberFinding, numberSizeOf } from './numbers.ts';
+import { choosing, type Finding, type Kind, registryWithinMs, type Source } from './findings.ts';
+import { numberFinding, numberSizeOf } from './numbers.ts';
 import { isText, resemblanceOf } from './text.ts';
-import { type TypeSource, withTypes } from './types.ts';
-
-export interface Source extends TypeSource {
-  readonly registry: SchemaRegistry | undefined;
-}
+import { withTypes } from './types.ts';
 
 interface SchemaReference {
   readonly schema: SchemaName;
@@ -32,13 +27,11 @@ interface SchemaReference {
  */
 const schemasMax = 32;
 const schemasOfLongsMax = 2;
-const registryWithinMs = 10_000;
 const schemaKinds: Readonly<Record<string, Kind>> = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
 const needsRegistry = 'Set SCHEMA_REGISTRY_URL (--schema-registry-url) to the schema registry of the producers.';
 const topicsOfKafka = ['__consumer_offsets', '__transaction_state', '__share_group_state'];
 const writtenByKafka =
   'Kafka writes this topic in a format of its own. To see groups and transactions, run "bitacora groups list" and "bitacora transactions list".';
-const nullValues = 'If Debezium wrote them for deleted rows, choose "valueFormat: debezium".';
 
 /**
  * Classifies each sampled key, or each sampled value. The samples are judged together, because a single one may look
@@ -55,18 +48,18 @@ export async function findKinds(source: Source, all: readonly Bytes[]): Promise<
   const plain: Finding[] = [];
   for (const [i, { latin1 }] of all.entries()) {
     await pace();
-    plain.push(named[i] ?? plainFinding(latin1, envelopes));
+    plain.push(named[i] ?? plainFinding(source, latin1, envelopes));
   }
   const findings = await withEncodings(source.part, all, plain);
   const hasSize = (_: unknown, i: number): boolean => all[i]!.latin1.length === size;
-  const number = size && numberFinding(source.part, all.filter(hasSize), findings.filter(hasSize));
+  const number = size && numberFinding(source, all.filter(hasSize), findings.filter(hasSize));
   // If the samples look like binary numbers of ordinary size, do not try to decode them as Avro or Protobuf. Such
   // numbers have many zero bytes, which would fit many schemas by chance.
-  const typed = number && number.problem !== enormous ? findings : await withTypes(source, all, findings);
+  const typed = number && !number.isEnormous ? findings : await withTypes(source, all, findings);
   return typed.map((finding, i) => {
     if (!number || !hasSize(finding, i)) return finding;
     if (finding.kind === findings[i]!.kind) return number;
-    const doubt = `The ${source.part}s have ${size} bytes. If they are enormous integers, choose "${number.kind}".`;
+    const doubt = `The ${source.part}s have ${size} bytes. If they are enormous integers, choose ${choosing(source, number.kind)}.`;
     return { ...finding, problem: finding.problem === undefined ? doubt : `${finding.problem} ${doubt}` };
   });
 }
@@ -135,7 +128,7 @@ function schemaNameOf({ part, registry }: Source, { latin1, contentType }: Bytes
   return schema && { schema, isNamedInHeader: inHeader !== undefined };
 }
 
-function plainFinding(latin1: string, envelopes: Envelopes): Finding {
+function plainFinding(source: Source, latin1: string, envelopes: Envelopes): Finding {
   if (!isText(latin1)) return { kind: 'binary', problem: foreignFraming(latin1, false) ?? resemblanceOf(latin1) };
   // A value of this size is classified by its first character. The formats do not decode it either, and parsing it
   // would delay other requests.
@@ -143,7 +136,10 @@ function plainFinding(latin1: string, envelopes: Envelopes): Finding {
   const opened = attempt(() => envelopes.open(Buffer.from(latin1, 'latin1')));
   if (opened === undefined) return { kind: 'text' };
   if (isOfDebezium(opened.payload)) return { kind: 'Debezium' };
-  const problem = opened.payload === 'null' ? nullValues : undefined;
+  const isNull = opened.payload === 'null';
+  const problem = isNull
+    ? `If Debezium wrote them for deleted rows, choose ${choosing(source, 'debezium')}.`
+    : undefined;
   return { problem, kind: opened.envelope ? 'Connect' : /^[[{]/.test(opened.payload) ? 'JSON' : 'scalar' };
 }
 

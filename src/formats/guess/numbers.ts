@@ -1,12 +1,10 @@
-import type { Part } from '../codec.ts';
 import type { Bytes } from '../format.ts';
-import { type Finding, isUnread } from './findings.ts';
+import { choosing, type Finding, isUnread, type Source } from './findings.ts';
 import { isText } from './text.ts';
 
 const littleEndian =
   'It seems to be a little-endian integer, as .NET, Go and C write it. The formats "int" and "long" are big-endian, and would show a wrong number.';
-export const enormous =
-  'Most of them are enormous, so they may be other bytes of this length, such as Avro or a hash. If so, choose "bytes".';
+const enormous = 'Most of them are enormous, so they may be other bytes of this length, such as Avro or a hash.';
 
 /**
  * Returns the size of the binary numbers that the samples may be: 4 or 8 bytes. More than half of the samples must have
@@ -21,7 +19,11 @@ export function numberSizeOf(all: readonly Bytes[]): number | undefined {
  * Guesses the numeric type of samples that all have 4 bytes, or all have 8. `findings` has the earlier guess for each
  * sample. Returns undefined if most samples were already recognized as something else, such as text.
  */
-export function numberFinding(part: Part, all: readonly Bytes[], findings: readonly Finding[]): Finding | undefined {
+export function numberFinding(
+  source: Source,
+  all: readonly Bytes[],
+  findings: readonly Finding[],
+): (Finding & { readonly isEnormous?: true }) | undefined {
   if (2 * findings.filter(isUnread).length < findings.length) return undefined;
   const numbers = all.map(({ latin1 }) => Buffer.from(latin1, 'latin1'));
   const isShort = numbers[0]!.length === 4;
@@ -34,12 +36,18 @@ export function numberFinding(part: Part, all: readonly Bytes[], findings: reado
   if (areFractions(numbers)) {
     // An int around a billion has the same bytes as a typical float. Keys are ids far more often than floats, so they
     // are guessed to be ints.
-    if (part === 'key' && isShort) return { kind, problem: 'If they are fractions, choose "float".' };
-    return { kind: isShort ? 'float' : 'double', problem: `If they are enormous integers, choose "${kind}".` };
+    if (source.part === 'key' && isShort) {
+      return { kind, problem: `If they are fractions, choose ${choosing(source, 'float')}.` };
+    }
+    return {
+      kind: isShort ? 'float' : 'double',
+      problem: `If they are enormous integers, choose ${choosing(source, kind)}.`,
+    };
   }
   if (2 * numbers.filter(isEnormous).length <= numbers.length) return { kind };
   const areReversed = numbers.every((bytes) => !isEnormous(Buffer.from(bytes).reverse()));
-  return areReversed ? { kind: 'binary', problem: littleEndian } : { kind, problem: enormous };
+  if (areReversed) return { kind: 'binary', problem: littleEndian };
+  return { kind, isEnormous: true, problem: `${enormous} If so, choose ${choosing(source, 'bytes')}.` };
 }
 
 /** Whether a big-endian integer of 4 or 8 bytes is so far from zero that it needs its highest byte. */

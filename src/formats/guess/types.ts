@@ -1,21 +1,25 @@
+import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
-import { attempt, type Part } from '../codec.ts';
-import { decode } from '../encodings/encoded-format.ts';
-import { encodings } from '../encodings/encodings.ts';
-import type { Bytes } from '../format.ts';
+import { attempt } from '../codec.ts';
+import { type Bytes, misfit } from '../format.ts';
+import type { ProtobufCodec } from '../protobuf/codec.ts';
+import { latestOf } from '../registry/paths.ts';
+import { isAbsent } from '../registry.ts';
+import { RegistryFormat } from '../registry-format.ts';
 import { readAs } from '../schema-files/file-format.ts';
-import type { FileType, SchemaFiles } from '../schema-files/schema-files.ts';
-import { type Finding, isUnread } from './findings.ts';
+import type { FileType } from '../schema-files/schema-files.ts';
+import { choosing, type Finding, isUnread, registryWithinMs, type Source } from './findings.ts';
+import { bestTrials, fits, isProtobuf, sharedWords, type Trial } from './type-trials.ts';
 
-export interface TypeSource {
-  readonly topic: string;
-  readonly part: Part;
-  readonly schemaFiles?: SchemaFiles | undefined;
+/** A way to read samples that have no framing, and the finding for each sample that passes its test. */
+interface Reading {
+  readonly finding: Finding;
+  test(bytes: Buffer): boolean;
 }
 
-/** Each type in the schema files is tried on this many keys or values. Only the best type is tried on all of them. */
-const triedMax = 12;
 const rivalsMax = 3;
+/** A type that decodes this many fields in each sample does not fit by chance. */
+const sureFields = 10;
 /**
  * Many short Avro values also parse as Protobuf, so the guess is Protobuf only if more than this share of the samples
  * parses.
@@ -23,11 +27,11 @@ const rivalsMax = 3;
 const protobufShareMin = 0.9;
 
 /**
- * Updates the findings for samples that are Avro or Protobuf without framing. It tries the types of the schema files,
- * and then schemaless Protobuf.
+ * Updates the findings for samples that are Avro or Protobuf without framing. It tries the latest schema of the topic's
+ * subject and the types of the schema files, and then schemaless Protobuf.
  */
 export async function withTypes(
-  source: TypeSource,
+  source: Source,
   all: readonly Bytes[],
   findings: readonly Finding[],
 ): Promise<Finding[]> {
@@ -39,117 +43,107 @@ export async function withTypes(
   if (!findings.some(isBinary)) return [...findings];
   const places = findings.flatMap((finding, i) => (isUnread(finding) || finding.kind === 'text' ? i : []));
   const samples = places.map((i) => Buffer.from(all[i]!.latin1, 'latin1'));
-  const replacing = async (
-    finding: Finding,
-    shareMin: number,
-    test: (bytes: Buffer) => boolean,
-  ): Promise<Finding[] | undefined> => {
-    const fitting = await filterPaced(samples, test);
-    if (fitting.size <= shareMin * samples.length) return undefined;
-    const replaced = new Set(places.filter((_, at) => fitting.has(samples[at]!)));
-    return findings.map((each, i) => (replaced.has(i) ? finding : each));
+  /** Applies the reading that reads the most samples, if those are more than `shareMin`. The first one wins a tie. */
+  const replacing = async (readings: readonly Reading[], shareMin: number): Promise<Finding[] | undefined> => {
+    const pace = paced();
+    let best: { readonly finding: Finding; readonly read: ReadonlySet<number> } | undefined;
+    for (const { finding, test } of readings) {
+      const read = new Set<number>();
+      for (const [at, bytes] of samples.entries()) {
+        await pace();
+        if (test(bytes)) read.add(places[at]!);
+      }
+      if (read.size > (best?.read.size ?? shareMin * samples.length)) best = { finding, read };
+    }
+    return best && findings.map((each, i) => (best.read.has(i) ? best.finding : each));
   };
-  const [best, ...rivals] = schemaFiles === undefined ? [] : await bestTypes(source, schemaFiles, samples);
-  const doubt = best && doubtOf(source, best, rivals);
+  // If all samples name a schema that is unknown, the subject's schema would not be theirs either.
+  const ofSubject = findings.some((each, i) => isBinary(each, i) && each.kind !== 'unknown schema')
+    ? await subjectReading(source)
+    : {};
+  const readings = [ofSubject.reading, await fileReading(source, samples)].filter((each) => each !== undefined);
   const remedy =
     schemaFiles === undefined
       ? 'name the folder of their schemas with --schema-path'
       : 'add the schema that wrote them to --schema-path and run the command again: no type there fits them';
-  const numbered = `The ${part}s seem to be Protobuf, so their fields are shown by number, with guessed types. To see the names, ${remedy}.`;
+  const cure = ofSubject.failure === undefined ? `${remedy}.` : `${remedy}. ${ofSubject.failure}`;
+  const numbered = `The ${part}s seem to be Protobuf, so their fields are shown by number, with guessed types. To see the names, ${cure}`;
   // Selects the binary values that have no explanation yet. The user may be advised to supply a schema for them. Keys
   // are excluded, because they are often plain bytes, such as a UUID.
   const lacksAdvice = (finding: Finding): boolean =>
     part === 'value' && finding.kind === 'binary' && finding.problem === undefined;
-  const advice: Finding = { kind: 'binary', problem: `If the values are Avro or Protobuf, ${remedy}.` };
+  const advice: Finding = { kind: 'binary', problem: `If the values are Avro or Protobuf, ${cure}` };
   const needsAdvice = 2 * findings.filter(lacksAdvice).length > findings.length;
   return (
-    (best && (await replacing({ kind: best.name, problem: doubt }, 0.5, (bytes) => fits(best, bytes)))) ??
-    (await replacing({ kind: 'protobuf', problem: numbered }, protobufShareMin, isProtobuf)) ??
+    (await replacing(readings, 0.5)) ??
+    (await replacing([{ finding: { kind: 'protobuf', problem: numbered }, test: isProtobuf }], protobufShareMin)) ??
     findings.map((finding) => (needsAdvice && lacksAdvice(finding) ? advice : finding))
   );
 }
 
 /**
- * Returns a warning that `best`, the schema type chosen for the samples, may be the wrong type. A type with few fields
- * can decode unrelated records by chance. `rivals` are the other types that decode the same number of samples as
- * `best`. There is no warning (undefined) if there are no rivals, and the names of `best` and of the topic share a
- * word.
+ * Returns the reading with the latest schema of the topic's subject, which the format `registry` applies to bytes
+ * without framing. `failure` is the sentence for users if there is no such reading, or if it does not work.
  */
-function doubtOf({ topic, part }: TypeSource, best: FileType, rivals: readonly FileType[]): string | undefined {
-  const names = rivals.slice(0, rivalsMax).map(({ name }) => name);
-  const others = `${names.join(', ')}${rivals.length > rivalsMax ? ' and others' : ''}`;
-  const alsoFit = rivals.length > 0 ? `The ${part}s also fit ${others}. ` : '';
-  const topicWords = wordsOf(topic);
-  if ([...wordsOfType(best.name)].some((word) => topicWords.has(word))) {
-    return rivals.length > 0 ? `${alsoFit}If the fields look wrong, choose another format.` : undefined;
+async function subjectReading({ topic, part, registry }: Source): Promise<{ reading?: Reading; failure?: string }> {
+  if (registry === undefined) return {};
+  const subject = `${topic}-${part}`;
+  await withDeadline(Promise.resolve(registry.find(latestOf(subject))), registryWithinMs, registry.clock);
+  const schema = registry.known(latestOf(subject));
+  if ('problem' in schema) {
+    return isAbsent(schema) ? {} : { failure: `The subject "${subject}" could not be tried. ${schema.problem}` };
   }
-  return `The ${part}s fit ${best.name}, perhaps by chance: it is not named like the topic. ${alsoFit}If the fields look wrong, choose another format, or add the right schema to --schema-path.`;
+  const [message] = schema.codec.names ?? [];
+  const isOfProtobuf = schema.type === 'PROTOBUF' && message !== undefined;
+  if (!isOfProtobuf && schema.type !== 'AVRO') return {};
+  const codec = isOfProtobuf ? (schema.codec as ProtobufCodec).only(message) : schema.codec;
+  const type: FileType = { name: `${isOfProtobuf ? 'protobuf' : 'avro'}/${subject}`, codec, fingerprint: '' };
+  const format = new RegistryFormat({ part, subject, registry, isAuto: false, misfit });
+  const used = `${isOfProtobuf ? 'the first message in ' : ''}the latest schema of the subject "${subject}"`;
+  const problem = `The ${part}s name no schema, so they are read with ${used}.`;
+  return {
+    failure: `They do not fit ${used}.`,
+    reading: {
+      finding: { kind: isOfProtobuf ? 'Protobuf' : 'Avro', isUnframed: true, problem },
+      // The format refuses some Protobuf that fits, such as a key whose file has several messages.
+      test: (bytes) =>
+        fits(type, bytes) && (!isOfProtobuf || format.jsonOf(bytes.toString('latin1'), undefined) !== undefined),
+    },
+  };
+}
+
+/** Returns the reading with the best type of the schema files, or undefined if none fits any sample. */
+async function fileReading(source: Source, samples: readonly Buffer[]): Promise<Reading | undefined> {
+  const { topic, part, schemaFiles } = source;
+  const [best, ...others] = schemaFiles === undefined ? [] : await bestTrials(schemaFiles, samples, `${topic} ${part}`);
+  if (best === undefined) return undefined;
+  const { type } = best;
+  const lacksFields = others.some(({ fitting }) => fitting > best.fitting) && best.fitting < best.decoded;
+  const rivals = others.filter(({ example }) => example !== best.example);
+  return {
+    finding: { kind: type.name, problem: doubtOf(source, best, rivals, lacksFields) },
+    test: (bytes) => (lacksFields ? attempt(() => readAs(type, bytes)) !== undefined : fits(type, bytes)),
+  };
 }
 
 /**
- * Returns the types that fit the largest number of samples, the best first. A type ranks higher if its name shares more
- * words with the topic's name, and then if the samples leave fewer of its fields unused.
+ * Returns a warning that `best`, the type chosen for the samples, may be the wrong one, or undefined if nothing
+ * suggests that. A type with few fields can decode unrelated records by chance. `rivals` are the types that fit as well
+ * and show other JSON.
  */
-async function bestTypes(
-  { topic, part }: TypeSource,
-  files: SchemaFiles,
-  samples: readonly Buffer[],
-): Promise<FileType[]> {
-  const step = Math.ceil(samples.length / triedMax);
-  const tried = samples.filter((_, i) => i % step === 0);
-  const wanted = wordsOf(`${topic} ${part}`);
-  const pace = paced();
-  const scored: { readonly type: FileType; readonly fitting: number; readonly rank: number }[] = [];
-  for (const name of files.names) {
-    await pace();
-    const type = attempt(() => files.typeOf(name));
-    const fitting = type === undefined ? [] : [...(await filterPaced(tried, (bytes) => fits(type, bytes)))];
-    if (type === undefined || fitting.length === 0) continue;
-    const words = wordsOfType(name);
-    const shared = [...words].filter((word) => wanted.has(word)).length;
-    const used = readAs(type, fitting[0]!).length / (readAs(type, fitting[0]!, 'queried').length + 1);
-    scored.push({ type, fitting: fitting.length, rank: shared + Math.min(used, 1) / 2 - words.size / 1_000 });
-  }
-  const most = Math.max(...scored.map(({ fitting }) => fitting));
-  return scored
-    .filter(({ fitting }) => fitting === most)
-    .sort((a, b) => b.rank - a.rank)
-    .map(({ type }) => type);
-}
-
-/** Returns the words of a name in lower case and without a final s, so that `order-events` matches `OrderEvent`. */
-function wordsOf(name: string): Set<string> {
-  return new Set(name.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+/g)?.map((word) => word.toLowerCase().replace(/s$/, '')));
-}
-
-function wordsOfType(format: string): Set<string> {
-  return wordsOf(format.slice(format.indexOf('/')));
-}
-
-/**
- * Whether the bytes are a value of this type. Successful decoding does not prove that, because it skips unknown
- * Protobuf fields. So the decoded value is also encoded again as an edit of the original bytes. That step throws if the
- * bytes have fields that the type lacks.
- */
-function fits(type: FileType, bytes: Buffer): boolean {
-  const { codec } = type;
-  return attempt(() => codec.write(readAs(type, bytes), { like: { codec, bytes }, isEdit: true })) !== undefined;
-}
-
-/**
- * Whether the bytes look like Protobuf. A message's first field nearly always has a number below 16, and so a tag of
- * one byte.
- */
-function isProtobuf(bytes: Buffer): boolean {
-  return bytes[0]! < 0x80 && attempt(() => decode(encodings.protobuf, bytes, 'shown')) !== undefined;
-}
-
-async function filterPaced(samples: readonly Buffer[], test: (bytes: Buffer) => boolean): Promise<Set<Buffer>> {
-  const pace = paced();
-  const passing = new Set<Buffer>();
-  for (const bytes of samples) {
-    await pace();
-    if (test(bytes)) passing.add(bytes);
-  }
-  return passing;
+function doubtOf(source: Source, best: Trial, rivals: readonly Trial[], lacksFields: boolean): string | undefined {
+  const { topic, part } = source;
+  const { name } = best.type;
+  const names = rivals.slice(0, rivalsMax).map(({ type }) => type.name);
+  const mayBeChance = sharedWords(best.type, topic) === 0 && best.fields < sureFields * best.decoded;
+  const doubts = [
+    mayBeChance && `The ${part}s fit ${name}, perhaps by chance: it is not named like the topic.`,
+    lacksFields && `Some ${part}s have fields that ${name} lacks, which are not shown.`,
+    best.hidesMessages && `A field of ${name} seems to hold a message, which is shown as text or base64.`,
+    names.length > 0 && `The ${part}s also fit ${names.join(', ')}${rivals.length > rivalsMax ? ' and others' : ''}.`,
+  ].filter(Boolean);
+  if (doubts.length === 0) return undefined;
+  const other = names[0] ?? (best.hidesMessages ? 'protobuf' : undefined);
+  const choice = other === undefined ? '' : `, or choose another format, such as ${choosing(source, other)}`;
+  return `${doubts.join(' ')} If the fields look wrong, add the right schema to --schema-path${choice}.`;
 }

@@ -12,11 +12,17 @@ export class RawRecordSieve implements RecordSieve {
   readonly #values: TableFormat;
   readonly #keyTest: FieldReader | undefined;
   readonly #valueTest: FieldReader | undefined;
+  /**
+   * Whether a value that passes those tests may have the sought id in a field of bytes. For bare hex digits it cannot,
+   * because they might be a part of base64, so the tests refuse every schema that has such a field.
+   */
+  readonly #mayHideId: boolean;
 
   constructor(sought: Sought, keys: TableFormat, values: TableFormat) {
     this.#sought = sought;
     this.#keys = keys;
     this.#values = values;
+    this.#mayHideId = sought.id !== undefined && /[-\\]/.test(sought.text);
     this.#keyTest = keys.value.documents?.verbatimTest?.(sought);
     this.#valueTest = values.value.documents?.verbatimTest?.(sought);
   }
@@ -36,7 +42,7 @@ export class RawRecordSieve implements RecordSieve {
     const sought = this.#sought;
     const { bytes } = chunk;
     if (!isVerbatim(this.#values, bytes, start, end, type)) {
-      return this.#valueTest?.(bytes, start, end, type) === true && !sought.mayBeInBinary(bytes, start, end);
+      return this.#valueTest?.(bytes, start, end, type) === true && this.#binaryLacks(bytes, start, end);
     }
     // Do not skip a value that is not a complete JSON object. The query must read it, so that it can warn of
     // undecodable values in a hint.
@@ -49,7 +55,12 @@ export class RawRecordSieve implements RecordSieve {
     const { bytes } = chunk;
     if (sought.isInField) return true;
     if (isVerbatim(this.#keys, bytes, start, end, undefined)) return !sought.mayBeInWords(chunk, start, end);
-    return this.#keyTest?.(bytes, start, end, undefined) === true && !sought.mayBeInBinary(bytes, start, end);
+    return this.#keyTest?.(bytes, start, end, undefined) === true && this.#binaryLacks(bytes, start, end);
+  }
+
+  #binaryLacks(bytes: Buffer, start: number, end: number): boolean {
+    const sought = this.#sought;
+    return !sought.mayBeInBinary(bytes, start, end) && !(this.#mayHideId && sought.hasIdIn(bytes, start, end));
   }
 
   headerLacks(value: Buffer): boolean {

@@ -6,6 +6,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { mayHaveSecret, shownValue } from '../../runtime/options/as-typed.ts';
 import { editsBetween } from '../../runtime/options/read-options.ts';
+import { paced } from '../../runtime/turns.ts';
 import { attempt, type Codec } from '../codec.ts';
 import { avroDeclarations } from './avro-files.ts';
 import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
@@ -60,8 +61,7 @@ export class SchemaFiles {
     this.#path = path;
     const { root, files } = readFiles(path);
     this.#byName = onDemand(() => {
-      const onBroken: OnBroken = ({ name }, error) =>
-        this.#problems.push(`the schema ${name} cannot be used: ${(error as Error).message}`);
+      const onBroken: OnBroken = ({ name }, error) => this.#problems.push(brokenText(name, (error as Error).message));
       const isAvro = ({ name }: SchemaFile): boolean => name.endsWith('.avsc');
       const protobufFiles = files.filter((file) => !isAvro(file));
       const byName = new Map<FileFormatName, Declaration[]>();
@@ -89,6 +89,27 @@ export class SchemaFiles {
     this.#names = [...new Set(all)].sort();
     return this.#names;
   }
+
+  /**
+   * Compiles all types. Returns those that can be used, and a sentence for each file that cannot be parsed or compiled,
+   * as when it imports a missing one.
+   */
+  readonly usable = onDemand(async (): Promise<{ types: readonly FileType[]; problems: readonly string[] }> => {
+    const pace = paced();
+    const types: FileType[] = [];
+    const failures = new Map<string, string>();
+    for (const name of this.names) {
+      await pace();
+      try {
+        types.push(this.typeOf(name));
+      } catch (error) {
+        const { file } = this.#byName().get(name)![0]!;
+        const { message } = ((error as Error).cause ?? error) as Error;
+        if (!failures.has(file)) failures.set(file, brokenText(file, message));
+      }
+    }
+    return { types, problems: [...this.#problems, ...failures.values()] };
+  });
 
   /** Returns a sentence for each file that cannot be parsed. */
   check(): readonly string[] {
@@ -135,8 +156,14 @@ function compile(name: FileFormatName, declaration: Declaration): FileType {
     const content = JSON.stringify([declaration.name, texts.map((text) => text.replaceAll('\r\n', '\n'))]);
     return { name, codec, fingerprint: createHash('sha256').update(content).digest('hex').slice(0, 16) };
   } catch (error) {
-    throw new FatalError(`the format ${name} cannot use its schema ${declaration.file}: ${(error as Error).message}`);
+    throw new FatalError(`the format ${name} cannot use its schema ${declaration.file}: ${(error as Error).message}`, {
+      cause: error,
+    });
   }
+}
+
+function brokenText(file: string, reason: string): string {
+  return `the schema ${file} cannot be used: ${reason}`;
 }
 
 function listed(names: readonly string[]): string {

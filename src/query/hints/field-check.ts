@@ -1,8 +1,11 @@
+import { dateAdvice, decimalAdvice, mayBeDays, mayBeDecimal } from '../../formats/connect/advice.ts';
 import { Constant } from '../../formats/documents/constant.ts';
+import { hexIdOf } from '../../formats/documents/hex-id.ts';
 import { type Path, shown, type Visitor } from '../../formats/documents/path.ts';
 import { momentAt } from '../../formats/documents/time-value.ts';
+import { epochDigits, plausibleSeconds } from '../../formats/documents/types/field-type.ts';
 import { type Kind, kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
-import { type Document, documentOf, missing } from '../../formats/json/bytes.ts';
+import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import { itemsOf } from '../../formats/json/text.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
@@ -23,11 +26,14 @@ export const hintCodes = [
   'value_unavailable',
   'type_unfit',
   'time_as_text',
+  'search_misses',
+  'records_without_key',
 ] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
 export interface Hint {
   readonly code: (typeof hintCodes)[number];
+  /** The field that the hint concerns. It is empty if the hint concerns the whole table. */
   readonly field: string;
   /** Explains the problem to a person. */
   readonly message: string;
@@ -46,6 +52,17 @@ export interface Evidence {
   /** Whether the sample has all values that the query covers. */
   readonly isAll: boolean;
   readonly names: FieldNames;
+}
+
+/** Examines a sample of rows for a reason why a query has found nothing. */
+export interface Check {
+  /** Whether the caller should go on sampling, because more values may change the hint. */
+  readonly isOpen: boolean;
+  /** Whether the caller should collect the field names of the sampled rows. */
+  readonly needsNames: boolean;
+  /** Checks one document of the sample, which must be valid JSON. */
+  see(document: Document): void;
+  hint(evidence: Evidence): Hint | undefined;
 }
 
 /**
@@ -72,6 +89,8 @@ const words = new Map<Kind, readonly [many: string, one: string]>([
 /** Matches the start of a further condition in the short filter syntax: a separator, a field name and an operator. */
 const laterCondition = /([\s,;&])"?([^\s,;&=<>!^"]+)"?\s*[!^]?[=<>]/;
 const searchedLengthMax = 1_000;
+const exampleBytesMax = 100;
+const dayMs = 86_400_000;
 /** The constants of a longer `$in` list are not checked, because parsing them again would take too long. */
 const listItemsMax = 100;
 const timeExamples = new Map([
@@ -80,7 +99,7 @@ const timeExamples = new Map([
 ]);
 
 /** Finds out from a sample of values whether the conditions on one field can match at all. */
-export class FieldCheck {
+export class FieldCheck implements Check {
   readonly #path: Path;
   /**
    * Whether the filter's conditions on the checked field reject a row that lacks this field. It is true for
@@ -96,6 +115,10 @@ export class FieldCheck {
    */
   #unmet: readonly Comparison[];
   #isPresent = false;
+  /** The constants that are ids in hex, each with its bytes. */
+  readonly #ids: (readonly [json: string, bytes: Buffer])[] = [];
+  /** The JSON of the field's first number or text that is not empty. Advice depends on what it looks like. */
+  #example = '';
   /** Names the kinds of values that were seen in the field, such as "numbers". */
   readonly #held = new Set<string>();
   /**
@@ -131,15 +154,18 @@ export class FieldCheck {
       const [, separator, field] = laterCondition.exec(text.slice(0, searchedLengthMax)) ?? [];
       if (field !== undefined) this.#joined ??= { text, separator: separator!, field };
     }
+    for (const [item] of this.#unmet.flatMap(({ constants }) => constants)) {
+      const bytes = item.startsWith('"') ? hexIdOf(JSON.parse(item) as string) : undefined;
+      if (bytes !== undefined) this.#ids.push([item, bytes]);
+    }
   }
 
-  /** Whether the caller should go on sampling, because more values may change the hint. */
   get isOpen(): boolean {
-    return this.#isPresent ? this.#unmet.length > 0 : this.#needsField;
+    return this.#isPresent ? this.#unmet.length > 0 || (this.#ids.length > 0 && !this.#example) : this.#needsField;
   }
 
   /**
-   * Whether the caller should collect the field names of the sampled rows. Two hints need those names. One suggests a
+   * Two hints need the names of fields. One suggests a
    * similar name for an unknown field. The other warns that `category=bikes,price<5` was read as a single condition,
    * and must know whether `price` is a field.
    */
@@ -147,7 +173,6 @@ export class FieldCheck {
     return !this.#isPresent || this.#joined !== undefined;
   }
 
-  /** Checks the field in one document of the sample, which must be valid JSON. */
   see(document: Document): void {
     this.#path.some(document, this.#visit);
   }
@@ -157,6 +182,10 @@ export class FieldCheck {
     this.#isPresent = true;
     const kind = kindAt(document, at);
     const mark = timeMarkAt(document, at);
+    if (this.#example === '' && (kind === kinds.number || kind === kinds.string)) {
+      const end = skipValue(document.bytes, at, Math.min(document.end, at + exampleBytesMax));
+      this.#example = document.bytes.toString('latin1', at, end).replace(/^""$/, '');
+    }
     const held = mark === 0 ? words.get(kind)![0] : isClock(timeForms[mark - 1]!) ? 'times of day' : 'times';
     const isTime = !Number.isNaN(momentAt(document, at));
     const type = `${document.isTyped} ${isTime} ${held}`;
@@ -188,21 +217,32 @@ export class FieldCheck {
       return { code: 'conditions_joined', field, message };
     }
     const [unmet] = this.#unmet;
-    if (unmet === undefined) return undefined;
+    if (unmet === undefined) return this.#hexHint();
     const [json, { kind }] = unmet.constants[0]!;
     const held = heldText(this.#held);
     if (this.#mayBeUnset && (held === 'only null' || held === 'only arrays')) return undefined;
     const holds = `${shown(field)} holds ${held}${isAll ? '' : ` in ${examined}`}`;
     const constant = json.length > 100 ? `${json.slice(0, 100)}…` : json;
     if (unmet.needsTime) {
-      const message = `${holds}, but $now compares only with times, such as "2026-03-01T10:00:00Z". For seconds or ms since 1970, give the field the type epoch_s or epoch_ms in the setting "types".`;
+      const message = `${holds}, but $now compares only with times, such as "2026-03-01T10:00:00Z". ${epochAdvice(this.#example)}`;
       return { code: 'kind_differs', field, message };
     }
     if (timeExamples.has(held)) {
       const message = `${holds}, and ${constant} is no such time. Write one like ${timeExamples.get(held)}.`;
       return { code: 'time_invalid', field, message };
     }
-    const message = `${holds}, and you compared it with ${words.get(kind)![1]}.${adviceOn(held, kind, constant, unmet.needsText)}`;
+    const message = `${holds}, and you compared it with ${words.get(kind)![1]}.${adviceOn(held, kind, constant, unmet.needsText, this.#example)}`;
+    return { code: 'kind_differs', field, message };
+  }
+
+  /** Returns a hint if the field holds base64 of the size of an id that the filter has in hex. */
+  #hexHint(): Hint | undefined {
+    const text = this.#example.slice(1, -1);
+    const held = Buffer.from(text, 'base64');
+    const id = this.#ids.find(([, { length }]) => length === held.length);
+    if (id === undefined || held.toString('base64') !== text || /^[\da-f]+$/i.test(text)) return undefined;
+    const field = this.#path.name;
+    const message = `${shown(field)} seems to hold bytes in base64, and you compared it with hex. Write "${id[1].toString('base64')}" for ${id[0]}.`;
     return { code: 'kind_differs', field, message };
   }
 }
@@ -217,17 +257,31 @@ function heldText(held: ReadonlySet<string>): string {
   return held.has('null') ? 'only null' : 'only arrays';
 }
 
-function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean): string {
+/** `example` is the JSON of one of the field's values. */
+function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean, example: string): string {
   if (held === 'objects') return ' Name a field inside, after a dot.';
   if (needsText) return ' $prefix and $contains find only text.';
   if (held === 'text' && kind === kinds.number) {
+    // Base64 without padding must have a small letter before a capital, or it is more likely a word or a number.
+    if (mayBeDecimal(example) && /=|[a-z\d+/][A-Z]|^"A[A-Z][a-z\d]/.test(example)) {
+      return ` If the texts are decimals that Kafka Connect or Debezium has written in base64, ${decimalAdvice}.`;
+    }
     return ` Write "${constant}" to compare texts, among which "10" comes before "9", or give the field the type number in the table's setting "types".`;
   }
   if (held === 'numbers' && /^"\d{4}-\d\d/.test(constant)) {
-    return ' If the numbers are times, give the field a type such as epoch_ms in the table\'s setting "types".';
+    const days = Date.parse(constant.slice(1, -1).slice(0, 10)) / dayMs;
+    if (!mayBeDays(example) || Number.isNaN(days)) return ` ${epochAdvice(example)}`;
+    return ` If the numbers are days since 1970, write ${days}. For dates from Kafka Connect or Debezium, ${dateAdvice}.`;
   }
-  const isQuoted =
-    (held === 'numbers' && /^"-?\d+(\.\d+)?"$/.test(constant)) ||
-    (held === 'true or false' && /^"(true|false)"$/.test(constant));
-  return isQuoted ? ' Leave the quotes out.' : '';
+  if (held === 'true or false') return /^"(true|false)"$/.test(constant) ? ' Leave the quotes out.' : '';
+  const [, sign, zeros, digits] = (held === 'numbers' && /^"(-?)(0*)(\d+(?:\.\d+)?)"$/.exec(constant)) || [];
+  if (digits === undefined) return '';
+  return zeros === '' ? ' Leave the quotes out.' : ` Write ${sign}${digits}.`;
+}
+
+/** Names the type that makes a time of a number such as `example`. Any other unit would give a wrong result. */
+function epochAdvice(example: string): string {
+  const number = Number(example.replaceAll('"', ''));
+  const [type = 'epoch_s'] = [...epochDigits].find(([, digits]) => number < plausibleSeconds.to * 10 ** digits) ?? [];
+  return `If the field counts from 1970, give it the type ${type} in the table's setting "types".`;
 }

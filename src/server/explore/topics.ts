@@ -97,9 +97,10 @@ export class Topics {
   async openLog(topic: string, signal: AbortSignal): Promise<LogSource> {
     const { config, kafka, registry, open, wishesFor } = this.#options;
     const { since: _since, ...wishes } = wishesFor?.(topic) ?? {};
-    const { settings, notes } = open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
+    const { settings, doubts } =
+      open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
     const log = topicLogOf({ kafka, registry, schemaFiles: config.schemaFiles }, { topic, ...settings });
-    return { ...log, doubts: notes };
+    return { ...log, doubts };
   }
 
   close(topic: string): Promise<void> {

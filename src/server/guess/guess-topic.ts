@@ -1,15 +1,16 @@
 import type { Part } from '../../formats/codec.ts';
 import { DocumentReader } from '../../formats/documents/documents.ts';
 import type { TypeList } from '../../formats/documents/types/types.ts';
-import type { Bytes, Format } from '../../formats/format.ts';
+import type { Bytes, Format, TableFormat } from '../../formats/format.ts';
 import {
   envelopeRatio,
   type FormatName,
   isFileFormatName,
   type SchemaFiles,
+  schemalessNotes,
   tableFormat,
 } from '../../formats/formats.ts';
-import { chooseFormat } from '../../formats/guess/choose.ts';
+import { type Choice, chooseFormat } from '../../formats/guess/choose.ts';
 import { type GuessedTypes, TypeGuess } from '../../formats/guess/field-types.ts';
 import type { Finding } from '../../formats/guess/findings.ts';
 import { findKinds } from '../../formats/guess/kinds.ts';
@@ -17,11 +18,13 @@ import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { policiesOf, retentionNotice } from '../../kafka/follow/retention.ts';
 import type { SampledRecord } from '../../kafka/read/newest-records.ts';
+import { keylessAdvice } from '../../query/hints/keyless.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { isReserved } from '../../table/protocol/old-records.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
+import { takesEmptyKey } from '../../table/table.ts';
 import { previewOf } from './preview.ts';
 
 export interface GuessedSettings {
@@ -69,6 +72,8 @@ export interface Guess {
   readonly sampled: number;
   /** Sentences about what is uncertain or cannot be decoded, and what to do. */
   readonly notes: readonly string[];
+  /** The notes that also concern a query over the log, which reads every record whatever `rows` is. */
+  readonly doubts: readonly string[];
   /**
    * How many times larger the stored values, such as Debezium's change events, are than the rows inside them. It is set
    * only if the setting `keep: rows` would save enough memory.
@@ -79,6 +84,7 @@ export interface Guess {
 }
 
 const measuredValues = 16;
+const brokenFilesMax = 3;
 /** In these formats, each value has its own schema. */
 const namingSchemas: readonly FormatName[] = ['registry', 'connect', 'debezium'];
 
@@ -114,26 +120,32 @@ export async function guessTopic({
   const valueFormat = given.valueFormat ?? (isDebezium && rows === 'records' ? 'connect' : value.format);
   const retention = rows === 'keys' ? retentionNotice(description) : undefined;
 
-  const isPolicyUnknown = description.cleanupPolicy === undefined && given.rows === undefined && rows === 'records';
-  const notes = [
-    records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
-    problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
-    // Include the notes from guessing the key format and the value format. Omit them if the user has already chosen a
-    // type from the schema files as that format, because they would only explain how to find such a type.
-    ...(isFileFormatName(given.keyFormat ?? '') ? [] : key.notes),
-    ...(isFileFormatName(given.valueFormat ?? '') ? [] : value.notes),
-    isPolicyUnknown &&
-      hasKeys &&
-      'This login may not read whether the topic is compacted (DescribeConfigs). For the last value of each key, choose "rows: keys".',
-    retention,
-  ];
   const namesSchemas = namingSchemas.includes(valueFormat) || (valueFormat === 'auto' && registry !== undefined);
   const newestSchema = given.newestSchema ?? (namesSchemas || undefined);
   const formats = { topic, key: keyFormat, value: valueFormat, registry, schemaFiles, newestSchema };
   const preview = await previewOf(records, formats, rows);
-  const measured = rows === 'keys' ? bytesOf(records, 'value').slice(0, measuredValues) : [];
-  const guessed = given.types === undefined ? await guessTypes(tableFormat(formats).value, records) : undefined;
+  const format = tableFormat(formats);
+  const measured = bytesOf(records, 'value').slice(0, measuredValues);
+  const guessed = given.types === undefined ? await guessTypes(format.value, records) : undefined;
   const types = given.types ?? (Object.keys(guessed!.types).length > 0 ? guessed!.types : undefined);
+  const unchosen = [...(given.keyFormat ? [] : ofKeys), ...(given.valueFormat ? [] : ofValues)];
+  const doubts = [
+    records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
+    problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
+    ...notesOn(key, ofKeys, given.keyFormat),
+    ...notesOn(value, ofValues, given.valueFormat),
+    await brokenFilesNote(schemaFiles, unchosen),
+    ...(isDebezium || value.format === 'debezium' ? schemalessNotes(measured) : []),
+    ...(guessed?.notes ?? []),
+  ].filter((note) => typeof note === 'string');
+  const isPolicyUnknown = description.cleanupPolicy === undefined && given.rows === undefined && rows === 'records';
+  const notesOnRows = [
+    isPolicyUnknown &&
+      hasKeys &&
+      `This login may not read whether the topic is compacted (DescribeConfigs). For the last value of each key, choose "rows: keys" (--rows ${topic}:keys).`,
+    rows === 'keys' && keylessNote(topic, records, format),
+    retention,
+  ].filter((note) => typeof note === 'string');
   return {
     settings: {
       keyFormat,
@@ -147,8 +159,9 @@ export async function guessTopic({
     keyKind: key.kind,
     valueKind: value.kind,
     sampled: records.length,
-    notes: [...notes, ...(guessed?.notes ?? [])].filter((note) => typeof note === 'string'),
-    envelopeRatio: envelopeRatio(tableFormat(formats), measured),
+    notes: [...doubts, ...notesOnRows],
+    doubts,
+    envelopeRatio: rows === 'keys' ? envelopeRatio(format, measured) : undefined,
     preview,
   };
 }
@@ -167,6 +180,44 @@ async function guessTypes(format: Format, records: readonly SampledRecord[]): Pr
     if (typeof document !== 'string') guess.add(document);
   }
   return guess.result;
+}
+
+/**
+ * Returns the notes on a guessed format. They no longer apply if the user has chosen a type from the schema files, or
+ * another format than the guess, unless that format needs a schema that is unknown.
+ */
+function notesOn(
+  { format, notes }: Choice,
+  findings: readonly Finding[],
+  chosen: FormatName | undefined,
+): readonly string[] {
+  if (chosen === undefined || (chosen === format && !isFileFormatName(chosen))) return notes;
+  const usesRegistry = chosen === 'auto' || namingSchemas.includes(chosen);
+  return usesRegistry && findings.some(({ kind }) => kind === 'unknown schema') ? notes : [];
+}
+
+/** Names the schema files that do not load, if one of them may have been the right one for a binary sample. */
+async function brokenFilesNote(
+  files: SchemaFiles | undefined,
+  findings: readonly Finding[],
+): Promise<string | undefined> {
+  const mayNeedFile = ({ kind }: Finding): boolean =>
+    kind === 'binary' || kind === 'protobuf' || isFileFormatName(kind);
+  const problems = files !== undefined && findings.some(mayNeedFile) ? (await files.usable()).problems : [];
+  if (problems.length === 0) return undefined;
+  const more = problems.length > brokenFilesMax ? `; and so for ${problems.length - brokenFilesMax} more` : '';
+  return `Not all files in --schema-path could be tried: ${problems.slice(0, brokenFilesMax).join('; ')}${more}. Correct that, and run the command again.`;
+}
+
+/** Counts the sampled records that a table of keys leaves out. Debezium's truncations have no key, but hold no row. */
+function keylessNote(topic: string, records: readonly SampledRecord[], format: TableFormat): string | undefined {
+  const { length } = records.filter(
+    ({ key, value, headers }) =>
+      (key === null || (key.length === 0 && !takesEmptyKey(format))) &&
+      (value === null || format.deletions?.kindOf(value, headers && contentTypeOf(headers)) !== 'other'),
+  );
+  if (length === 0) return undefined;
+  return `A table of keys leaves out records without a key, such as ${length} of the newest ${records.length}. ${keylessAdvice(topic)}`;
 }
 
 function whyNoRecords(hiddenOffsets: number): string {

@@ -39,6 +39,8 @@ export interface FeedFacts {
   readonly isCutByAge: boolean;
   /** Lists the fields in which Debezium has sent a placeholder instead of a large, unchanged value. */
   readonly unavailable: readonly string[];
+  /** The number of records that the table has left out because they have no key. It is 0 if the client may not know. */
+  readonly keylessCount: number;
 }
 
 export interface FeedPoint {
@@ -130,6 +132,7 @@ export class FeedApi extends ApiGroup {
       completeSince,
       isCutByAge,
       unavailable: view.hidesRows ? [] : Object.keys(replica.unavailable.counts ?? {}),
+      keylessCount: this.table.keylessCountFor(view),
     };
   }
 

@@ -1,6 +1,6 @@
 import { DocumentReader } from '../../formats/documents/documents.ts';
 import { type FieldFilter, Filter } from '../../query/filter.ts';
-import { type CheckedField, FieldCheck, type Hint } from '../../query/hints/field-check.ts';
+import { type Check, type CheckedField, FieldCheck, type Hint } from '../../query/hints/field-check.ts';
 import { FieldNames } from '../../query/hints/field-names.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Rows } from '../../store/rows.ts';
@@ -23,15 +23,16 @@ export const fieldsPerSample = 16;
 const idStep = 2_654_435_761;
 
 /**
- * Returns hints on why a query may have found nothing, by checking its fields against a sample of the view's rows at
- * this node. Sampling stops as soon as further rows cannot change the hints. The caller must await the promises that
- * the generator yields; none is yielded after the deadline.
+ * Returns hints on why a query may have found nothing, by checking its fields and its search against a sample of the
+ * view's rows at this node. Sampling stops as soon as further rows cannot change the hints. The caller must await the
+ * promises that the generator yields; none is yielded after the deadline.
  */
 export function* hintsFor(
   table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
   query: Pick<ViewedQuery, 'view' | 'texts'>,
   fields: readonly CheckedField[],
   deadline: Deadline | undefined,
+  search?: Check,
 ): Generator<Promise<void>, Hint[]> {
   const { store, clock } = table;
   const isLate = (): boolean => deadline !== undefined && deadline.leftMs < 0;
@@ -43,7 +44,7 @@ export function* hintsFor(
   const names = new FieldNames();
   const pace = paced(clock);
   const turn = (): Promise<void>[] => (isLate() ? [] : [pace()].filter((waiting) => waiting !== undefined));
-  const checks: FieldCheck[] = [];
+  const checks = search === undefined ? [] : [search];
   for (const field of fields.slice(0, fieldsPerSample)) {
     checks.push(new FieldCheck(field));
     yield* turn();

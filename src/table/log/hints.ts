@@ -1,41 +1,52 @@
 import { DocumentReader } from '../../formats/documents/documents.ts';
-import { FieldCheck, type Hint } from '../../query/hints/field-check.ts';
+import { type Check, FieldCheck, type Hint } from '../../query/hints/field-check.ts';
 import { FieldNames } from '../../query/hints/field-names.ts';
+import { SearchCheck } from '../../query/hints/search-check.ts';
 import { paced } from '../../runtime/turns.ts';
 import { fieldsPerSample, needing } from '../execute/hints.ts';
 import type { TopicMatcher } from './topic-matcher.ts';
 
 /**
- * Returns hints on the filter's fields if the result is empty, and on the fields that no group has used. A field causes
- * a hint only if it does so in the sample of each topic, because topics differ in their fields.
+ * Returns hints on the filter if the result is empty, and on the fields that no group has used. A field causes a hint
+ * only if it does so in the sample of each topic, because topics differ in their fields. For a search, one topic is
+ * enough.
  */
 export async function sampleHints(
   topics: readonly TopicMatcher[],
   isEmpty: boolean,
   idleFields: readonly string[],
 ): Promise<Hint[]> {
-  const pace = paced();
   let common: Hint[] | undefined;
-  for (const { source, query, sample, examined } of topics) {
-    const fields = [...(isEmpty ? query.filter.fields : []), ...idleFields.map(needing)].slice(0, fieldsPerSample);
-    if (fields.length === 0 || common?.length === 0) break;
-    const reader = new DocumentReader(source.format.value);
+  let ofSearch: Hint[] | undefined;
+  for (const topic of topics) {
+    const { filter } = topic.query;
+    const fields = [...(isEmpty ? filter.fields : []), ...idleFields.map(needing)].slice(0, fieldsPerSample);
+    const search = isEmpty && !ofSearch?.length ? SearchCheck.of(filter) : undefined;
+    if (search !== undefined) ofSearch = await hintsOf(topic, [search]);
+    if (fields.length === 0 || common?.length === 0) continue;
     const checks = fields.map((field) => new FieldCheck(field));
-    const names = new FieldNames();
-    let values = 0;
-    for (const stored of sample) {
-      const document = reader.of(stored);
-      if (typeof document === 'string') continue;
-      values += 1;
-      names.add(document);
-      for (const check of checks) {
-        if (check.isOpen) check.see(document);
-        await pace();
-      }
-    }
-    if (values === 0) continue;
-    const own = checks.flatMap((check) => check.hint({ values, isAll: values === examined, names }) ?? []);
-    common = common?.filter(({ field }) => own.some((hint) => hint.field === field)) ?? own;
+    const own = await hintsOf(topic, checks);
+    if (own !== undefined) common = common?.filter(({ field }) => own.some((hint) => hint.field === field)) ?? own;
   }
-  return common ?? [];
+  return [...(ofSearch ?? []), ...(common ?? [])];
+}
+
+/** Returns undefined if the topic's sample has no row that can be read. */
+async function hintsOf({ source, sample, examined }: TopicMatcher, checks: Check[]): Promise<Hint[] | undefined> {
+  const pace = paced();
+  const reader = new DocumentReader(source.format.value);
+  const names = new FieldNames();
+  let values = 0;
+  for (const stored of sample) {
+    const document = reader.of(stored);
+    if (typeof document === 'string') continue;
+    values += 1;
+    names.add(document);
+    for (const check of checks) {
+      if (check.isOpen) check.see(document);
+      await pace();
+    }
+  }
+  if (values === 0) return undefined;
+  return checks.flatMap((check) => check.hint({ values, isAll: values === examined, names }) ?? []);
 }

@@ -147,7 +147,7 @@ export class Replica implements Service {
   readonly #expiryTimer: ExpiryTimer;
   readonly #snapshots: SnapshotKeeper | undefined;
   readonly #counters = new ApplyCounters();
-  readonly #skipped = new SkippedRecords(this.#counters);
+  readonly skipped = new SkippedRecords(this.#counters);
   readonly unavailable = new UnavailableColumns();
   readonly #stopping = new AbortController();
   #hasFailed = false;
@@ -195,7 +195,7 @@ export class Replica implements Service {
         ...parts,
         ...snapshots,
         source: () => this.#snapshotSource(),
-        skipped: this.#skipped,
+        skipped: this.skipped,
         unavailable: this.unavailable,
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
@@ -252,7 +252,7 @@ export class Replica implements Service {
         this.overruns.clear();
         this.#tombstones.clear();
         window?.clear();
-        this.#skipped.restart();
+        this.skipped.restart();
         this.unavailable.restart();
       },
     };
@@ -426,7 +426,7 @@ export class Replica implements Service {
       isServing && isLate ? `the node is ${Math.round(status.lagMs)} ms behind Kafka${cause}` : status.reason;
     const isReady = (isServing && !isLate) || (status.state === 'degraded' && this.#options.readyFromSnapshot === true);
     const partitions = status.partitions.filter(({ partition }) => shard?.holds(partition) ?? true);
-    const skipped = this.#skipped.status;
+    const skipped = this.skipped.status;
     return {
       ...status,
       ...(skipped && { skipped }),
@@ -447,7 +447,7 @@ export class Replica implements Service {
   }
 
   #logLosses({ topic }: Lineage): void {
-    for (const each of [this.#skipped, this.unavailable]) each.log(this.#options.logger, topic.topic);
+    for (const each of [this.skipped, this.unavailable]) each.log(this.#options.logger, topic.topic);
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {

@@ -12,7 +12,7 @@ const reasons = {
   withoutKey: {
     what: 'without a key',
     advice:
-      'Have the producer give each record a key. Debezium needs a primary key or message.key.columns, ' +
+      'To see every record, give the table "rows: records". Or have the producer give each record a key: Debezium needs a primary key or message.key.columns, ' +
       'and other sources of Kafka Connect need the transform ValueToKey.',
   },
   truncations: {
@@ -85,6 +85,11 @@ export class SkippedRecords {
     const all = names.map((name) => [name, this.#counters[name] + (this.#corrections[name] ?? 0)] as const);
     const found = all.filter(([, count]) => count > 0);
     return found.length === 0 ? undefined : Object.fromEntries(found);
+  }
+
+  /** The number of skipped records without a key, apart from Debezium's truncations, which hold no row. */
+  get keylessCount(): number {
+    return this.#counters.withoutKey + (this.#corrections.withoutKey ?? 0);
   }
 
   get status(): Skipped | undefined {

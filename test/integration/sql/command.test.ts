@@ -51,7 +51,11 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
       "select 'never';",
     ];
     const flags = ['--zone', 'Europe/Madrid', '--rows', 'prices:keys', '--since', '1d', '--json'];
-    const { code, stdout, stderr } = await runCli(kafka, ['sql', ...flags], script.join('\n'));
+    const schemaFlags = ['--strict-columns', '--newest-schema', 'customers:false'];
+    // PowerShell writes UTF-16. The command `copy` leaves the byte order mark of each file, and appends a Ctrl-Z.
+    const saved = Buffer.from(`\ufeff${script.join('\r\n').replace('select cents', '\ufeff$&')}`, 'utf16le');
+    const input = Buffer.concat([saved, Buffer.of(0x1a)]);
+    const { code, stdout, stderr } = await runCli(kafka, ['sql', ...flags, ...schemaFlags], input);
     expect(stdout.toString().split('\n'), stderr).to.deep.equal([
       '{"name":"Ana","day":"2026-03-02T00:00:00+01:00","sum":12345678901234567891.25}',
       '{"cents":2}',
@@ -59,8 +63,10 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
       '',
     ]);
     expect(stderr)
-      .to.match(/^Read "shop.orders" as with --rows records .* --value-format json --types at=time\.$/m)
-      .and.include('Read "customers" as with --rows keys')
+      .to.match(
+        /^Read "shop.orders" as with --rows records .* --value-format json --types at=time --strict-columns\.$/m,
+      )
+      .and.match(/^Read "customers" as with --rows keys .* --strict-columns --newest-schema false\.$/m)
       .and.match(/"shop.orders" lacks records from before \S+, because --since/)
       .and.include(
         `LINE 3: select nme from customers\n${' '.repeat(15)}^\nbitacora: column "nme" does not exist. Perhaps`,
@@ -68,6 +74,12 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     expect(stderr.match(/The topic has no records, so its formats are unknown/g)).to.have.length(1);
     expect(code).to.equal(1);
     expect(await stateOfKafka()).to.deep.equal(before);
+  });
+
+  it('refuses a script in Windows-1252', async () => {
+    const { code, stderr } = await runCli(kafka, ['sql'], Buffer.from("select 1;\r\nselect 'Málaga'", 'latin1'));
+    expect(stderr).to.include('on standard input, line 2 is not UTF-8 (it may be Windows-1252');
+    expect(code).to.equal(1);
   });
 
   it('refuses a setting for a topic that does not exist', async () => {

@@ -69,6 +69,7 @@ const mistakes = [
   { age: 'none' },
   { emial: 'a' },
   { city: 'Cadiz,salary>1' },
+  { $search: 'salary:1' },
 ];
 
 function hinted(where: object, isExpected: boolean): Probe {

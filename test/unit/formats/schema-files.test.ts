@@ -289,6 +289,44 @@ describe('schemas in files', () => {
       }
     });
 
+    describe('of nested messages', () => {
+      const hiding = `syntax = "proto2"; message Trip { optional string id = 1; optional string note = 2; }
+        message TripStack { repeated int32 all = 1; } message TripLink { optional bytes id = 1; } message TripStop { optional Leg last = 1; }
+        message Leg { optional string town = 1; optional float north = 2; }`;
+      const feed = (leg: string) =>
+        `syntax = "proto3"; package a; message Feed { repeated Leg legs = 1; } message Leg { ${leg} }`;
+      const legs = many((n) =>
+        Buffer.concat(
+          [1, 2, 3].map((i) => Buffer.from(`\n\x0b\n\x04Vigo\x15${String.fromCharCode(n, i)}\xa8\x42`, 'latin1')),
+        ),
+      );
+
+      it('prefers the type that decodes them to those that are named like the topic', async () => {
+        const files = folderWith({ 'a.proto': hiding, 'b.proto': feed('string town = 1; float north = 2;') });
+        const { format, notes } = await guess(legs, files, 'trips');
+        expect(format).to.equal('protobuf/a.Feed');
+        expect(notes.join()).not.to.include('Trip');
+      });
+
+      it('prefers it also if it lacks a field, and says so', async () => {
+        const files = folderWith({ 'a.proto': hiding, 'b.proto': feed('string town = 1; float north = 2;') });
+        const extended = legs.map((bytes) => Buffer.concat([bytes, Buffer.from('\n\x08\n\x04Vigo\x18\x01', 'latin1')]));
+        const { format, notes } = await guess(extended, files, 'trips');
+        expect(format).to.equal('protobuf/a.Feed');
+        expect(notes.join()).to.include('fields that protobuf/a.Feed lacks');
+      });
+
+      it('keeps a type whose bytes hold a message that no other type decodes', async () => {
+        const files = folderWith({
+          'a.proto':
+            'syntax = "proto3"; message Trip { repeated bytes legs = 1; } message Ints { repeated int32 all = 1; }',
+        });
+        const { format, notes } = await guess(legs, files, 'trips');
+        expect(format).to.equal('protobuf/Trip');
+        expect(notes.join()).to.include('seems to hold a message');
+      });
+    });
+
     it('shows Protobuf by field numbers if no type fits, and says which setting is missing', async () => {
       const others = folderWith({ 'a.avsc': record('A', 'boolean') });
       for (const [bytes, format] of [

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { decodeText, TextError, toUtf8 } from '../../../src/runtime/text-file.ts';
+import { decodeText, scriptInUtf8, TextError, toUtf8 } from '../../../src/runtime/text-file.ts';
 
 const text = '{"name":"López 🐈"}\r\n\r\n';
 const utf16 = (characters: string): Buffer => Buffer.from(characters, 'utf16le');
@@ -19,6 +19,15 @@ describe('decodeText', () => {
       expect(decodeText(bytes)).to.equal(text);
       expect(bytes).to.deep.equal(save(text));
       expect(decodeText(save(''))).to.equal('');
+    });
+
+    it(`reads a script in ${name} up to its final Ctrl-Z`, () => {
+      for (const script of [text, `${text}\u1a1a`, `\x1a ${text}`]) {
+        const ends = [save(script), save(`${script}\x1a`), save(`${script}\x1a\r\n`)];
+        for (const bytes of [...ends, Buffer.concat([save(script), Buffer.of(0x1a)])]) {
+          expect(scriptInUtf8(bytes).toString()).to.equal(script);
+        }
+      }
     });
   }
 

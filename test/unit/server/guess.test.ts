@@ -104,7 +104,7 @@ describe('the guess of formats', () => {
     ] as const) {
       const found = await guess(values(...['19.99', '0', '-3'].map((name) => sample(format, `number ${name}`))));
       expect([found.settings.valueFormat, shown(found)]).to.deep.equal([format, [19.99, 0, -3]]);
-      expect(found.notes.join()).to.include(`choose "${integer}"`);
+      expect(found.notes.join()).to.include(`choose "valueFormat: ${integer}"`);
     }
     const notesOf = async (all: Buffer[]) => (await guess(values(...all))).notes.join();
     for (const numbers of [[0], [0, 7, 1_700_000_000_000]]) expect(await notesOf(numbers.map(long))).to.equal('');
@@ -113,7 +113,7 @@ describe('the guess of formats', () => {
   it('takes keys of four bytes for integers, even if they would be floats of an everyday size', async () => {
     const found = await guess([1, 2, 3].map((n) => ({ key: long(1e9 + n).subarray(4), value: '{}' })));
     expect(found.settings.keyFormat).to.equal('int');
-    expect(found.notes.join()).to.include('choose "float"');
+    expect(found.notes.join()).to.include('choose "keyFormat: float"');
   });
 
   it('takes 16 MB with separators for text', async () => {
@@ -147,8 +147,12 @@ describe('the guess of formats', () => {
 
   it('admits doubt about integers that are enormous, and shows little-endian ones as bytes', async () => {
     const each = (bytesOf: (n: number) => Buffer) => values(...Array.from({ length: 50 }, (_, i) => bytesOf(i + 1)));
-    expect((await guess(each((n) => Buffer.of(7, n, 16, 1)))).notes.join()).to.match(/enormous.*choose "bytes"/);
-    expect((await guess(each((n) => Buffer.of(8, n, 16, 1)))).notes.join()).to.match(/Protobuf.*choose "int"/);
+    expect((await guess(each((n) => Buffer.of(7, n, 16, 1)))).notes.join()).to.match(
+      /enormous.*choose "valueFormat: bytes"/,
+    );
+    expect((await guess(each((n) => Buffer.of(8, n, 16, 1)))).notes.join()).to.match(
+      /Protobuf.*choose "valueFormat: int"/,
+    );
     for (const size of [4, 8]) {
       const found = await guess(each((n) => Buffer.from(long(7 * n).subarray(-size)).reverse()));
       expect(found.settings.valueFormat).to.equal('bytes');
@@ -241,25 +245,55 @@ describe('the guess of formats', () => {
 
   it('makes rows of keys for a compacted topic, and for change events with keys', async () => {
     const events = messagesOf('debezium-plain');
-    const settingsOf = async (...args: Parameters<typeof guess>) =>
-      Object.values({ ...(await guess(...args)).settings, types: '' })
-        .join(' ')
-        .trim();
+    const settingsOf = async (...args: Parameters<typeof guess>) => {
+      const { types: _types, ...settings } = (await guess(...args)).settings;
+      return Object.entries(settings)
+        .map(([name, value]) => (value === true ? name : value))
+        .join(' ');
+    };
     expect(await settingsOf(values('a'), 'compact')).to.equal('string string keys');
-    expect(await settingsOf(values('a'), 'compact,delete')).to.equal('string string keys true');
+    expect(await settingsOf(values('a'), 'compact,delete')).to.equal('string string keys allowRetention');
     expect(await settingsOf(values('a'), 'delete')).to.equal('string string records');
     expect(await settingsOf(values('a'), 'delete', { rows: 'keys', keyFormat: 'bytes' })).to.equal(
-      'bytes string keys true',
+      'bytes string keys allowRetention',
     );
-    expect(await settingsOf(events, 'delete')).to.equal('connect debezium keys true');
-    expect(await settingsOf(events, 'delete', { rows: 'records' })).to.equal('connect connect records');
+    expect(await settingsOf(events, 'delete')).to.equal('connect debezium keys allowRetention newestSchema');
+    expect(await settingsOf(events, 'delete', { rows: 'records' })).to.equal('connect connect records newestSchema');
     expect(
       await settingsOf(
         events.map(({ value }) => ({ value })),
         'delete',
       ),
-    ).to.equal('auto connect records');
+    ).to.equal('auto connect records newestSchema');
     expect((await guess(values('a'), null)).notes.join()).to.include('DescribeConfigs');
+  });
+
+  it('chooses the newest schema for values that name theirs, and strict columns only if the user does', async () => {
+    connect();
+    expect((await guess(messagesOf('avro'))).settings)
+      .to.include({ newestSchema: true })
+      .and.not.have.property('strictColumns');
+    const chosen = { newestSchema: false, strictColumns: true };
+    expect((await guess(messagesOf('avro'), 'compact', chosen)).settings).to.include(chosen);
+  });
+
+  it('counts the records that a table of keys leaves out, but not truncations, and not for the log', async () => {
+    const event = (op: string) =>
+      JSON.stringify({ after: op === 't' ? null : { id: 1 }, source: { connector: 'x' }, op });
+    const keyed = ['1', '2', '3'].map((key) => ({ key, value: event('c') }));
+    const found = await guess([...keyed, { value: event('t') }, { value: event('c') }]);
+    expect([found.notes.length, found.doubts]).to.deep.equal([1, []]);
+    expect(found.notes[0]).to.include('without a key, such as 1 of the newest 5');
+    expect((await guess([...keyed, { value: event('t') }])).notes).to.deep.equal([]);
+  });
+
+  it("names the columns that Debezium's events without schemas cannot show, and no others", async () => {
+    const notesOn = async (after: object) =>
+      (await guess(values(JSON.stringify({ after, source: { connector: 'postgresql' }, op: 'c' })))).notes.join();
+    const unread = { a: 'B88=', total: 'AYag', b: { scale: 1, value: 'Bw==' }, shippedOn: 20_513, town: 'Vigo' };
+    expect(await notesOn(unread)).to.match(/base64 in "a", "total", "b"\. .*days since 1970 in "shippedOn"\./);
+    expect(await notesOn({ town: 'Vigo', price: 19.5, update: 3, birth_date: '2000-01-01' })).to.equal('');
+    expect((await guess(messagesOf('debezium'))).notes).to.deep.equal([]);
   });
 
   it('recommends "keep: rows" only for a table of keys whose values are mostly envelope', async () => {
@@ -426,15 +460,16 @@ describe('the suggested configuration file', () => {
 
   it('has the settings of each table, and leaves out those that a node would refuse', () => {
     const settings = { keyFormat: 'long', valueFormat: 'json', rows: 'records', since: 5_400_000 } as const;
+    const flags = { newestSchema: true, strictColumns: true };
     const types = { ts: 'time', '@a.b c': 'epoch_ms' } as const;
     const yaml = suggestedYaml(configOf({}), [
-      table('a', { ...settings, types }),
+      table('a', { ...settings, types, newestSchema: true }),
       table('a-members'),
       table('b'.repeat(249)),
     ]);
     const { tables } = started(yaml);
     expect(tables).to.have.length(1);
-    expect(tables[0]).to.deep.include({ ...settings, types });
+    expect(tables[0]).to.deep.include({ ...settings, ...flags, types });
     expect(yaml.match(/is left out/g)).to.have.length(2);
   });
 });

@@ -4,6 +4,7 @@ import { UsageError } from '../../../runtime/options/read-options.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
 import { includeOf } from '../includes.ts';
+import { typedFlag } from '../row-files/row.ts';
 import { filterOf, notJsonNote, sinceNotes } from '../where.ts';
 import { defaultLimit, type QueryFlags } from './flags.ts';
 import { filterInZone, groupInZone, type TableTimes, timesOnNode, zoneOf } from './zoned.ts';
@@ -163,7 +164,10 @@ export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] 
 }
 
 export function hintLine({ code, message }: Answer['hints'][number]): string {
-  return printable(message) + (code === 'conditions_joined' ? ' Write --where before each condition.' : '');
+  if (code === 'conditions_joined') return `${printable(message)} Write --where before each condition.`;
+  // The filter that a hint suggests for a search becomes a flag that a shell takes as it is.
+  const asFlag = (_: string, filter: string): string => ` Use ${typedFlag('where', filter)} in place of the search.`;
+  return printable(code === 'search_misses' ? message.replace(/ Use the filter (\{.*\})\.$/s, asFlag) : message);
 }
 
 /** Returns a note on how many rows the node examined for all pages, and with which index. */

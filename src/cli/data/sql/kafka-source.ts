@@ -3,6 +3,7 @@ import { type Opening, startLocalSql } from '../../../server/explore/local-sql.t
 import type { CliContext } from '../../command.ts';
 import { progressTo } from '../../print/output.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
+import { typedFlag } from '../row-files/row.ts';
 import { checkNamedTopics, type SqlFlags, wishesFor, wishFlags } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
@@ -39,8 +40,14 @@ export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise
       told.add(about);
       const { rows, keyFormat, valueFormat, types = {} } = about.settings;
       const typed = Object.entries(types).map(([field, type]) => `${field}=${type}`);
-      const words = `--rows ${rows} --key-format ${keyFormat} --value-format ${valueFormat}`;
-      note(`Read "${table.name}" as with ${words}${typed.length > 0 ? ` --types ${typed}` : ''}.`);
+      const { strictColumns, newestSchema } = wishesFor(flags, table.name);
+      const words = [
+        `--rows ${rows} --key-format ${keyFormat} --value-format ${valueFormat}`,
+        typed.length > 0 && typedFlag('types', typed.join()),
+        strictColumns && '--strict-columns',
+        newestSchema !== undefined && `--newest-schema ${newestSchema}`,
+      ];
+      note(`Read "${table.name}" as with ${words.filter(Boolean).join(' ')}.`);
       for (const line of about.notes) note(`"${table.name}": ${line}`);
     }
     const reading = untold.flatMap(({ table }) => {

@@ -1,9 +1,10 @@
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import type { ReadStream } from 'node:tty';
 import { kafkaOptions } from '../../../kafka/settings/kafka-options.ts';
 import { FatalError } from '../../../runtime/errors.ts';
 import { flagOf, UsageError } from '../../../runtime/options/read-options.ts';
+import { scriptInUtf8, TextError } from '../../../runtime/text-file.ts';
 import { registryOptions } from '../../../server/config/registry-options.ts';
 import { command } from '../../command.ts';
 import { readerOptions } from '../explore-command.ts';
@@ -22,7 +23,7 @@ export const sqlCommand = command({
   notes: [
     'With --broker-list HOST:PORT or --kafka-config-file FILE, it reads the topics that the statement names, as "bitacora explore" does. It writes nothing and opens no port. The options of "bitacora start" for Kafka and for a schema registry work too, such as --schema-registry-url. stderr says how each topic was read, and what a result lacks.',
     'Without a broker, it asks a node. A flag wins over a variable, and BITACORA_URL over BROKER_LIST.',
-    'Without STATEMENT, it runs the statements on standard input, and stops at the first that fails. On a terminal it is a prompt, which keeps its history in ~/.bitacora_sql_history.',
+    'Without STATEMENT, it runs the statements on standard input, and stops at the first that fails. The input may be UTF-8 or UTF-16. On a terminal it is a prompt, which keeps its history in ~/.bitacora_sql_history.',
     'The dialect is PostgreSQL\'s, so a name such as "shop.orders" needs double quotes. See docs/SQL.md. On a terminal, long texts are cut; a pipe, --csv or --json gets them whole. A statement that fails ends the command with exit code 1.',
   ],
   examples: [
@@ -36,7 +37,7 @@ export const sqlCommand = command({
     if (flags.csv && flags.json) throw new UsageError('--csv and --json exclude each other');
     const readsKafka = choosesKafka(sources, flags);
     const isPrompt = given === undefined && (stdin as Partial<ReadStream>).isTTY === true;
-    const pieces = isPrompt ? [] : statementsIn(given ?? (await text(stdin)));
+    const pieces = isPrompt ? [] : statementsIn(given === undefined ? await buffer(stdin) : Buffer.from(given));
     if (flags.param.length > 0 && pieces.length !== 1) throw new UsageError('--param needs exactly one statement');
     const source = readsKafka
       ? await (await import('./kafka-source.ts')).kafkaSource(flags, context)
@@ -58,7 +59,13 @@ export const sqlCommand = command({
   },
 });
 
-function statementsIn(script: string): Piece[] {
+function statementsIn(bytes: Buffer): Piece[] {
+  let script: string;
+  try {
+    script = scriptInUtf8(bytes).toString();
+  } catch (error) {
+    throw error instanceof TextError ? new FatalError(`on standard input, ${error.message}`) : error;
+  }
   const { whole, rest } = splitStatements(script);
   if (whole.length === 0 && rest === undefined) {
     throw new UsageError('"sql" needs a statement, as its argument or on standard input');

@@ -10,9 +10,12 @@ export interface Piece {
  * quote reaches to the end.
  */
 const token =
-  /--[^\r\n]*|\/\*|[eE]'(?:[^'\\]+|\\.|'')*'?|'[^']*'?|"[^"]*"?|(\$(?:[a-zA-Z_\P{ASCII}][\w\P{ASCII}]*)?\$).*?(?:\1|$)|[\w\P{ASCII}][\w$\P{ASCII}]*|\S/gsu;
+  /--[^\r\n]*|\/\*|\ufeff|[eE]'(?:[^'\\]+|\\.|'')*'?|'[^']*'?|"[^"]*"?|(\$(?:[a-zA-Z_\P{ASCII}][\w\P{ASCII}]*)?\$).*?(?:\1|$)|[\w\P{ASCII}][\w$\P{ASCII}]*|\S/gsu;
 
-/** Yields the tokens of a text, without comments. A comment that is not closed is a token. */
+/**
+ * Yields the tokens of a text, without comments and without the byte order marks of files that were joined. A comment
+ * that is not closed is a token.
+ */
 function* tokensOf(text: string): Generator<{ readonly word: string; readonly at: number }> {
   const pattern = new RegExp(token);
   for (let found = pattern.exec(text); found !== null; found = pattern.exec(text)) {
@@ -25,7 +28,7 @@ function* tokensOf(text: string): Generator<{ readonly word: string; readonly at
       if (depth === 0) break;
     }
     if (depth > 0) return yield { word: text.slice(at), at };
-    if (!/^(--|\/\*)/.test(word)) yield { word, at };
+    if (!/^(--|\/\*|\ufeff)/.test(word)) yield { word, at };
   }
 }
 

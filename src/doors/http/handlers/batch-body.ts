@@ -1,6 +1,6 @@
 import { compact, itemsOf } from '../../../formats/json/text.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
-import { TextError, toUtf8 } from '../../../runtime/text-file.ts';
+import { scriptInUtf8, TextError } from '../../../runtime/text-file.ts';
 import type { Key, Write } from '../../../table/api/table-api.ts';
 import type { TableNames } from '../../topic-in-positions.ts';
 import type { BodyLimit } from '../body.ts';
@@ -47,7 +47,7 @@ const writeMembers = [
 
 /** Parses the body of `POST /rpc/batch`. Throws a `BitacoraError` that names what is wrong. */
 export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
-  const utf8 = bodyInUtf8(body ?? Buffer.alloc(0));
+  const utf8 = bodyInUtf8(body ?? Buffer.alloc(0), ' Send other bytes in base64.');
   const simple = simpleWrites(utf8, batchKeysMax);
   if (simple !== undefined) return { keys: [], writes: simple, dryRun: false };
   const parsed = parseObject(utf8, bodyValuesMax);
@@ -114,12 +114,12 @@ export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
   };
 }
 
-export function bodyInUtf8(body: Buffer): Buffer {
+export function bodyInUtf8(body: Buffer, advice = ''): Buffer {
   try {
-    return toUtf8(body);
+    return scriptInUtf8(body);
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
-    throw new BitacoraError('request_malformed', `In the body, ${error.message}. Send other bytes in base64.`);
+    throw new BitacoraError('request_malformed', `In the body, ${error.message}.${advice}`);
   }
 }
 

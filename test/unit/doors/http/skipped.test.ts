@@ -6,8 +6,11 @@ import { problemsOf, reportText } from '../../../../src/cli/operate/status-repor
 import { skippedIn } from '../../../../src/cli/operate/status-skipped.ts';
 import { parseTables } from '../../../../src/cli/operate/status-swaps.ts';
 import { parseHealth } from '../../../../src/cluster/health.ts';
+import { NamedView } from '../../../../src/query/named-view.ts';
+import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { ApplyCounters } from '../../../../src/table/replica/apply.ts';
 import { SkippedRecords } from '../../../../src/table/replica/skipped.ts';
+import { View } from '../../../../src/table/view.ts';
 import { ask } from '../../../support/clients/http-client.ts';
 import { AccessFile, basic } from '../../../support/nodes/access-file.ts';
 import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
@@ -51,7 +54,9 @@ describe('records that a node skips', () => {
   it('are a problem for "status" while the table is empty, and then a note', async () => {
     node = await startReadyNode();
     await append(3);
-    expect(await status()).to.match(/^ ✗ Table "test" is empty .* skipped 3 records without a key .* primary key/);
+    expect(await status()).to.match(
+      /^ ✗ Table "test" is empty .* skipped 3 records without a key .*rows: records.* primary key/,
+    );
     await append(1, Buffer.from('k'));
     expect(await status()).to.match(/^All is well.* Note: Node \S+ has skipped 3 records without a key/);
   });
@@ -89,6 +94,26 @@ describe('records that a node skips', () => {
     }
   });
 
+  it('are told to a query and to SQL, unless the client sees only some rows', async () => {
+    const file = new AccessFile({ all: ['read'], eu: ['read:test/eu:'], viewer: ['read:some'] });
+    try {
+      const view = new NamedView({ name: 'some', where: '{}', fields: ['n'], relations: [] });
+      node = await startReadyNode({ accessFile: file.path, views: [view] });
+      await append(2);
+      const said = async (user: string, parameters = '') => {
+        const answer = await ask(node, 'GET', `/rpc/query?count=true${parameters}`, { headers: basic(user) });
+        expect(answer.status, answer.text).to.equal(200);
+        return JSON.stringify(answer.json().hints ?? []);
+      };
+      expect(await said('all')).to.match(/records_without_key.*left out 2 records.*--rows test:records/);
+      const partial = [await said('eu'), await said('viewer', '&table=some'), await said('all', '&prefix=eu')];
+      expect(partial).to.deep.equal(['[]', '[]', '[]']);
+      expect(await new TableApi(node.table).feeds.facts()).to.include({ keylessCount: 2 });
+    } finally {
+      file.remove();
+    }
+  });
+
   it('are counted once, also after a start from a snapshot', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'bitacora-skipped-'));
     try {
@@ -102,6 +127,7 @@ describe('records that a node skips', () => {
       await node.log.append({ partition: 0, timestampMs: 1, key: Buffer.alloc(0), value: Buffer.from('v') });
       node = await startReadyNode(options);
       expect(await table()).to.nested.include({ 'startedFrom.place': 'snapshot', 'skipped.withoutKey': 4 });
+      expect(node.table.keylessCountFor(View.all)).to.equal(4);
       expect(node.complaints.join()).to.include('skipped 4 records without a key');
       await node.stop();
     } finally {

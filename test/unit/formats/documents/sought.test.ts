@@ -61,6 +61,26 @@ describe('the shortcut of $search over stored bytes', () => {
     expect(new Sought('needle').mayBeInBinary(binary, 0, binary.length)).to.equal(false);
   });
 
+  it('finds an id as it is written and in base64, at any place, and rules out similar ids', () => {
+    const wrong: string[] = [];
+    const uuids = ['6ba7b810-9dad-11d1-80b4-00c04fd430c8', 'fbff7ac1-58cc-4372-a567-0e02b2c3d4ff'];
+    for (const id of ['00f067aa0ba902b7', '0xa1b2c3d4e5f60718293a4b5c6d7e8f90', ...uuids]) {
+      const sought = new Sought(id);
+      const { base64 } = sought.id!;
+      const other = id === uuids[0] ? `7${id.slice(1)}` : `${id.slice(0, -1)}1`;
+      const escaped = base64.replaceAll('/', '\\/').replaceAll('=', '\\u003d');
+      for (const text of [id.toUpperCase(), base64, escaped, other]) {
+        for (let before = 0; before < 80; before += 1) {
+          const bytes = Buffer.from(`${'.'.repeat(before)}${text}${'.'.repeat(before % 23)}`);
+          const chunk = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+          const verdicts = [sought.mayBeInWords(chunk, 0, bytes.length), sought.mayBeInBinary(bytes, 0, bytes.length)];
+          if (verdicts.includes(text === other)) wrong.push(bytes.toString());
+        }
+      }
+    }
+    expect(wrong.slice(0, 5)).to.deep.equal([]);
+  });
+
   it('lets bytes pass that are not UTF-8, so that a hint can tell of them', () => {
     for (const hex of ['ff', 'd0', 'd041', 'c080', 'e08080', 'eda080', '80']) {
       expect(mayBeIn(Buffer.from(hex, 'hex'), 'needle'), hex).to.equal(true);

@@ -334,6 +334,20 @@ describe('a query over the log', () => {
       ]);
     });
 
+    it('finds an id in a field of bytes and in a header, and hints at a filter if one topic has its field', async () => {
+      const topic = await start('orders', 1, 300);
+      const other = await start('other', 1, 0);
+      const id = Buffer.from('fff067aa0ba902b7', 'hex');
+      await other.fill(0, 300, (i) => {
+        const record = recordOf({ status: 'paid', ...(i === 7 && { span: id.toString('base64') }) }, startMs);
+        return i === 9 ? { ...record, headers: [['span', id]] } : record;
+      });
+      const { entries } = await askLog([topic, other], { where: { $search: id.toString('hex') } });
+      expect(entries.map(({ offset }) => offset)).to.deep.equal([9, 7]);
+      const { hints } = await askLog([topic, other], { where: { $search: 'status:paid' } });
+      expect(hints.map(({ code, field }) => [code, field])).to.deep.equal([['search_misses', 'status']]);
+    });
+
     it('hints at a misspelled field, unless one topic has it', async () => {
       const topic = await start('orders', 1, 50);
       const other = await start('other', 1, 0);

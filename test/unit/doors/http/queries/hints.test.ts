@@ -98,6 +98,11 @@ describe('the hints of a query without a match', () => {
       'area=[]',
       '{"area":6,"none":null,"other":{"$ne":1},"year":{"$not":{"$gt":true}}}',
       '{"$or":[{"area":5},{"none":1}]}',
+      'region=0123456789abcdef',
+      '{"$search":"Europe","area":6}',
+      ...['Asia', 'http://example.com', 'order:42', '2026-03-01', '{}', 'a=', '77'].map(($search) =>
+        JSON.stringify({ $search }),
+      ),
     ]) {
       expect(await said(condition), condition).to.equal('');
       expect(await said(condition, '&count=true'), condition).to.equal('');
@@ -124,6 +129,8 @@ describe('the hints of a query without a match', () => {
       expect(await said('salry>1', '', basic('admin'))).to.include('Did you mean "salary"?');
       expect(await said('salry>1', '', basic('eu'))).to.equal('No value has the field "salry".');
       expect(await said('salary>1', '', basic('eu'))).to.equal('No value has the field "salary".');
+      expect(await said('{"$search":"salary:1"}', '', basic('admin'))).to.include('Use the filter');
+      expect(await said('{"$search":"salary:1"}', '', basic('eu'))).to.equal('');
       expect(await said('n=y', '', basic('eu'))).to.include('"n" holds numbers, and');
     } finally {
       file.remove();
@@ -145,6 +152,10 @@ describe('the hints of a query without a match', () => {
     const [, count, note] = await query('--where', 'region=Europe area>1', '--count');
     expect(count).to.equal('0\n');
     expect(note).to.include('Write --where before each condition.');
+    const [, pasted] = /Use --where '(.*)' in place of the search/.exec(
+      String((await query('--search', 'year:2013'))[2]),
+    )!;
+    expect((await query('--where', pasted!, '--count'))[1]).to.equal('1\n');
     expect((await query('--where', 'ab=1', '--json'))[2])
       .to.include('Did you mean')
       .and.not.include('\u009b');

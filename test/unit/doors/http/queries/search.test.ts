@@ -3,7 +3,9 @@ import { plain, type TableFormat } from '../../../../../src/formats/format.ts';
 import { type TableFormatOptions, tableFormat } from '../../../../../src/formats/formats.ts';
 import { documentOf } from '../../../../../src/formats/json/bytes.ts';
 import { recordsFormat } from '../../../../../src/formats/records/record-format.ts';
+import { SchemaRegistry } from '../../../../../src/formats/registry.ts';
 import { Filter } from '../../../../../src/query/filter.ts';
+import { systemClock } from '../../../../../src/runtime/clock.ts';
 import { WatchFilter } from '../../../../../src/table/watch/watch-filter.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
 import { LiveStream } from '../../../../support/clients/live-stream.ts';
@@ -11,6 +13,7 @@ import { registered, scriptedRegistry } from '../../../../support/fakes/scripted
 import { runCli } from '../../../../support/nodes/cli-process.ts';
 import { HeldLog, startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
 import { nodeOver } from '../../../../support/nodes/schema-node.ts';
+import { silentLogger } from '../../../../support/rigs/kafka-log.ts';
 import { QueryBench } from '../../../../support/rigs/query-bench.ts';
 import { wrapped } from '../../../../support/samples/connect-records.ts';
 import { until } from '../../../../support/until.ts';
@@ -120,6 +123,38 @@ describe('$search', () => {
     write(node.log, [long(9), Buffer.from('\xff full', 'latin1')]);
     expect(await stream.until('q', ({ hints }) => hints?.[0]?.code === 'values_undecoded')).to.include({ count: 2 });
   });
+
+  for (const [kind, formatOf] of [
+    ['keys', tableFormat],
+    ['records', recordsFormat],
+  ] as const) {
+    it(`finds bytes by their hex or their UUID, in a table of ${kind}`, async () => {
+      const uuid = 'fbff7ac1-58cc-4372-a567-0e02b2c3d4ff';
+      const hex = uuid.replaceAll('-', '');
+      const id = Buffer.from(hex, 'hex');
+      const base64 = id.toString('base64');
+      const schema = registered({ type: 'record', name: 'Span', fields: [{ name: 'id', type: 'bytes' }] });
+      const server = await scriptedRegistry({ 'schemas/ids/1': schema });
+      const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+      ends.push(
+        () => registry.stop(),
+        () => server.stop(),
+      );
+      const avro = (bytes: Buffer) => Buffer.concat([Buffer.from('000000000120', 'hex'), bytes]);
+      await start(formatOf(options({ registry })), [
+        ['a', avro(id)],
+        ['b', J({ id: base64 })],
+        ['c', J({ text: 'x'.repeat(600_000), id: base64 })],
+        [id, '{}'],
+        ['other', avro(Buffer.from(id).reverse())],
+        ['similar', J({ lower: base64.toLowerCase(), longer: `AAAA${base64}` })],
+      ]);
+      // The first search fetches the schema, so only the later ones can rule rows out by their bytes.
+      for (const $search of [hex, uuid.toUpperCase(), `0x${hex}`, `\\x${hex}`, hex]) {
+        expect(await query({ where: { $search }, count: true }), $search).to.include({ count: 4 });
+      }
+    });
+  }
 
   it('filters a scan and a watch', async () => {
     await start(plain, [
