@@ -79,7 +79,8 @@ describe('the guess of formats, from records in Kafka', function () {
       for (const { format, topic, field, value, row, keyKind, valueKind, rows } of twelve.topics) {
         const guess = await guessTopic({ kafka, topic, registry });
         expect([guess.keyKind, guess.valueKind, guess.settings.rows], format).to.deep.equal([keyKind, valueKind, rows]);
-        expect(guess.notes, format).to.have.length(format === 'debezium' || format === 'binary' ? 1 : 0);
+        const noteCounts: Record<string, number> = { debezium: 1, 'debezium-plain': 2, binary: 1 };
+        expect(guess.notes, format).to.have.length(noteCounts[format] ?? 0);
         expect(byKey(entriesOf(guess)), format).to.deep.equal(byKey(await query(topic, {})));
         const found = await query(topic, { [field]: value });
         expect(

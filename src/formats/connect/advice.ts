@@ -18,7 +18,7 @@ const envelopeRatioMin = 2;
 
 const namedColumnsMax = 3;
 /** Matches the names of columns that hold dates, such as `order_date`, `shippedOn` and `dob`. */
-const dateName = /(^|_)(date|DATE|dob|birthday)(_|$)|(Date|_on|[a-z]On)$/;
+const dateName = /(^|_)(date|DATE|dob|birthday)(_|$)|(^day|Date|_on|[a-z]On)$/;
 const amountName = /(price|amount|total|cost|balance|salary)$/i;
 
 /** Names the settings with which a connector writes decimals that can be read. */
@@ -65,9 +65,11 @@ export function schemalessNotes(values: readonly Bytes[]): string[] {
   const areDecimals = (all: string[], name: string): boolean =>
     all.some((json) => /^\{"scale":\d+,"value":"/.test(json)) ||
     (all.every(mayBeDecimal) && (amountName.test(name) || all.some((json) => json.endsWith('="'))));
+  // A day of the month or of the year is not a date.
+  const areDays = (all: string[]): boolean => all.every(mayBeDays) && all.some((json) => Math.abs(Number(json)) > 366);
   return [
     ...note(areDecimals, 'decimals in base64', decimalAdvice),
-    ...note((all, name) => dateName.test(name) && all.every(mayBeDays), 'days since 1970', dateAdvice),
+    ...note((all, name) => dateName.test(name) && areDays(all), 'days since 1970', dateAdvice),
   ];
 }
 

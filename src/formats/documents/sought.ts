@@ -126,8 +126,9 @@ export class Sought {
   mayBeIn(bytes: Buffer, start: number, end: number): boolean {
     if (this.text === '') return true;
     const places = this.#places;
-    const firstPlace = this.#firstPlace;
-    const lastPlace = this.#lastPlace;
+    // `| 0` tells V8 that the masks are integers, which saves checks in the loop.
+    const firstPlace = this.#firstPlace | 0;
+    const lastPlace = this.#lastPlace | 0;
     for (let at = start, matched = 0; at < end; at += 1) {
       const byte = bytes[at]!;
       if (byte > 0x7f || byte === backslash) return this.#mayBeInRest(bytes, at, end, matched);
@@ -144,8 +145,8 @@ export class Sought {
   mayBeInBinary(bytes: Buffer, start: number, end: number): boolean {
     if (this.text === '') return true;
     const places = this.#places;
-    const firstPlace = this.#firstPlace;
-    const lastPlace = this.#lastPlace;
+    const firstPlace = this.#firstPlace | 0;
+    const lastPlace = this.#lastPlace | 0;
     for (let at = start, matched = 0; at < end; at += 1) {
       const byte = bytes[at]!;
       if (byte < 0x80) {

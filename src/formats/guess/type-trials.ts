@@ -33,6 +33,8 @@ const triedMax = 12;
 /** Only this many strings of a sample are checked for nested messages. */
 const stringsMax = 50;
 const keptShareMin = 2 / 3;
+/** A type of Protobuf hides data if another one finds more than this many times as many fields in the same bytes. */
+const fieldsRatioMax = 4;
 
 /**
  * Returns the types that read the samples equally well, the best first. A type ranks higher if its name has more of the
@@ -53,7 +55,7 @@ export async function bestTrials(files: SchemaFiles, samples: readonly Buffer[],
     // it so loses to one that decodes it, whatever their names.
     const fieldsMax = Math.max(...some.map(({ fields }) => fields));
     const hides = ({ type, fields, hidesMessages, dropsMuch }: Trial): boolean =>
-      hidesMessages || dropsMuch || (isOfProtobuf(type) && 4 * fields < fieldsMax);
+      hidesMessages || dropsMuch || (isOfProtobuf(type) && fieldsRatioMax * fields < fieldsMax);
     const showing = some.filter((each) => each.fields === fieldsMax || !hides(each));
     return showing.sort(
       (a, b) =>
@@ -64,13 +66,14 @@ export async function bestTrials(files: SchemaFiles, samples: readonly Buffer[],
     );
   };
   const best = ranked(exact);
-  if (!best[0]?.hidesMessages) return best;
+  const [first] = best;
+  if (first === undefined || !isOfProtobuf(first.type)) return best;
   // The right type fits less exactly if the producer has a newer schema or extensions, or if a sample is a stray.
   const isWider = ({ decoded, fields, dropsMuch }: Trial): boolean =>
-    2 * decoded > tried.length && !dropsMuch && fields > 2 * best[0]!.fields;
+    2 * decoded > tried.length && !dropsMuch && fields > (first.hidesMessages ? 2 : fieldsRatioMax) * first.fields;
   const wider = trials.filter(isWider);
   const fieldsMax = Math.max(...wider.map(({ fields }) => fields));
-  return wider.length === 0 ? best : [...ranked(wider.filter(({ fields }) => fields === fieldsMax)), best[0]];
+  return wider.length === 0 ? best : [...ranked(wider.filter(({ fields }) => fields === fieldsMax)), first];
 }
 
 /** Returns undefined if the type decodes none of the samples. */

@@ -282,6 +282,9 @@ function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean
 /** Names the type that makes a time of a number such as `example`. Any other unit would give a wrong result. */
 function epochAdvice(example: string): string {
   const number = Number(example.replaceAll('"', ''));
-  const [type = 'epoch_s'] = [...epochDigits].find(([, digits]) => number < plausibleSeconds.to * 10 ** digits) ?? [];
-  return `If the field counts from 1970, give it the type ${type} in the table's setting "types".`;
+  const { from, to } = plausibleSeconds;
+  const [type] =
+    [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits) ?? [];
+  const which = type === undefined ? 'a type such as epoch_s or epoch_ms' : `the type ${type}`;
+  return `If the field counts from 1970, give it ${which} in the table's setting "types".`;
 }

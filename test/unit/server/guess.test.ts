@@ -292,7 +292,8 @@ describe('the guess of formats', () => {
       (await guess(values(JSON.stringify({ after, source: { connector: 'postgresql' }, op: 'c' })))).notes.join();
     const unread = { a: 'B88=', total: 'AYag', b: { scale: 1, value: 'Bw==' }, shippedOn: 20_513, town: 'Vigo' };
     expect(await notesOn(unread)).to.match(/base64 in "a", "total", "b"\. .*days since 1970 in "shippedOn"\./);
-    expect(await notesOn({ town: 'Vigo', price: 19.5, update: 3, birth_date: '2000-01-01' })).to.equal('');
+    expect(await notesOn({ town: 'Vigo', price: 19.5, update: 3, day: 31, birth_date: '2000-01-01' })).to.equal('');
+    expect((await guess(messagesOf('debezium-plain'))).notes.join()).to.match(/in "price", "ratio"\. .* in "day"\./);
     expect((await guess(messagesOf('debezium'))).notes).to.deep.equal([]);
   });
 
