@@ -6,6 +6,7 @@ import { documentOf, isValid } from './json/bytes.ts';
 import { depthMax } from './json/depth.ts';
 import { nestsTooDeep, parseNumbersAsText } from './json/text.ts';
 import { fitsFloat, shortFloat } from './numbers.ts';
+import type { RowType } from './versions/shape.ts';
 
 /** Converts values between bytes and JSON according to one schema. */
 export interface Codec {
@@ -68,6 +69,10 @@ export interface Codec {
    * Throws a `MalformedError`.
    */
   fieldsOf?(bytes: Buffer, hasEvents: boolean): DeclaredFields | undefined;
+  /** Returns the records, messages or objects that a whole value may be. Each call returns the same objects. */
+  rowTypes?(): readonly RowType[];
+  /** Whether a value may have a field of Protobuf's type `Any`, whose payload may be of any type. */
+  readonly hasAny?: boolean;
   /**
    * If the schema's default record or message has exactly one field, this is that field's name. It lets a client write
    * the key `{"id":42}` as `42`.

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { BitacoraError } from '../runtime/errors.ts';
 import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
 import { type Part, plainText } from './codec.ts';
+import type { RecordKind } from './connect/change-events.ts';
 import type { DeclaredFields } from './declared.ts';
 import type { Path } from './documents/path.ts';
 import type { Sought, WordBytes } from './documents/sought.ts';
@@ -12,6 +13,8 @@ import type { Document } from './json/bytes.ts';
 import type { KeyValues } from './key-values.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
+import type { SeenSchemas } from './versions/seen-schemas.ts';
+import type { UnfilledFields } from './versions/unfilled-fields.ts';
 
 /**
  * Says how to interpret a key or value in a request. With `json`, the data must be JSON, as for the content type
@@ -199,8 +202,7 @@ export interface Bytes {
   readonly contentType: string | undefined;
 }
 
-/** The kind of a record in a topic of change events. `other` is a record such as a heartbeat or a schema change. */
-export type RecordKind = 'row' | 'deletion' | 'other';
+export type { RecordKind };
 
 /** Recognizes values that delete their key although they are not tombstones, such as Debezium's delete events. */
 export interface Deletions {
@@ -256,6 +258,18 @@ export interface Keeper extends Keep {
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'>;
 }
 
+/** The versions of a table's value schemas. See docs/adr/0054-the-newest-schema.md. */
+export interface Versions {
+  /** The setting `newestSchema`: whether rows of older schemas get the defaults and new names of the newest one. */
+  readonly fills: boolean;
+  /** The table must show it each value before it stores that value. */
+  readonly seen: SeenSchemas;
+  /** With `fills`, this format shows values as they were written. It is absent with `keep: rows`. */
+  readonly asWritten?: Format | undefined;
+  /** Without `fills`, this tells what the setting would fill. */
+  readonly unfilled?: UnfilledFields | undefined;
+}
+
 export interface TableFormat {
   /** The names of the formats, as in KEY_FORMAT and VALUE_FORMAT. */
   readonly names: { readonly key: string; readonly value: string };
@@ -271,6 +285,8 @@ export interface TableFormat {
    * writes.
    */
   readonly keep?: Keeper | undefined;
+  /** Set if each value may name or carry its own schema. */
+  readonly versions?: Versions | undefined;
   /** How often a key or value was shown as bytes because it could not be decoded. */
   readonly counts?: { readonly undecodable: number };
   /** Finds and compares keys by their values. It is undefined if keys are compared only as bytes. */
@@ -292,6 +308,14 @@ export interface TableFormat {
  */
 export function valueReading({ names, value: { fingerprint } }: TableFormat): string {
   return fingerprint === undefined ? names.value : `${names.value} ${fingerprint}`;
+}
+
+/**
+ * Returns an identifier of how the table makes rows of values, for data that is derived from rows. Raise the number in
+ * it with every change to what `Fill` adds.
+ */
+export function rowReading(format: TableFormat): string {
+  return valueReading(format) + (format.versions?.fills ? ' under the newest schema 1' : '');
 }
 
 const encodings = { key: 'keyEncoding', value: 'encoding', after: 'afterEncoding' } as const;

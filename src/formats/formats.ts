@@ -26,15 +26,19 @@ import type { Keep } from './kept/kept-fields.ts';
 import { keepingRows } from './kept/row-keeper.ts';
 import { KeyValues } from './key-values.ts';
 import type { SchemaRegistry } from './registry.ts';
-import { RegistryFormat } from './registry-format.ts';
+import { RegistryFormat, type RegistryFormatOptions } from './registry-format.ts';
 import { fileFormat } from './schema-files/file-format.ts';
 import { type FileFormatName, fileTypeOf, isFileFormatName, type SchemaFiles } from './schema-files/schema-files.ts';
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
+import { SeenSchemas } from './versions/seen-schemas.ts';
+import { UnfilledFields } from './versions/unfilled-fields.ts';
 
 export { betterFormats, envelopeRatio } from './connect/advice.ts';
 
 export { type EncodingName, encodingNames, isEncodingName } from './encodings/encodings.ts';
+
+export { typeBytesMax } from './registry-format.ts';
 
 export { type FileFormatName, fileTypeOf, isFileFormatName, SchemaFiles } from './schema-files/schema-files.ts';
 
@@ -193,6 +197,29 @@ export interface TableFormatOptions {
   readonly types?: TypeList | undefined;
   /** Whether rows of older schemas get the defaults and alias names of their type's newest schema. */
   readonly newestSchema?: boolean | undefined;
+  /** The schemas that another format of the same topic has seen. By default, the format collects its own. */
+  readonly seen?: SeenSchemas | undefined;
+}
+
+/** Whether the values of this format may carry their schemas with them, as the JSON of Kafka Connect does. */
+export function embedsSchemas(format: string): boolean {
+  return format === 'connect' || format === 'debezium';
+}
+
+/** Whether each value of this format may name or carry its own schema, so that a topic may have several versions. */
+export function hasVersions(format: FormatName, hasRegistry: boolean): boolean {
+  return embedsSchemas(format) || format === 'registry' || (format === 'auto' && hasRegistry);
+}
+
+function seenSchemasOf({
+  value,
+  registry,
+  valuesAre,
+  newestSchema,
+  seen,
+}: TableFormatOptions): SeenSchemas | undefined {
+  if (valuesAre === 'key' || !hasVersions(value, registry !== undefined)) return undefined;
+  return seen ?? new SeenSchemas(!embedsSchemas(value) ? 'none' : newestSchema ? 'all' : 'usual');
 }
 
 /** Builds a table's format. Throws a `FatalError` if a format names a type that the `schemaFiles` do not have. */
@@ -203,28 +230,40 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     counts.undecodable += 1;
     return shownAsBytes(...what);
   };
-  const formatOf = (part: Part, name: FormatName): Format => {
+  const seen = seenSchemasOf(options);
+  /** The format that reads the values which name a schema of the registry. */
+  let framedValues: RegistryFormat | undefined;
+  const formatOf = (part: Part, name: FormatName, fills = false): Format => {
     if (name === 'bytes') {
       return { members: (latin1) => base64Member(part, Buffer.from(latin1, 'latin1')), bytesOf: asItIs };
     }
     if (isEncodingName(name)) return encodedFormat(part, name, misfit);
     if (isFileFormatName(name)) return fileFormat(part, fileTypeOf(name, schemaFiles), misfit);
     const subject = `${topic}-${valuesAre ?? part}`;
+    const framedBy = (own: Pick<RegistryFormatOptions, 'isAuto' | 'dialect' | 'hasKeys'>) => {
+      const format = registry && new RegistryFormat({ ...own, part, subject, registry, fills, misfit });
+      if (part === 'value') framedValues = format;
+      return format;
+    };
     if (name === 'connect' || name === 'debezium') {
-      const framed = registry && new RegistryFormat({ part, subject, registry, isAuto: true, dialect: name, misfit });
-      return new ConnectFormat({ part, isDebezium: name === 'debezium', framed, misfit });
+      const framed = framedBy({ isAuto: true, dialect: name });
+      const newest = fills ? seen : undefined;
+      return new ConnectFormat({ part, isDebezium: name === 'debezium', framed, newest, misfit });
     }
     if (name !== 'auto' && name !== 'registry') {
       return fixedFormat(part, part === 'key' && name === 'json' ? jsonKey : fixedFormats[name], misfit);
     }
     // Only `auto` gets here without a registry, because the configuration refuses the format `registry` then.
-    if (registry === undefined) return plain[part];
-    const hasKeys = (valuesAre ?? part) === 'key';
-    return new RegistryFormat({ part, hasKeys, subject, registry, isAuto: name === 'auto', misfit });
+    return framedBy({ isAuto: name === 'auto', hasKeys: (valuesAre ?? part) === 'key' }) ?? plain[part];
   };
   const keyFormat = formatOf('key', key);
-  const valueFormat = formatOf('value', value);
+  const fills = seen !== undefined && options.newestSchema === true;
+  const valueFormat = formatOf('value', value, fills);
   const isDebezium = value === 'debezium';
+  const asWritten = fills && keep === undefined ? formatOf('value', value) : undefined;
+  const unfilled = seen && !fills ? new UnfilledFields(seen, isDebezium, registry, framedValues) : undefined;
+  // Deletions do not depend on the newest schema, so a newer one must not make the table read its topic again.
+  const events = asWritten ?? valueFormat;
   const keyValues = keyFormat.spellings && new KeyValues(keyFormat, keyFormat.spellings, isDebezium);
   const format: TableFormat = {
     names: { key, value },
@@ -232,9 +271,10 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     keyValues,
     counts,
     deletions:
-      valueFormat instanceof ConnectFormat && isDebezium
-        ? { format: valueFormat, kindOf: (bytes, contentType) => valueFormat.kindOf(bytes, contentType) }
+      events instanceof ConnectFormat && isDebezium
+        ? { format: events, kindOf: (bytes, contentType) => events.kindOf(bytes, contentType) }
         : undefined,
+    versions: seen && { fills, seen, asWritten, unfilled },
     value: valueFormat,
     isPlain: keyFormat === plain.key && valueFormat === plain.value,
   };

@@ -1,13 +1,16 @@
 import { dereference, format, type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
-import { attempt, type Codec, type JsonForm, jsonText, MismatchError } from './codec.ts';
+import { onDemand } from '../runtime/on-demand.ts';
+import { attempt, type Codec, isUnsafeInteger, type JsonForm, jsonText, MismatchError } from './codec.ts';
 import { type Convert, type Converter, converterOf, typeOfConverter } from './connect/in-json-schema.ts';
 import { conversionOf, type JsonType } from './connect/typed-fields.ts';
 import type { Field, FieldReader } from './fields/field.ts';
 import { jsonReader } from './fields/json-fields.ts';
-import { isJson } from './json/text.ts';
+import { isJson, parseNumbersAsText } from './json/text.ts';
+import { jsonSchemaShape } from './json-schema-shape.ts';
 import { declaring } from './schema-fields.ts';
 import { type ConvertTime, type Resolve, typeWithTimes, withTimes } from './times/in-json-schema.ts';
 import { timeTextJson, zonedKeyJson } from './times/time.ts';
+import type { Fallback, RowType } from './versions/shape.ts';
 
 // JSON Schema does not define the format `url`, and the library's regular expression for it can hang on forty
 // characters.
@@ -44,9 +47,10 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   const times: Times = (json, convert) => (resolve === undefined ? json : withTimes(json, [root], resolve, convert));
   const timesType = resolve && typeWithTimes([root], resolve);
   const viewed = (json: string, view: JsonForm): string => times(json, (time) => timeTextJson(time, view));
-  const declared = (isConnect: boolean): Pick<Codec, 'fieldsOf'> => {
+  const declared = (isConnect: boolean): Pick<Codec, 'fieldsOf' | 'rowTypes'> => {
     const fields = declaring(parsed, () => [], isConnect);
-    return { fieldsOf: (_, hasEvents) => fields(hasEvents) };
+    const rowTypes = () => rowTypesOf(codec.names![0]!, dereferenced(schema, references), fields, isConnect);
+    return { fieldsOf: (_, hasEvents) => fields(hasEvents), rowTypes: onDemand(rowTypes) };
   };
   const connectCodec = (converter: Converter | undefined): Codec => ({
     ...withConnectTypes(codec, converter, viewed),
@@ -81,11 +85,35 @@ export function jsonSchemaCodec(schema: string, references: readonly Reference[]
   return codec;
 }
 
+/** Returns the schema's object as a type of rows. Two versions are one type unless they have different titles. */
+function rowTypesOf(
+  name: string,
+  { root, resolve }: Dereferenced,
+  declared: RowType['declared'],
+  isConnect: boolean,
+): RowType[] {
+  const fallbackOf = (json: string, property: unknown): Fallback => {
+    const converter = isConnect ? converterOf(property) : undefined;
+    const show = (text: string, view: JsonForm): string =>
+      converter?.(text, (type, each) => type.show(each, view), '') ?? text;
+    const withTimeMarks = withTimes(json, [property], resolve, (time) => timeTextJson(time, 'queried'));
+    return { shown: show(json, 'shown'), queried: show(withTimeMarks, 'queried') };
+  };
+  const { records = [] } = jsonSchemaShape(root, resolve, fallbackOf);
+  return records.map((record) => ({ name, record, declared, answersTo: (other) => name === '' || other === '' }));
+}
+
 function readerOf(root: Field, times: JsonType | undefined, connectTypes?: JsonType): FieldReader {
   const read = jsonReader(root);
   const convertTimes = conversionOf(root, times);
   const convertOthers = conversionOf(root, connectTypes);
   return (bytes, start, end, contentType) => read(bytes, start, end, contentType) && convertTimes() && convertOthers();
+}
+
+/** A parsed schema, and a function that resolves its `$ref`s. */
+interface Dereferenced {
+  readonly root: Schema;
+  readonly resolve: Resolve;
 }
 
 type Times = (json: string, convert: ConvertTime) => string;
@@ -101,15 +129,18 @@ function withKeyTimes(json: string, times: Times, convert: ConvertTime): string 
  * Returns the parsed schema and a function that resolves its `$ref`s. Returns undefined if neither the schema nor a
  * referenced one has a time type.
  */
-function schemaWithTimes(
-  schema: string,
-  references: readonly Reference[],
-): { root: Schema; resolve: Resolve } | undefined {
+function schemaWithTimes(schema: string, references: readonly Reference[]): Dereferenced | undefined {
   const texts = [schema, ...references.map((each) => each.schema)];
   if (!texts.some((text) => /"format"\s*:\s*"(date|time)|io\.debezium\.time/.test(text))) return undefined;
-  const root = JSON.parse(schema) as Schema;
+  return dereferenced(schema, references);
+}
+
+function dereferenced(schema: string, references: readonly Reference[]): Dereferenced {
+  // A default may have more digits than a JavaScript number can hold.
+  const parse = (text: string): Schema => parseNumbersAsText(text, isUnsafeInteger) as Schema;
+  const root = parse(schema);
   const byUri = dereference(root);
-  for (const { name, schema: text } of references) dereference({ ...(JSON.parse(text) as Schema), $id: name }, byUri);
+  for (const { name, schema: text } of references) dereference({ ...parse(text), $id: name }, byUri);
   return { root, resolve: (each) => byUri[String(each.__absolute_ref__ ?? each.$ref)] };
 }
 

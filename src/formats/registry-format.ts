@@ -21,7 +21,7 @@ import {
 } from './format.ts';
 import { apicurioFields, apicurioName, type IdHeaders, idHeadersIn, keySchemaIdIn } from './id-headers.ts';
 import { jsonColumnsOf } from './kept/json-columns.ts';
-import { latestOf, pathOf } from './registry/paths.ts';
+import { latestOf, pathOf, subjectsOfType } from './registry/paths.ts';
 import { type Answer, isAbsent, type Schema, type SchemaRegistry } from './registry.ts';
 import { RegistrySpellings } from './registry-spellings.ts';
 import { type Choice, type Target, written, writtenAsOne } from './registry-writer.ts';
@@ -29,12 +29,14 @@ import { confluentHeaderIn, framed, framingBytesMax, framingOf, type SchemaName,
 import { firstMessage, UnframedKeys } from './unframed-keys.ts';
 import { UsedSchemas } from './used-schemas.ts';
 import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from './verbatim.ts';
+import { Fill } from './versions/fill.ts';
+import { isUnknown, NewestTypes, type Unknown, type Version } from './versions/newest-types.ts';
 
 /** The size limit for decoding. A larger value would block other requests for too long. */
 export const decodedBytesMax = 1024 * 1024;
 
 /** The number of leading bytes that are examined to find a value's schema and type. */
-const typeBytesMax = 512;
+export const typeBytesMax = 512;
 /**
  * Type names are cut to this length, because the title of a JSON Schema may have any length, and each row repeats it.
  */
@@ -65,6 +67,8 @@ export interface RegistryFormatOptions {
   readonly isAuto: boolean;
   /** Set if Kafka Connect has written the bytes. With `debezium`, they may be change events. */
   readonly dialect?: 'connect' | 'debezium' | undefined;
+  /** Whether values of older schemas are read with the defaults and new names of their type's newest schema. */
+  readonly fills?: boolean;
   readonly misfit: Misfit;
 }
 
@@ -79,14 +83,14 @@ interface Candidate {
 }
 
 interface Decoded {
-  readonly json: string;
+  json: string;
   readonly schema: Schema;
   /** The codec with which the bytes were decoded. */
   readonly codec: Codec;
   readonly candidate: Candidate;
 }
 
-type ReaderFor = (example: Omit<Decoded, 'json'>) => FieldReader | undefined;
+type ReaderFor = (example: Omit<Decoded, 'json'>, fill: Fill | undefined) => FieldReader | undefined;
 
 /** The format for bytes that were written with the schemas of a registry. */
 export class RegistryFormat implements Format {
@@ -97,12 +101,14 @@ export class RegistryFormat implements Format {
     isAsStored: (firstByte, contentType) => this.#beginsPlain(firstByte, contentType),
     shown: (latin1, contentType) => this.jsonOf(latin1, contentType),
     comparable: (latin1, contentType) => {
-      const found = this.#decode(latin1, contentType, 'queried');
+      const found = this.#rowIn(latin1, contentType, 'queried');
       return typeof found === 'object' ? found.json : undefined;
     },
     fieldReader: (root) => {
       const readerOf = (field: Field): FieldReader =>
-        this.#framedReader(({ codec, candidate }) => codec.fieldReader?.(field, candidate.data));
+        this.#framedReader(({ codec, candidate }, fill) =>
+          fill?.changes(field) ? undefined : codec.fieldReader?.(field, candidate.data),
+        );
       return this.#options.dialect === 'debezium' ? rowReader(root, readerOf) : readerOf(root);
     },
     verbatimTest: ({ text }) => (anySchemaMayMakeUp(text) ? undefined : this.#verbatimTest(text)),
@@ -110,6 +116,7 @@ export class RegistryFormat implements Format {
   readonly #options: RegistryFormatOptions;
   readonly #latest: string;
   readonly #unframed: UnframedKeys | undefined;
+  readonly #newest: NewestTypes;
   readonly #jsonColumns = new WeakMap<Schema, ReadonlySet<string>>();
 
   constructor(options: RegistryFormatOptions) {
@@ -120,42 +127,95 @@ export class RegistryFormat implements Format {
     this.#unframed = hasKeys && !isAuto ? new UnframedKeys(subject, registry, this.schemas, codecOf) : undefined;
     this.spellings = part === 'key' ? new RegistrySpellings(options, this.schemas, this.#unframed) : undefined;
     this.#latest = latestOf(subject);
+    this.#newest = new NewestTypes({ subject, registry, schemas: options.fills ? this.schemas : undefined, codecOf });
   }
 
   prepare(latin1: string, contentType?: string): Promise<unknown> | undefined {
     if (this.#isPlain(latin1, contentType)) return undefined;
     const candidates = this.#candidates(latin1, contentType);
     const answers = candidates.map(({ path }) => this.#options.registry.find(path));
-    if (!answers.some((answer) => answer instanceof Promise)) return undefined;
+    const prepareNewest = () => {
+      const version = this.#options.fills ? this.#versionAmong(candidates) : undefined;
+      return version && this.#newest.prepare(version);
+    };
+    if (!answers.some((answer) => answer instanceof Promise)) return prepareNewest();
     return Promise.all(answers).then(() => {
       // The answers may show that a key needs an older version of its subject.
       const { path } = (this.#unframed && this.#candidates(latin1, contentType).at(-1)) ?? candidates.at(-1)!;
-      return path === candidates.at(-1)!.path ? undefined : this.prepare(latin1, contentType);
+      return path === candidates.at(-1)!.path ? prepareNewest() : this.prepare(latin1, contentType);
     });
   }
 
   lacksSchema(latin1: string, contentType?: string): boolean {
-    const answers = this.#candidates(latin1, contentType).map(({ path }) => this.#options.registry.known(path));
+    const candidates = this.#candidates(latin1, contentType);
+    const answers = candidates.map(({ path }) => this.#options.registry.known(path));
     const deciding = answers.find((answer) => !isAbsent(answer));
-    return deciding !== undefined && 'problem' in deciding && !deciding.isFinal;
+    if (deciding === undefined || 'problem' in deciding) return deciding?.isFinal === false;
+    return isUnknown(this.#fillOf(candidates[answers.indexOf(deciding)]!, deciding));
+  }
+
+  /**
+   * Returns what the setting `newestSchema` would give the values that begin with these framings, whichever type of
+   * their schema they have. It fetches the schemas that it needs. Never rejects.
+   */
+  async fillsOf(framings: readonly Bytes[]): Promise<Fill[]> {
+    const fills: Fill[] = [];
+    for (const { latin1, contentType } of framings) {
+      const [candidate] = this.#candidates(latin1, contentType);
+      const schema =
+        candidate?.path === this.#latest ? undefined : candidate && (await this.#options.registry.find(candidate.path));
+      if (schema === undefined || 'problem' in schema) continue;
+      for (const { name, isInner } of this.#newest.typesOf(schema)) {
+        if (isInner) continue;
+        const version: Version = { schema, id: candidate!.name.id, name: () => name };
+        await this.#newest.renew(version);
+        await this.#newest.prepare(version);
+        const fill = this.#newest.fillOf(version);
+        if (fill instanceof Fill) fills.push(fill);
+      }
+    }
+    return fills;
+  }
+
+  /** Returns the version of a value, or undefined if its schema has not been fetched. */
+  #versionAmong(candidates: readonly Candidate[]): Version | undefined {
+    const { registry } = this.#options;
+    const given = candidates.find(({ path }) => !isAbsent(registry.known(path)));
+    const schema = given && registry.known(given.path);
+    return schema === undefined || 'problem' in schema ? undefined : this.#versionOf(given!, schema);
+  }
+
+  #versionOf(given: Candidate, schema: Schema): Version {
+    const name = () => {
+      const { codec, candidate } = this.#readerOf(given, schema);
+      return attempt(() => typeNameOf(codec, candidate.data));
+    };
+    return { schema, id: given.name.id, name };
+  }
+
+  /** Returns what a value gains from the newest schema of its type, if the format fills values. */
+  #fillOf(given: Candidate, schema: Schema): Fill | Unknown | undefined {
+    return this.#options.fills ? this.#newest.fillOf(this.#versionOf(given, schema)) : undefined;
   }
 
   jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {
     const { registry, dialect } = this.#options;
     if (dialect === undefined) return undefined;
-    const [candidate] = this.#candidates(value.toString('latin1', 0, framingBytesMax), contentType);
+    const [candidate] = this.#candidates(value.toString('latin1', 0, framingBytesMax + 2), contentType);
     const schema = candidate && registry.known(candidate.path);
     if (schema === undefined || 'problem' in schema || schema.type === 'PROTOBUF') return undefined;
     if (!this.#jsonColumns.has(schema)) {
       const [own, ...others] = [schema.text, ...schema.references].map((text): unknown => JSON.parse(text));
       this.#jsonColumns.set(schema, jsonColumnsOf(own, others, dialect === 'debezium'));
     }
-    return this.#jsonColumns.get(schema);
+    const own = this.#jsonColumns.get(schema)!;
+    const fill = this.#fillOf(candidate!, schema);
+    return fill instanceof Fill ? fill.jsonColumns(own, dialect === 'debezium') : own;
   }
 
   members(latin1: string, contentType?: string): string {
     const { part, isAuto, misfit, registry } = this.#options;
-    const found = this.#isPlain(latin1, contentType) ? undefined : this.#decode(latin1, contentType);
+    const found = this.#isPlain(latin1, contentType) ? undefined : this.#rowIn(latin1, contentType, 'shown');
     if (typeof found === 'object') {
       return jsonMember(part, found.json) + (part === 'key' ? '' : `,"schema":${this.#schemaJson(found)}`);
     }
@@ -168,20 +228,21 @@ export class RegistryFormat implements Format {
 
   /** Decodes the bytes to the JSON that responses show. Returns undefined if they cannot be decoded. */
   jsonOf(latin1: string, contentType: string | undefined): string | undefined {
-    const found = this.#decode(latin1, contentType);
+    const found = this.#rowIn(latin1, contentType, 'shown');
     return typeof found === 'object' ? found.json : undefined;
   }
 
   typeOf(value: Buffer, contentType: string | undefined): string | undefined {
-    const name = this.#askCodec(value, contentType, (codec, data) =>
-      (codec.typeOf ?? codec.nameOf ?? (() => codec.names?.[0]))(data),
-    );
+    const name = this.#askCodec(value, contentType, typeNameOf);
     return name?.slice(0, typeLengthMax) || undefined;
   }
 
   fieldsOf(value: Buffer, contentType: string | undefined): DeclaredFields | undefined {
     const hasEvents = this.#options.dialect === 'debezium';
-    return this.#askCodec(value, contentType, (codec, data) => codec.fieldsOf?.(data, hasEvents));
+    return this.#askCodec(value, contentType, (codec, data, schema, given) => {
+      const fill = this.#fillOf(given, schema);
+      return fill instanceof Fill ? fill.declared(hasEvents) : codec.fieldsOf?.(data, hasEvents);
+    });
   }
 
   async latestFields(): Promise<DeclaredFields | undefined> {
@@ -195,21 +256,27 @@ export class RegistryFormat implements Format {
    * Calls `ask` with the value's codec and the first bytes of its data, and returns the result. Returns undefined if
    * there is no codec, or `ask` throws.
    */
-  #askCodec<T>(value: Buffer, contentType: string | undefined, ask: (codec: Codec, data: Buffer) => T): T | undefined {
+  #askCodec<T>(
+    value: Buffer,
+    contentType: string | undefined,
+    ask: (codec: Codec, data: Buffer, schema: Schema, given: Candidate) => T,
+  ): T | undefined {
     for (const given of this.#candidates(value.toString('latin1', 0, typeBytesMax), contentType)) {
       const schema = this.schemas.known(given.path);
       if ('problem' in schema) continue;
       const { codec, candidate } = this.#readerOf(given, schema);
-      return attempt(() => ask(codec, candidate.data));
+      return attempt(() => ask(codec, candidate.data, schema, given));
     }
     return undefined;
   }
 
   #verbatimTest(text: string): FieldReader {
-    return this.#framedReader(({ schema, codec, candidate }) => {
+    return this.#framedReader(({ schema, codec, candidate }, fill) => {
       // The next key without framing may have another version of the schema.
       const mayHaveOtherSchema = this.#unframed !== undefined && candidate.path === this.#latest;
-      if (mayHaveOtherSchema || codec.mayMakeUp?.(text, candidate.data) !== false) return undefined;
+      if (mayHaveOtherSchema || fill?.mayMakeUp(text) || codec.mayMakeUp?.(text, candidate.data) !== false) {
+        return undefined;
+      }
       return this.#options.dialect === 'debezium' && schema.type === 'JSON' ? verbatimWithoutEscapes : alwaysVerbatim;
     });
   }
@@ -231,6 +298,8 @@ export class RegistryFormat implements Format {
     if (given?.isUnframedKey) return undefined;
     const schema = given && this.schemas.known(given.path);
     if (schema === undefined || 'problem' in schema) return undefined;
+    const fill = this.#fillOf(given!, schema);
+    if (isUnknown(fill)) return undefined;
     const { codec, candidate } = this.#readerOf(given!, schema);
     const { data, path } = candidate;
     return attempt(() => {
@@ -241,7 +310,7 @@ export class RegistryFormat implements Format {
       return {
         head: Buffer.from(value.subarray(0, headLength)),
         firstByteMin,
-        read: readerFor({ schema, codec, candidate }),
+        read: readerFor({ schema, codec, candidate }, fill),
       };
     });
   }
@@ -251,7 +320,7 @@ export class RegistryFormat implements Format {
    * decoded.
    */
   eventOf(latin1: string, contentType: string | undefined): string | undefined {
-    const found = this.#decode(latin1, contentType, 'shown', false);
+    const found = this.#decode(latin1, contentType);
     return typeof found === 'object' ? found.json.trim() : undefined;
   }
 
@@ -413,7 +482,7 @@ export class RegistryFormat implements Format {
    */
   async #encodeAs(text: Buffer, form: Form, name: string, { stored, others }: Likeness): Promise<Encoded> {
     const { registry, subject } = this.#options;
-    for (const each of [subject, subject.replace(/-value$/, () => `-${name}`), name]) {
+    for (const each of subjectsOfType(subject, name)) {
       const answer = await registry.find(latestOf(each));
       if ('problem' in answer && !answer.isFinal) throw new BitacoraError('schema_unavailable', answer.problem);
       if ('codec' in answer && answer.codec.names?.includes(name)) {
@@ -465,14 +534,31 @@ export class RegistryFormat implements Format {
   }
 
   /**
-   * Decodes the bytes. Returns a string with the reason if they cannot be decoded, and undefined if they name no
-   * schema.
+   * Decodes the bytes as `#decode` does, and makes a row of them: it fills them from the newest schema, and takes the
+   * row out of a change event. Writes must not start from the result.
+   */
+  #rowIn(latin1: string, contentType: string | undefined, view: 'shown' | 'queried'): Decoded | string | undefined {
+    const found = this.#decode(latin1, contentType, view);
+    if (typeof found !== 'object') return found;
+    const fill = this.#fillOf(found.candidate, found.schema);
+    if (isUnknown(fill)) return fill.problem;
+    try {
+      if (fill !== undefined) found.json = fill.apply(found.json, view);
+      if (this.#options.dialect === 'debezium') found.json = rowOf(found.json.trim(), view);
+      return found;
+    } catch (error) {
+      return error instanceof NoRowError ? error.message : unfit(error);
+    }
+  }
+
+  /**
+   * Decodes the bytes as they were written. Returns a string with the reason if they cannot be decoded, and undefined
+   * if they name no schema.
    */
   #decode(
     latin1: string,
     contentType: string | undefined,
     view: 'shown' | 'queried' = 'shown',
-    findsRow = this.#options.dialect === 'debezium',
   ): Decoded | string | undefined {
     if (latin1.length > decodedBytesMax) return `It has more than ${decodedBytesMax} bytes.`;
     let problem: string | undefined;
@@ -499,10 +585,9 @@ export class RegistryFormat implements Format {
         if (json.length > lengthMax && (view === 'shown' || codec.read(data).length > lengthMax)) {
           throw new Error(`its JSON has ${json.length} bytes`);
         }
-        return { json: findsRow ? rowOf(json.trim(), view) : json, schema, codec, candidate };
+        return { json, schema, codec, candidate };
       } catch (error) {
-        if (error instanceof NoRowError) return error.message;
-        return problem ?? `The value does not fit its schema: ${(error as Error).message}.`;
+        return problem ?? unfit(error);
       }
     }
     return problem;
@@ -577,4 +662,13 @@ export class RegistryFormat implements Format {
     const bare = { path: this.#latest, name: {}, data: bytes };
     return [...candidates, version ? { ...bare, path: version.path, data: version.data, isUnframedKey: true } : bare];
   }
+}
+
+function unfit(error: unknown): string {
+  return `The value does not fit its schema: ${(error as Error).message}.`;
+}
+
+/** Returns the name of the type that the data has. Throws a `MalformedError`. */
+function typeNameOf(codec: Codec, data: Buffer): string | undefined {
+  return (codec.typeOf ?? codec.nameOf ?? (() => codec.names?.[0]))(data);
 }

@@ -51,6 +51,8 @@ export interface NoSchema {
   readonly isFinal: boolean;
   /** Whether the registry has answered that it has nothing at this path. */
   readonly isAbsent?: boolean;
+  /** Whether the registry is up, but has responded with an error, such as 403. */
+  readonly isRefused?: boolean;
 }
 
 export type Answer = Schema | NoSchema;
@@ -141,6 +143,12 @@ export class SchemaRegistry {
     return this.#known.get(path)?.answer ?? unasked;
   }
 
+  /** Says whether the cache has an answer for a URL path of the registry, and whether `find` would ask again. */
+  stateOf(path: string): 'unasked' | 'expired' | 'fresh' {
+    const known = this.#known.get(path);
+    return known === undefined ? 'unasked' : this.clock.monotonicMs() < known.askAgainAtMs ? 'fresh' : 'expired';
+  }
+
   /**
    * Keeps the schema at this URL path from being evicted from the cache. When a row changes, a table's indexes must
    * decode its old value again to remove its entries, and need the same schema for that.
@@ -201,7 +209,7 @@ export class SchemaRegistry {
           // alone. Without access to the subject, the node cannot tell to which context (namespace of ids) the id
           // belongs, so such a copy could be a different schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
-          return this.#remember(path, last ?? failure(error), latestMs);
+          return this.#remember(path, last ?? { ...failure(error), isRefused: true }, latestMs);
         }
         outage = this.#goDown(error);
       }

@@ -64,6 +64,17 @@ export class UsedSchemas {
   }
 
   /**
+   * Works as `known` does, for a schema without which decoding can go on. If the registry has failed to return it, it
+   * is tracked as missing, so that its arrival is a change.
+   */
+  optional(path: string): Answer {
+    const answer = this.#registry.known(path);
+    const isNew = !this.#uses.has(path) && this.#registry.stateOf(path) !== 'unasked';
+    if (isNew) this.#note(path, fingerprintOf(path, answer) ?? none);
+    return answer;
+  }
+
+  /**
    * Calls the listener as soon as the registry gives another answer for a used schema. Changes are noticed only while
    * `follow` runs.
    */
@@ -155,9 +166,9 @@ function fingerprintOf(path: string, answer: Answer): string | undefined {
   if (!('codec' in answer)) return answer.isFinal ? none : undefined;
   // Snapshots store these fingerprints, and data whose fingerprint differs is derived again. Earlier releases could not
   // read Protobuf values that name no schema id, and left them out of rows and indexes. Appending " unframed" changes
-  // the fingerprint, so that data saved by those releases is not reused.
+  // the fingerprint, so that data saved by those releases is not reused. They also could not read each `Any`.
   const isForUnframed = answer.type === 'PROTOBUF' && subjectOfLatest(path) !== undefined;
-  return isForUnframed ? `${answer.fingerprint} unframed` : answer.fingerprint;
+  return answer.fingerprint + (isForUnframed ? ' unframed' : '') + (answer.codec.hasAny ? ' any' : '');
 }
 
 /**

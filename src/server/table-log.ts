@@ -1,6 +1,7 @@
 import type { SchemaFiles } from '../formats/formats.ts';
 import { recordsFormat } from '../formats/records/record-format.ts';
 import type { SchemaRegistry } from '../formats/registry.ts';
+import type { SeenSchemas } from '../formats/versions/seen-schemas.ts';
 import type { KafkaClient } from '../kafka/client.ts';
 import { isLagging } from '../node/log-queries.ts';
 import type { TableSettings } from '../node/table-settings.ts';
@@ -19,15 +20,19 @@ interface TopicParts {
 type Formats = Pick<TableSettings, 'topic' | 'rows' | 'keyFormat' | 'valueFormat'> &
   Partial<Pick<TableSettings, 'types' | 'newestSchema'>>;
 
-/** Returns a topic as queries over the log read it, given the settings of a table on it. */
-export function topicLogOf({ kafka, registry, schemaFiles }: TopicParts, settings: Formats): TableLog {
+/** Returns a topic as queries over the log read it, given the settings of a table on it and the schemas it has seen. */
+export function topicLogOf(
+  { kafka, registry, schemaFiles }: TopicParts,
+  settings: Formats,
+  seen?: SeenSchemas,
+): TableLog {
   const { topic, rows, keyFormat: key, valueFormat, newestSchema } = settings;
   // A deletion has no row, so the log of a table that follows a database shows whole change events. The table's types
   // name the fields of rows, and do not fit those.
   const showsEvents = valueFormat === 'debezium' && rows === 'keys';
   const value = showsEvents ? 'connect' : valueFormat;
   const types = showsEvents ? undefined : settings.types;
-  const format = recordsFormat({ topic, key, value, registry, schemaFiles, types, newestSchema });
+  const format = recordsFormat({ topic, key, value, registry, schemaFiles, types, newestSchema, seen });
   return { log: kafka.topic(topic), format };
 }
 

@@ -21,6 +21,7 @@ import type { TableLog } from '../table/log/log-query.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import { openTable } from '../table/open-table.ts';
 import { SnapshotGuard } from '../table/replica/snapshot-guard.ts';
+import type { Table } from '../table/table.ts';
 import type { Config } from './config/config.ts';
 import { topicLogOf } from './table-log.ts';
 
@@ -64,9 +65,9 @@ export function tableOpener(parts: OpenerParts): Opener {
         );
       }
       const own = settings.rows === 'records' ? { ageMsMax: settings.since } : { isWrittenByNodes: true };
-      return { ...topicLogOf({ kafka, registry, schemaFiles }, settings), ...own };
+      return { ...topicLogOf({ kafka, registry, schemaFiles }, settings, table.format.versions?.seen), ...own };
     });
-    const table = openTable({
+    const table: Table = openTable({
       name,
       topic,
       format: tableFormat({ topic, key, value, registry, schemaFiles, keep, types, newestSchema }),

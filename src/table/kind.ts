@@ -1,5 +1,6 @@
 import { mayHavePlaceholder, unavailableColumns } from '../formats/documents/placeholders.ts';
 import type { Deletions, Format, Keeper, KeptRow, RecordKind, TableFormat } from '../formats/format.ts';
+import { embedsSchemas } from '../formats/formats.ts';
 import { snapshotSettings } from '../formats/kept/kept-fields.ts';
 import { isFailure } from '../formats/kept/row-note.ts';
 import { checkKeptQuery } from '../query/kept-query.ts';
@@ -101,14 +102,14 @@ const ofRecords: TableKind = {
 
 /**
  * Returns the `TableKind` for Debezium's change events, which stores delete events as tombstones. If you change which
- * records count as deletions, raise the number in "(rules 2)" below, so that nodes reject snapshots that were made
+ * records count as deletions, raise the number in "(rules 3)" below, so that nodes reject snapshots that were made
  * under the old rules.
  */
 function ofChangeEvents(deletions: Deletions): TableKind {
   return {
     ...ofValues,
     whyReadOnly: 'This table follows a database (VALUE_FORMAT=debezium). Change the row there.',
-    settings: ['VALUE_FORMAT=debezium (rules 2)'],
+    settings: ['VALUE_FORMAT=debezium (rules 3)'],
     decoding: {
       format: deletions.format,
       dependents: 'change events, which may delete other rows',
@@ -150,8 +151,11 @@ function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableK
   };
 }
 
-export function kindOf({ names, hasRecords, deletions, keep }: TableFormat): TableKind {
-  const kind = hasRecords ? ofRecords : deletions ? ofChangeEvents(deletions) : ofValues;
+export function kindOf({ names, hasRecords, deletions, keep, versions }: TableFormat): TableKind {
+  const own = hasRecords ? ofRecords : deletions ? ofChangeEvents(deletions) : ofValues;
+  // The newest embedded schema is found among all records, and other snapshots may not have noted all their schemas.
+  const needsAllSchemas = versions?.fills && embedsSchemas(names.value);
+  const kind = needsAllSchemas ? { ...own, settings: [...own.settings, 'BITACORA_NEWEST_SCHEMA=true'] } : own;
   return keep === undefined ? kind : keepingRows(keep, kind, names.value);
 }
 

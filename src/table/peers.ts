@@ -1,4 +1,7 @@
 import { createHash } from 'node:crypto';
+import type { Path } from '../formats/documents/path.ts';
+import { typesText } from '../formats/documents/types/types.ts';
+import type { TableFormat } from '../formats/format.ts';
 import type { TopicDescription } from '../kafka/log.ts';
 import type { QueryTexts } from '../query/query.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
@@ -122,8 +125,8 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
   /**
-   * The sender's `types` setting for the fields that occur in the query, formatted by `typesText`. The holder refuses
-   * the query if its own setting differs.
+   * The sender's `types` setting for the fields that occur in the query, and its `newestSchema` (see `comparingText`).
+   * The holder refuses the query if its own setting differs.
    */
   readonly types?: string | undefined;
 }
@@ -270,6 +273,16 @@ export interface Peeked extends Reading, Omit<PeerAnswer, 'value'> {
    * first (see `Replica.memoryName`).
    */
   readonly topic: string;
+}
+
+export const fillsMark = 'newestSchema';
+
+/**
+ * Returns a text that names the settings by which a table compares these paths, or undefined if it has none. The nodes
+ * of a query with SHARD must have the same.
+ */
+export function comparingText({ value, versions }: TableFormat, paths: readonly Path[]): string | undefined {
+  return [typesText(value.types, paths) ?? [], versions?.fills ? fillsMark : []].flat().join(', ') || undefined;
 }
 
 /**

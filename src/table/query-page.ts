@@ -1,6 +1,7 @@
 import { shownJson } from '../formats/documents/documents.ts';
 import type { Hint } from '../query/hints/field-check.ts';
 import { passedOverHints } from '../query/hints/passed-over.ts';
+import { namesFields, unfilledHints } from '../query/hints/unfilled.ts';
 import type { Place } from '../query/order.ts';
 import { undecodedHint } from '../query/undecoded.ts';
 import { hasCode, orError, orThrow } from '../runtime/errors.ts';
@@ -155,6 +156,12 @@ export function* hintsOf(
   // These hints report counts over the whole table, so a client that may see only some rows must not get them.
   if (query.after === undefined && !query.view.hidesRows) {
     for (const hint of table.replica.unavailable.hints(query)) hints.push(hint);
+    const unfilled = table.format.versions?.unfilled;
+    if (explains && unfilled !== undefined && namesFields(query)) {
+      const asking = unfilled.prepare();
+      if (asking !== undefined) yield asking;
+      hints.push(...unfilledHints(query, unfilled.paths));
+    }
   }
   return hints;
 }

@@ -53,6 +53,14 @@ export class Samples {
     logger.warn(`topic "${topic}" has records of Kafka Connect or Debezium: set ${settings} to read them as rows`);
   }
 
+  /** Notes the registry's schemas of some values, because a snapshot of an earlier release does not list them. */
+  noteSchemas(): void {
+    const { versions, hasRecords, keep } = this.#options.format;
+    for (const { latin1, contentType } of versions === undefined || hasRecords || keep ? [] : this.#take()) {
+      versions!.seen.note(Buffer.from(latin1, 'latin1'), 0, latin1.length, contentType);
+    }
+  }
+
   #take(): (Bytes & { readonly key: Buffer })[] {
     const { store, clock } = this.#options;
     return store.sample(sampledValues).flatMap(({ key }) => {

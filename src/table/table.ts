@@ -164,6 +164,7 @@ export class Table implements Service {
     const rowParts = { rows: store.rows!, format: format.value };
     this.columns = indexes && new Columns({ ...parts, ...rowParts, indexes, isOrdered: () => store.isOrdered });
     this.columns?.set(parts.columns ?? []);
+    if (format.versions?.fills) format.versions.seen.onChange(() => indexes?.rebuild());
     this.#queryParts = {
       ...rowParts,
       indexes: indexes!,
@@ -185,6 +186,7 @@ export class Table implements Service {
       keys?.begin();
       this.indexes?.begin();
       this.columns?.begin();
+      this.samples.noteSchemas();
       // Log a warning if other format settings would suit the topic better. Skip it in the library and in
       // `bitacora load` (where `isOwner` is false), because the warning names settings of a node.
       if (parts.isOwner !== false) void this.samples.advise(this.topic, parts.logger);

@@ -12,7 +12,12 @@ import { filterFlags, filterOf, notJsonNote, nowNotes, sinceNotes } from './wher
 type DumpFlags = ValuesOf<typeof nodeFlags> & { readonly where: string | undefined };
 
 interface TablesJson {
-  readonly tables: ReadonlyArray<{ readonly table: string; readonly format: { readonly value: string } }>;
+  readonly tables: ReadonlyArray<{
+    readonly table: string;
+    readonly format: { readonly value: string };
+    readonly keep?: string;
+    readonly newestSchema?: true;
+  }>;
 }
 
 const pageEntries = '10000';
@@ -58,7 +63,13 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
   const { tables } = JSON.parse(
     await askNode({ ...flags, table: undefined }, { page: '/tables', query: {} }),
   ) as TablesJson;
-  const format = tables.find((each) => each.table === (flags.table ?? each.table))?.format.value;
+  const own = tables.find((each) => each.table === (flags.table ?? each.table));
+  const format = own?.format.value;
+  // Nodes of earlier releases refuse the parameter, so it is sent only where it makes a difference.
+  const asWritten = own?.newestSchema && own.keep === undefined ? 'true' : undefined;
+  if (own?.newestSchema && asWritten === undefined) {
+    note('The table keeps only rows, so the dump has the defaults and alias names that "newestSchema" has added.');
+  }
   let after: Buffer | undefined;
   let firstPosition = '';
   let expiring = 0;
@@ -66,7 +77,7 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
   let hasNotJson = false;
   let completeSince: string | undefined;
   do {
-    const page = new Map(membersOf(await scanPage(flags, after, firstPosition)));
+    const page = new Map(membersOf(await scanPage(flags, { after, asWritten }, firstPosition)));
     const textOf = (name: string): string | undefined => JSON.parse(page.get(name) ?? 'null') ?? undefined;
     firstPosition ||= textOf('position') ?? '';
     const entries = itemsOf(page.get('entries') ?? '[]').map((entry) => new Map(membersOf(entry)));
@@ -93,8 +104,17 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
  * node reported with the first page, or '' for the first request. The node refuses these offsets if the table's topic
  * has changed since, so a dump never mixes two topics.
  */
-async function scanPage(flags: DumpFlags, after: Buffer | undefined, position: string): Promise<string> {
-  const query = { after, where: flags.where, limit: pageEntries, consistency: position === '' ? undefined : 'session' };
+async function scanPage(
+  flags: DumpFlags,
+  page: { readonly after: Buffer | undefined; readonly asWritten: string | undefined },
+  position: string,
+): Promise<string> {
+  const query = {
+    ...page,
+    where: flags.where,
+    limit: pageEntries,
+    consistency: position === '' ? undefined : 'session',
+  };
   const headers = position === '' ? {} : { 'bitacora-position': position };
   try {
     return await askNode(flags, { path: '/scan', query, headers });

@@ -162,6 +162,7 @@ const tableStatus = open({
   table: string,
   'topic?': topic,
   'view?': boolean,
+  'newestSchema?': boolean,
   'readOnly?': boolean,
   state: string,
   ready: boolean,

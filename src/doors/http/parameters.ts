@@ -95,6 +95,7 @@ export const versionLimit = integer('The most versions to return. A page may hav
 export const withBytes = flag('Also return each value as it is stored, in base64.');
 export const withTypes = flag('Also return the types that the schemas of the returned rows give their fields.');
 export const count = flag('Count the matches, and return none.');
+export const asWritten = flag('Show values as they were written, without what the setting newestSchema adds.');
 export const keysOnly = flag('Leave values out.');
 export const atomic = flag('Make all writes or none. Their keys must belong to one partition.');
 export const sha256: Parameter<string> = {
@@ -236,7 +237,7 @@ export class Query<P extends Parameters = Parameters> {
 }
 
 /** The query of `GET /rpc`. */
-export const readQuery = new Query({ table, key, consistency, headers: withHeaders, include });
+export const readQuery = new Query({ table, key, consistency, headers: withHeaders, include, asWritten });
 
 function unknownParameter(name: string, parameters: Parameters): BitacoraError {
   const known = Object.keys(parameters).join(', ') || 'none';

@@ -19,6 +19,7 @@ import { deleteKey, patchKey, putKey } from './handlers/write.ts';
 import { type BodyKind, operation, type Routes, tableOperation } from './operation.ts';
 import {
   after,
+  asWritten,
   atomic,
   consistency,
   count,
@@ -198,7 +199,7 @@ export const routes: Routes = {
       headId: 'scanHead',
       summary: 'Reads keys in order, from this node’s memory.',
       needs: 'read',
-      query: new Query({ table, prefix, from, to, after, order, where, limit, keysOnly, consistency }),
+      query: new Query({ table, prefix, from, to, after, order, where, limit, keysOnly, asWritten, consistency }),
       returns: 'entries',
       errors: ['scan_disabled', 'not_caught_up', 'scan_not_ready', 'query_too_slow', 'schema_unavailable'],
       handle: scanKeys,

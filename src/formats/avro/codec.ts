@@ -1,10 +1,13 @@
+import { onDemand } from '../../runtime/on-demand.ts';
 import { attempt, type Codec, isUnsafeInteger, parseJson } from '../codec.ts';
 import { parseNumbersAsText } from '../json/text.ts';
 import { declaring } from '../schema-fields.ts';
 import { avroMayMakeUp } from '../verbatim.ts';
+import type { RowType } from '../versions/shape.ts';
 import { MalformedError, Walk } from './bounds.ts';
 import { avroReader } from './fields.ts';
 import { base64Json, bytesOf, primitives } from './scalars.ts';
+import { avroShape, shortName } from './shape.ts';
 import { Draft, isObject, mismatch, Names, pathTo, type Reading, type Type } from './type.ts';
 import { typeNameOf, typeOf } from './types.ts';
 
@@ -57,6 +60,17 @@ export function avroCodec(schema: string, references: readonly string[], isConne
    * used, so that a look-up by that JSON finds the key.
    */
   const asWritten = (bytes: Buffer): Buffer => attempt(() => codec.write(codec.read(bytes))) ?? bytes;
+  const rowTypes = (): RowType[] => {
+    types.queried ??= compiled('queried');
+    const [shown, queried] = [type, types.queried].map((each) =>
+      Array.isArray(parsed) ? each.layout!.inner! : [each],
+    );
+    return shown!.flatMap((branch, i) => {
+      const [record] = avroShape(branch, queried![i]!).records ?? [];
+      const answersTo = (name: string): boolean => record!.ids.includes(shortName(name));
+      return record === undefined ? [] : { name: typeNames[i] ?? '', record, answersTo, declared: declared[i]! };
+    });
+  };
   let forConnect: Codec | undefined;
   const codec: Codec = {
     read: reader('shown'),
@@ -70,6 +84,7 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
     typeOf: (bytes) => typeNames[branchOf(bytes)],
     fieldsOf: (bytes, hasEvents) => declared[branchOf(bytes)]?.(hasEvents),
+    rowTypes: onDemand(rowTypes),
     onlyField: fields.length === 1 ? (fields[0] as { name: string }).name : undefined,
     forConnect: () => {
       forConnect ??= avroCodec(schema, references, true);

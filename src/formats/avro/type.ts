@@ -14,6 +14,8 @@ export interface Type {
    * must be used.
    */
   readonly layout?: Layout | undefined;
+  /** Describes a record. `names` has its name, and then its aliases. */
+  readonly record?: { readonly names: readonly string[]; readonly fields: readonly RecordField[] };
   /** Returns the value at `walk.at` as JSON text. Throws a `MalformedError`. */
   read(walk: Walk): string;
   /** Appends the value to the draft. Throws a `MismatchError`, whose message names the value by `path`. */
@@ -23,6 +25,16 @@ export interface Type {
    * members.
    */
   accepts(value: unknown, isKey?: boolean): boolean;
+}
+
+export interface RecordField {
+  readonly name: string;
+  readonly aliases: readonly string[];
+  /** The JSON that precedes the field's value: a comma unless it is the first field, its quoted name, and a colon. */
+  readonly opening: string;
+  readonly type: Type;
+  /** The default value, or undefined if the field is required. */
+  readonly default: unknown;
 }
 
 /** Describes the bytes of a type, for the reader in fields.ts. */

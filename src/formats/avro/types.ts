@@ -14,7 +14,18 @@ import {
   primitives,
   timeText,
 } from './scalars.ts';
-import { isObject, type Json, malformed, mismatch, type Names, pathTo, refuse, shown, type Type } from './type.ts';
+import {
+  isObject,
+  type Json,
+  malformed,
+  mismatch,
+  type Names,
+  pathTo,
+  type RecordField,
+  refuse,
+  shown,
+  type Type,
+} from './type.ts';
 
 /** The length limit for names. A value of a few bytes may repeat a name ten thousand times in its JSON. */
 const nameLengthMax = 255;
@@ -173,23 +184,15 @@ function union(branches: readonly Type[], names: readonly string[], showsNames: 
   };
 }
 
-interface Field {
-  readonly name: string;
-  /** The JSON that precedes the field's value: a comma unless it is the first field, its quoted name, and a colon. */
-  readonly opening: string;
-  readonly type: Type;
-  /** The default value, or undefined if the field is required. */
-  readonly default: unknown;
-}
-
 function record(schema: Json, names: Names, namespace: string): Type {
-  const fields: Field[] = [];
+  const fields: RecordField[] = [];
   const fieldNames = new Set<string>();
   const isField = (name: string): boolean => fieldNames.has(name);
   const layout = { kind: 'record' as const, names: [] as string[], inner: [] as Type[] };
   const type: Type = {
     label: 'an object',
     layout,
+    record: { names: [String(schema.name), ...aliasesIn(schema.aliases)], fields },
     read: (walk) => {
       let json = '{';
       for (const field of fields) json += field.opening + walk.nested(field.type.read);
@@ -226,13 +229,20 @@ function record(schema: Json, names: Names, namespace: string): Type {
   for (const field of listOf(schema.fields)) {
     const {
       name: given,
+      aliases,
       type: fieldType,
       default: fallback,
     } = isObject(field) ? field : refuse('a field is no object');
     const name = checkedName(given);
     const opening = `${fields.length === 0 ? '' : ','}${JSON.stringify(name)}:`;
     fieldNames.add(name);
-    fields.push({ name, opening, type: typeOf(fieldType, names, inside), default: fallback });
+    fields.push({
+      name,
+      aliases: aliasesIn(aliases),
+      opening,
+      type: typeOf(fieldType, names, inside),
+      default: fallback,
+    });
     layout.names.push(name);
     layout.inner.push(fields.at(-1)!.type);
   }
@@ -259,6 +269,10 @@ function fullName(name: string, namespace: string): string {
 function checkedName(name: unknown): string {
   if (typeof name === 'string' && name.length <= nameLengthMax) return name;
   return refuse(`a name is missing or has more than ${nameLengthMax} characters`);
+}
+
+function aliasesIn(value: unknown): string[] {
+  return Array.isArray(value) ? value.map(String) : [];
 }
 
 function listOf(value: unknown): readonly unknown[] {

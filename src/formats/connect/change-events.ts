@@ -1,8 +1,10 @@
 import type { JsonForm } from '../codec.ts';
 import { withoutPlaceholders } from '../documents/placeholders.ts';
-import type { RecordKind } from '../format.ts';
 import { membersOf } from '../json/text.ts';
 import { documentIn, queriedDocument } from './mongodb.ts';
+
+/** The kind of a record in a topic of change events. `other` is a record such as a heartbeat or a schema change. */
+export type RecordKind = 'row' | 'deletion' | 'other';
 
 type Members = ReadonlyMap<string, string>;
 
@@ -18,8 +20,21 @@ const eventEndBytesMax = 160;
  * A quick test for records that are not rows, such as deletions and heartbeats. It matches all of those, but also some
  * rows.
  */
-const signsOfNoRow = /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|null[\s}]{0,28}$/;
+const signsOfNoRow =
+  /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|"after"\s*:\s*null|"op"\s*:\s*"[dD]|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
+/**
+ * The members of events that do not have Debezium's `op`, such as those of CockroachDB and Materialize, with the JSON
+ * that they may hold. A plain row with the column `after` nearly always has another column, such as its key.
+ */
+const bareEventMembers: ReadonlyMap<string, RegExp> = new Map([
+  ...['before', 'after', 'source', 'transaction'].map((name) => [name, /^(\{|null)/] as const),
+  ...['ts_ms', 'ts_us', 'ts_ns'].map((name) => [name, /^(\d|null)/] as const),
+  ...['updated', 'mvcc_timestamp'].map((name) => [name, /^"\d+\.\d+"$/] as const),
+  ['key', /^\[/],
+  ['topic', /^"/],
+  ['op', /^"([cudri]|create|insert|update|upsert|delete|read)"$/i],
+]);
 
 /**
  * The member names that may mark a special record, such as a change event or a heartbeat. An object with none of these
@@ -27,6 +42,7 @@ const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
  */
 export const signNames: readonly string[] = [
   'op',
+  'after',
   '__deleted',
   'ts_ms',
   'ddl',
@@ -68,9 +84,9 @@ function rowIn(json: string, view: JsonForm): string {
   if (!json.startsWith('{')) return json;
   const members = membersIn(json);
   if (!signNames.some((name) => members.has(name))) return json;
-  const isAnEvent = isEvent(members);
-  if (kindByMembers(members, isAnEvent) !== 'row') return 'null';
-  if (isAnEvent) return rowAfter(members, view);
+  const eventKind = kindOfEvent(members);
+  if ((eventKind ?? kindOfOther(members)) !== 'row') return 'null';
+  if (eventKind !== undefined) return rowAfter(members, view);
   for (const name in foreignEnvelopes) {
     if (foreignEnvelopes[name]!(members)) {
       throw new NoRowError(
@@ -82,9 +98,16 @@ function rowIn(json: string, view: JsonForm): string {
 }
 
 export function recordKindOf(json: string): RecordKind {
-  return json === 'null' ? 'deletion' : kindByMembers(membersIn(json));
+  const members = membersIn(json);
+  return json === 'null' ? 'deletion' : (kindOfEvent(members) ?? kindOfOther(members));
 }
 
+/** Whether a schema with these fields can only be that of a change event. */
+export function areEventFields(names: readonly string[]): boolean {
+  return names.includes('after') && names.every((name) => bareEventMembers.has(name));
+}
+
+/** Whether the JSON is a change event with Debezium's `op`. One without it is too like a row to rest a guess on. */
 export function isChangeEvent(json: string): boolean {
   return isEvent(membersIn(json));
 }
@@ -95,7 +118,8 @@ export function isChangeEvent(json: string): boolean {
  */
 export function isSurelyRow(bytes: Buffer): boolean {
   const op = eventEnd.exec(bytes.toString('latin1', Math.max(0, bytes.length - eventEndBytesMax)))?.[1];
-  return op === undefined ? !signsOfNoRow.test(bytes.toString('latin1')) : kindOfOp(op) === 'row';
+  // If `after` comes first, the member `op` may be the last column of the row in `before`.
+  return op === undefined || bytes[2] === 0x61 ? !signsOfNoRow.test(bytes.toString('latin1')) : kindOfOp(op) === 'row';
 }
 
 /** Returns the kind of a change event, given the letter in its member `op`. */
@@ -104,8 +128,16 @@ export function kindOfOp(op: string): RecordKind {
   return op === 'd' ? 'deletion' : op === 't' || op === 'm' ? 'other' : 'row';
 }
 
-function kindByMembers(members: Members, isAnEvent = isEvent(members)): RecordKind {
-  if (isAnEvent) return kindOfOp(members.get('op')![1]!);
+/** Returns the kind of a change event, or undefined if the members are not those of one. */
+function kindOfEvent(members: Members): RecordKind | undefined {
+  if (isEvent(members)) return kindOfOp(members.get('op')![1]!);
+  const isBare = members.has('after') && [...members].every(([name, json]) => bareEventMembers.get(name)?.test(json));
+  if (!isBare) return undefined;
+  return members.get('after') === 'null' || /^"d/i.test(members.get('op') ?? '') ? 'deletion' : 'row';
+}
+
+/** Returns the kind of a value that is no change event. */
+function kindOfOther(members: Members): RecordKind {
   // Debezium's transform `ExtractNewRecordState` can mark a deleted row with the member `__deleted`.
   if (/^"?true"?$/.test(members.get('__deleted') ?? '')) return 'deletion';
   const isHeartbeat = members.size === 1 && members.has('ts_ms');

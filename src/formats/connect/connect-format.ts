@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { attempt, type JsonForm, jsonText, MismatchError, type Part } from '../codec.ts';
+import { attempt, jsonText, MismatchError, type Part } from '../codec.ts';
 import type { DeclaredFields } from '../declared.ts';
 import { type Change, editJson, editWith } from '../edit.ts';
 import type { Field, FieldReader } from '../fields/field.ts';
@@ -24,6 +24,7 @@ import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
 import type { UsedSchemas } from '../used-schemas.ts';
 import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from '../verbatim.ts';
+import type { SeenSchemas } from '../versions/seen-schemas.ts';
 import { isSurelyRow, recordKindOf, rowOf } from './change-events.ts';
 import { converterReader } from './converter-fields.ts';
 import { type Envelope, Envelopes } from './envelopes.ts';
@@ -39,6 +40,8 @@ export interface ConnectFormatOptions {
   readonly isDebezium: boolean;
   /** The format for bytes that name a schema. It is undefined if there is no registry. */
   readonly framed: RegistryFormat | undefined;
+  /** Knows the newest embedded schemas. It is set only if values of older ones are to be filled. */
+  readonly newest?: SeenSchemas | undefined;
   readonly misfit: Misfit;
 }
 
@@ -58,8 +61,9 @@ export class ConnectFormat implements Format {
     fieldReader: (root) => this.#fieldReader(root),
     verbatimTest: (sought) => {
       if (anySchemaMayMakeUp(sought.text)) return undefined;
-      const { isDebezium, framed } = this.#options;
-      return byFraming(framed?.documents.verbatimTest?.(sought), isDebezium ? verbatimWithoutEscapes : alwaysVerbatim);
+      const { isDebezium, framed, newest } = this.#options;
+      const unframed = isDebezium ? verbatimWithoutEscapes : alwaysVerbatim;
+      return byFraming(framed?.documents.verbatimTest?.(sought), newest?.mayMakeUp(sought.text) ? undefined : unframed);
     },
   };
   readonly #options: ConnectFormatOptions;
@@ -101,9 +105,10 @@ export class ConnectFormat implements Format {
   }
 
   fieldsOf(value: Buffer, contentType: string | undefined): DeclaredFields | undefined {
-    const { framed, isDebezium } = this.#options;
+    const { framed, isDebezium, newest } = this.#options;
     if (isFramed(value[0], contentType)) return framed?.fieldsOf(value, contentType);
-    return this.#envelopeOf(value)?.fields(isDebezium);
+    const envelope = this.#envelopeOf(value);
+    return envelope && (newest?.fillOf(envelope)?.declared(isDebezium) ?? envelope.fields(isDebezium));
   }
 
   async latestFields(): Promise<DeclaredFields | undefined> {
@@ -145,14 +150,15 @@ export class ConnectFormat implements Format {
   }
 
   jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {
-    const { framed, isDebezium } = this.#options;
+    const { framed, isDebezium, newest } = this.#options;
     if (isFramed(value[0], contentType)) return framed?.jsonColumns(value, contentType);
     const envelope = this.#envelopeOf(value);
     if (envelope === undefined) return undefined;
     if (!this.#jsonColumns.has(envelope)) {
       this.#jsonColumns.set(envelope, jsonColumnsOf(envelope.schema, [], isDebezium));
     }
-    return this.#jsonColumns.get(envelope);
+    const own = this.#jsonColumns.get(envelope)!;
+    return newest?.fillOf(envelope)?.jsonColumns(own, isDebezium) ?? own;
   }
 
   bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
@@ -230,16 +236,18 @@ export class ConnectFormat implements Format {
   }
 
   #fieldReader(root: Field): FieldReader {
-    const readerOf = (field: Field): FieldReader => converterReader(field, this.#envelopes);
+    const readerOf = (field: Field): FieldReader => converterReader(field, this.#envelopes, this.#options.newest);
     const readUnframed = this.#options.isDebezium ? rowReader(root, readerOf) : readerOf(root);
     return byFraming(this.#options.framed?.documents.fieldReader?.(root), readUnframed);
   }
 
   /** Returns the JSON of bytes that name no schema of the registry. Throws if they cannot be decoded. */
-  #unframed(latin1: string, view: JsonForm): string {
+  #unframed(latin1: string, view: 'shown' | 'queried'): string {
     const { envelope, payload } = this.#envelopes.open(Buffer.from(latin1, 'latin1'));
-    const json = envelope?.type.show(payload, view) ?? payload;
-    return this.#options.isDebezium ? rowOf(json, view) : json;
+    const { isDebezium, newest } = this.#options;
+    const own = envelope?.type.show(payload, view) ?? payload;
+    const json = (envelope && newest?.fillOf(envelope)?.apply(own, view)) ?? own;
+    return isDebezium ? rowOf(json, view) : json;
   }
 
   #envelopeOf(bytes: Buffer): Envelope | undefined {

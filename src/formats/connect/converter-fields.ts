@@ -1,21 +1,30 @@
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { jsonReader } from '../fields/json-fields.ts';
+import type { SeenSchemas } from '../versions/seen-schemas.ts';
 import type { Envelope, Envelopes } from './envelopes.ts';
 import { conversionOf, isNoText } from './typed-fields.ts';
 
 /**
  * Returns a field reader for the output of Connect's `JsonConverter`. A row whose schema is not cached is left to the
- * slower plain decoder, which caches the schema for later rows.
+ * slower plain decoder, which caches the schema for later rows. So is a row whose wanted fields `newest` would fill.
  */
-export function converterReader(root: Field, envelopes: Envelopes): FieldReader {
+export function converterReader(root: Field, envelopes: Envelopes, newest?: SeenSchemas): FieldReader {
   const readPayload = jsonReader(root);
   const readBare = bareReader(root);
-  const conversions = new WeakMap<Envelope, () => boolean>();
+  const conversions = new WeakMap<Envelope, (() => boolean) | undefined>();
   return (bytes, start, end, contentType) => {
     const envelope = envelopes.recognize(bytes, start, end);
     if (envelope === undefined) return readBare(bytes, start, end, contentType);
-    if (!conversions.has(envelope)) conversions.set(envelope, conversionOf(root, envelope.type));
-    return readPayload(bytes, start + envelope.opening.length, end - 1, contentType) && conversions.get(envelope)!();
+    if (!conversions.has(envelope)) {
+      conversions.set(
+        envelope,
+        newest?.fillOf(envelope)?.changes(root) ? undefined : conversionOf(root, envelope.type),
+      );
+    }
+    const convert = conversions.get(envelope);
+    return (
+      convert !== undefined && readPayload(bytes, start + envelope.opening.length, end - 1, contentType) && convert()
+    );
   };
 }
 

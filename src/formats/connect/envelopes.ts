@@ -1,8 +1,11 @@
+import { onDemand } from '../../runtime/on-demand.ts';
 import { isUnsafeInteger, jsonText, type KeyManner } from '../codec.ts';
 import type { DeclaredFields } from '../declared.ts';
 import { membersOf, parseNumbersAsText } from '../json/text.ts';
 import { declaring } from '../schema-fields.ts';
 import type { Spelling } from '../spelling.ts';
+import type { RowType } from '../versions/shape.ts';
+import { connectShape } from './shape.ts';
 import { type ConnectType, connectType } from './types.ts';
 
 /**
@@ -18,7 +21,13 @@ export interface Opened {
 /** The wrapper `{"schema":…,"payload":…}` of Connect's JSON. All records with the same schema share one instance. */
 export class Envelope implements Spelling {
   readonly schema: unknown;
+  /** The schema's JSON. */
+  readonly text: string;
+  /** The schema's member `version`, or 0 if it has none. */
+  readonly version: number;
   readonly type: ConnectType;
+  /** Returns the type of the payload, or undefined if that is not a struct. */
+  readonly rowType: () => RowType | undefined;
   /** Returns the types of the payload's fields. With `hasEvents`, a change event yields the fields of its row. */
   readonly fields: (hasEvents: boolean) => DeclaredFields;
   /** The bytes that precede the payload. */
@@ -39,6 +48,13 @@ export class Envelope implements Spelling {
     this.fields = declaring(parsed, () => [], true);
     this.#plain = plainPayloads(parsed);
     this.opening = Buffer.from(`{"schema":${schema},"payload":`);
+    // The given text is a part of a whole record's text, which it would keep in memory.
+    this.text = Buffer.from(schema).toString();
+    this.version = Number(parsed?.version) || 0;
+    this.rowType = onDemand(() => {
+      const [record] = connectShape(parsed).records ?? [];
+      return record && { name: String(parsed!.name ?? ''), record, declared: this.fields };
+    });
     this.#openingText = this.opening.toString('latin1');
     this.#envelopes = envelopes;
     this.#hasDecimals = schema.includes('.Decimal');
@@ -85,6 +101,7 @@ export class Envelope implements Spelling {
 interface Schema {
   readonly type?: unknown;
   readonly name?: unknown;
+  readonly version?: unknown;
   readonly field?: unknown;
   readonly fields?: unknown;
 }

@@ -71,6 +71,7 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
     if (sign.name === 'ts_ms') return members.some((member) => member !== sign && member.holds !== holds.nothing);
     if (sign.name === 'data') return !isObject(sign);
     const { bytes, start } = sign.json;
+    if (sign.name === 'after') return !isObject(sign) && !(sign.holds === holds.json && bytes[start] === nullJson[0]);
     // `__deleted` marks no deletion if its JSON is `false` or `"false"`. To test that, skip an opening quote, and
     // compare the next byte with `f` (0x66).
     return (

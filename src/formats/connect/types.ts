@@ -67,15 +67,21 @@ export function connectType(given: unknown): ConnectType {
     store: (json, path, as) => {
       if (json !== 'null') return type.store(json, path, as);
       if (schema.optional === true) return json;
-      const fallback = schema.default ?? mismatch(path, 'there', json);
+      const fallback = defaultJson(schema) ?? mismatch(path, 'there', json);
       // In a key, keep the null instead of using the default. With the default, the key would name another row. As the
       // bound of a range, it would skip the rows below the default.
       if (as?.key !== undefined) return json;
       // The field is required, so write its default instead of null. A consumer with `replace.null.with.default=false`
       // would not fill in the default itself.
-      return schema.type !== 'string' && isUnsafeInteger(fallback) ? fallback : JSON.stringify(fallback);
+      return fallback;
     },
   };
+}
+
+/** Returns the default of a schema as a payload would have it, or undefined if it has none. */
+export function defaultJson({ type, default: given }: Schema): string | undefined {
+  if (given === undefined || given === null) return undefined;
+  return type !== 'string' && isUnsafeInteger(given) ? given : JSON.stringify(given);
 }
 
 function presentType(schema: Schema): ConnectType {

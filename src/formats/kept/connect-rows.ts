@@ -7,6 +7,7 @@ import { type ConnectType, connectType } from '../connect/types.ts';
 import type { KeptRow, RecordKind } from '../format.ts';
 import { valueEnd, withoutSpace } from '../json/text.ts';
 import { decodedBytesMax } from '../registry-format.ts';
+import type { SeenSchemas } from '../versions/seen-schemas.ts';
 import { jsonColumnsOf, openedColumn } from './json-columns.ts';
 import type { KeptFields } from './kept-fields.ts';
 import { NoteWriter, noteMark, type Rule, ruleOfTime } from './row-note.ts';
@@ -59,10 +60,13 @@ interface Plan {
 export class ConnectRows {
   readonly #isDebezium: boolean;
   readonly #fields: KeptFields;
+  readonly #newest: SeenSchemas | undefined;
   readonly #envelopes = new Envelopes();
   readonly #plans = new WeakMap<Envelope, Plan>();
 
-  constructor(isDebezium: boolean, fields: KeptFields) {
+  /** With `newest`, it declines the records of older schemas, which the table's format has to fill. */
+  constructor(isDebezium: boolean, fields: KeptFields, newest?: SeenSchemas) {
+    this.#newest = newest;
     this.#isDebezium = isDebezium;
     this.#fields = fields;
   }
@@ -101,6 +105,7 @@ export class ConnectRows {
 
   #rowOf(json: string, envelope: Envelope | undefined, place: keyof Plan): KeptRow | undefined {
     if (envelope === undefined) return { value: this.#fields.cut(json, true), note: noteMark };
+    if (this.#newest?.fillOf(envelope) !== undefined) return undefined;
     const columns = this.#planOf(envelope)[place];
     return columns && this.#converted(json, columns);
   }

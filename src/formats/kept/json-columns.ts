@@ -1,5 +1,6 @@
 import { isObject } from '../avro/type.ts';
 import { attempt } from '../codec.ts';
+import { areEventFields } from '../connect/change-events.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { itemsOf, membersOf, withoutSpace } from '../json/text.ts';
 
@@ -30,11 +31,12 @@ export function jsonColumnsOf(schema: unknown, others: readonly unknown[], hasEv
  */
 export function columnSchemas(schema: unknown, others: readonly unknown[], hasEvents: boolean): Map<string, unknown> {
   const fields = fieldsOf(schema);
+  const hasSource = fieldsOf(defined(fields.get('source'), others)).size > 0;
   const isEvent =
-    hasEvents && fields.has('op') && fields.has('after') && fieldsOf(defined(fields.get('source'), others)).size > 0;
+    hasEvents && ((fields.has('op') && fields.has('after') && hasSource) || areEventFields([...fields.keys()]));
   // Avro defines the row's type only once, in `before` or `after`. The other field refers to it by name.
   const row = isEvent ? [fields.get('after'), fields.get('before')].map((each) => defined(each, others)) : [schema];
-  return row.map(fieldsOf).find(({ size }) => size > 0) ?? new Map();
+  return row.map(fieldsOf).find(({ size }) => size > 0) ?? (hasSource ? new Map() : fields);
 }
 
 /** Unwraps an optional type, which is a union with null. Returns undefined for a union of several other types. */

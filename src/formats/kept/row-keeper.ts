@@ -9,8 +9,8 @@ import {
   type KeptRow,
   type Misfit,
   type RecordKind,
+  rowReading,
   type TableFormat,
-  valueReading,
 } from '../format.ts';
 import { documentOf, isValid } from '../json/bytes.ts';
 import { withoutSpace } from '../json/text.ts';
@@ -42,14 +42,15 @@ export class RowKeeper implements Keeper {
   readonly #fastPath: ConnectRows | undefined;
 
   constructor(format: TableFormat, { fields }: Keep) {
-    const { names, value, deletions } = format;
+    const { names, value, deletions, versions } = format;
     this.fields = fields;
     this.source = value;
-    this.settings = keptSettings(valueReading(format), { fields });
+    this.settings = keptSettings(rowReading(format), { fields });
     this.#deletions = deletions;
     this.#kept = new KeptFields(fields);
     const isConnect = names.value === 'connect' || names.value === 'debezium';
-    this.#fastPath = isConnect ? new ConnectRows(deletions !== undefined, this.#kept) : undefined;
+    const newest = versions?.fills ? versions.seen : undefined;
+    this.#fastPath = isConnect ? new ConnectRows(deletions !== undefined, this.#kept, newest) : undefined;
   }
 
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {

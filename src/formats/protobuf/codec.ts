@@ -1,3 +1,4 @@
+import { onDemand } from '../../runtime/on-demand.ts';
 import { MalformedError, SchemaRefusedError, valuesMax, Walk } from '../avro/bounds.ts';
 import {
   attempt,
@@ -13,6 +14,7 @@ import { replaceTokens } from '../json/text.ts';
 import { fitsFloat, isSameNumber, shortFloat } from '../numbers.ts';
 import { zonedKeyJson } from '../times/time.ts';
 import { protobufMayMakeUp } from '../verbatim.ts';
+import { type FindMessage, hasAny, openAny, withPayloads } from './any.ts';
 import { comparableJson } from './comparable.ts';
 import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
 import { declaredFields } from './declared.ts';
@@ -21,6 +23,7 @@ import { addKnownTypes } from './known-types.ts';
 import { descriptor, type Protobuf, protobuf, protojson } from './library.ts';
 import { namesOf, type Rewrite, rewritten } from './messages-in-json.ts';
 import { qualifyTypes } from './scopes.ts';
+import { protobufRowTypes } from './shape.ts';
 
 /** A message type, from a .proto file or a descriptor. Values refer to it by its position in the file. */
 interface Message {
@@ -54,6 +57,8 @@ export interface ProtobufCodec extends Codec {
    * Confluent's framing names a message.
    */
   only(name: string): Codec;
+  /** Returns the message with this name, which must be one of `names`. */
+  message(name: string): Protobuf.Type;
 }
 
 /** The length limit for names. A value of a few bytes may repeat a name a million times in its JSON. */
@@ -73,9 +78,15 @@ const negativeZeroJson = JSON.stringify(negativeZero);
 
 /**
  * Returns a codec between Protobuf data and its JSON mapping (ProtoJSON). The schema is the text of a .proto file, or a
- * FileDescriptorProto in base64, as Python's serializer registers it. Throws if the schema is invalid.
+ * FileDescriptorProto in base64, as Python's serializer registers it. `findOther` finds the payloads of `Any` whose
+ * types the schema lacks. Throws if the schema is invalid.
  */
-export function protobufCodec(schema: string, references: readonly string[], isConnect = false): ProtobufCodec {
+export function protobufCodec(
+  schema: string,
+  references: readonly string[],
+  isConnect = false,
+  findOther?: FindMessage,
+): ProtobufCodec {
   const root = new (protobuf().Root)();
   const file = addFile(root, schema);
   for (const reference of references) addFile(root, reference);
@@ -86,6 +97,8 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   root.resolveAll();
   checkNames(root);
   if (isConnect) useDeclaredNames(root);
+  const lookupType = root.lookupType.bind(root);
+  openAny(root, findOther);
 
   const typeAt = (indexes: readonly number[]): Protobuf.Type => {
     const names = [file.package];
@@ -96,7 +109,7 @@ export function protobufCodec(schema: string, references: readonly string[], isC
       names.push(message.name);
       messages = message.nestedType;
     }
-    return root.lookupType(names.filter((name) => name !== '').join('.'));
+    return lookupType(names.filter((name) => name !== '').join('.'));
   };
   const places = new Map(placesOf(file.messages, file.package, []));
   const decoded = (bytes: Buffer, text: Text): string => {
@@ -113,7 +126,14 @@ export function protobufCodec(schema: string, references: readonly string[], isC
   const queriedText = comparable('queried');
   let forConnect: Codec | undefined;
   const codec: ProtobufCodec = {
-    only: (name) => withoutIndexes(codec, typeAt(places.get(name)!), indexBytes(places.get(name)!)),
+    only: (name) => withoutIndexes(codec, codec.message(name), indexBytes(places.get(name)!)),
+    message: (name) => typeAt(places.get(name)!),
+    hasAny: hasAny(root),
+    rowTypes: onDemand(() => {
+      // A descriptor lists a helper message for each map field, which is no type.
+      const messages = [...places.values()].flatMap((indexes) => attempt(() => typeAt(indexes)) ?? []);
+      return protobufRowTypes(messages, isConnect);
+    }),
     forConnect: () => (forConnect ??= protobufCodec(schema, references, true)),
     names: [...places.keys()],
     onlyField: file.messages.length === 0 ? undefined : onlyFieldOf(typeAt([0])),
@@ -159,7 +179,9 @@ export function protobufCodec(schema: string, references: readonly string[], isC
 
 function messageJson(type: Protobuf.Type, bytes: Buffer, text: Text): string {
   try {
-    return text(type, protojson().toJson(type, type.decode(readerOf(bytes)))).replaceAll(negativeZeroJson, '-0');
+    const message = type.decode(readerOf(bytes));
+    const value = withPayloads(() => protojson().toJson(type, message));
+    return text(type, value).replaceAll(negativeZeroJson, '-0');
   } catch (error) {
     throw new MalformedError((error as Error).message);
   }
@@ -179,6 +201,7 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
   };
   return {
     names: [name],
+    hasAny: codec.hasAny!,
     onlyField: onlyFieldOf(type),
     fieldsOf: () => declaredFields(type, false, false),
     fieldReader: (root) => codec.fieldReader!(root, Buffer.from(indexes)),

@@ -90,11 +90,14 @@ export function recordsFormat(options: TableFormatOptions): TableFormat {
     schemas: keys.value.schemas,
   };
   keys.value.schemas?.onChange(() => values.value.schemas?.tellChange());
+  const { versions } = values;
+  const asWritten = versions?.asWritten && new RecordFormat(keys, { ...values, value: versions.asWritten });
   return {
     names: { key: options.key, value: options.value },
     key,
     value: withTypes(new RecordFormat(keys, values), options.types),
     ...(values.counts && { counts: values.counts }),
+    versions: versions && { ...versions, asWritten },
     isPlain: false,
     hasRecords: true,
   };

@@ -25,6 +25,11 @@ export function latestOf(subject: string): string {
   return `subjects/${encodeURIComponent(subject)}/versions/latest`;
 }
 
+/** Returns the subjects that Confluent's three naming strategies give a type: TOPIC-value, TOPIC-NAME and NAME. */
+export function subjectsOfType(subject: string, name: string): string[] {
+  return name === '' ? [subject] : [subject, subject.replace(/-value$/, () => `-${name}`), name];
+}
+
 /** Returns the subject of a path that `latestOf` has made, or undefined for any other path. */
 export function subjectOfLatest(path: string): string | undefined {
   const [, subject] = /^subjects\/([^/]+)\/versions\/latest$/.exec(path) ?? [];

@@ -7,7 +7,9 @@ export interface Declaration {
   readonly file: string;
   /** The full name of the type. An Avro schema such as `"string"` has none. */
   readonly name: string | undefined;
-  /** Returns the codec, and the texts of all schemas that it needs. Throws if one of them is missing or invalid. */
+  /**
+   * Returns the codec, and texts that identify all schemas that it needs. Throws if one of them is missing or invalid.
+   */
   compile(): { readonly codec: Codec; readonly texts: readonly string[] };
 }
 

@@ -1,9 +1,12 @@
+import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { decodeLoosely } from '../../runtime/text-file.ts';
-import { filesOfSet, outlineOf, protobufCodec } from '../protobuf/codec.ts';
+import { attempt } from '../codec.ts';
+import type { FindMessage } from '../protobuf/any.ts';
+import { filesOfSet, outlineOf, type ProtobufCodec, protobufCodec } from '../protobuf/codec.ts';
 import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
 
 /** A .proto file, as text or as a descriptor. */
@@ -11,6 +14,12 @@ interface Source extends ReturnType<typeof outlineOf> {
   readonly text: string;
   /** Returns the source of a file that this one imports, or undefined if that file is missing or ambiguous. */
   find(imported: string): Source | undefined;
+}
+
+interface Compiled {
+  readonly codec: ProtobufCodec;
+  /** The texts of the file and of all that it imports. */
+  readonly texts: readonly string[];
 }
 
 /** Matches the paths of Google's well-known files, which the codec has built in. */
@@ -47,6 +56,31 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
     if (sources.some(({ text }) => text !== sources[0]!.text)) return undefined;
     return sources[0];
   };
+  const definers = new Map<string, { readonly text: string; compiled(): Compiled }[]>();
+  /** Finds the type of an `Any`'s payload in the whole folder, unless files differ in it. */
+  const findPayload: FindMessage = (name) => {
+    const [first, ...others] = definers.get(name) ?? [];
+    return others.every(({ text }) => text === first!.text)
+      ? first && attempt(() => first.compiled().codec.message(name))
+      : undefined;
+  };
+  const folderDigest = onDemand(() => {
+    const texts = new Set([...definers.values()].flat().map(({ text }) => text));
+    return createHash('sha256')
+      .update([...texts].join().replaceAll('\r\n', '\n'))
+      .digest('hex');
+  });
+  const declarationsOf = (file: string, source: Source): Declaration[] => {
+    const compiled = onDemand(() => compile(source, findPayload));
+    return source.names.map((name) => {
+      getOrAdd(definers, name, () => []).push({ text: source.text, compiled });
+      const compileOne = () => {
+        const { codec, texts } = compiled();
+        return { codec: codec.only(name), texts: codec.hasAny ? [...texts, folderDigest()] : texts };
+      };
+      return { language: 'protobuf', file, name, compile: compileOne };
+    });
+  };
   return files.flatMap((file) => {
     try {
       if (builtIn.test(file.name)) return [];
@@ -67,34 +101,26 @@ function sourcesOfSet(bytes: Buffer): Source[] {
   return [...sources.values()];
 }
 
-function declarationsOf(file: string, source: Source): Declaration[] {
-  const compiled = onDemand(() => {
-    const needed = new Set([source]);
-    const missing = new Set<string>();
-    // The loop also visits the sources that it adds to the set.
-    for (const { imports, find } of needed) {
-      for (const imported of imports.filter((name) => !builtIn.test(name))) {
-        const found = find(imported);
-        if (found === undefined) missing.add(imported);
-        else needed.add(found);
-      }
+function compile(source: Source, findPayload: FindMessage): Compiled {
+  const needed = new Set([source]);
+  const missing = new Set<string>();
+  // The loop also visits the sources that it adds to the set.
+  for (const { imports, find } of needed) {
+    for (const imported of imports.filter((name) => !builtIn.test(name))) {
+      const found = find(imported);
+      if (found === undefined) missing.add(imported);
+      else needed.add(found);
     }
-    const texts = [...new Set([...needed].map(({ text }) => text))];
-    try {
-      // Compiling is tried even if imports are missing. A missing file does no harm if it only defines options, such as
-      // those for validation.
-      return { codec: protobufCodec(texts[0]!, texts.slice(1)), texts };
-    } catch (error) {
-      if (missing.size === 0) throw error;
-      throw new Error(
-        `${(error as Error).message}, and these imports are missing or ambiguous: ${[...missing].join(', ')}`,
-      );
-    }
-  });
-  return source.names.map((name) => ({
-    language: 'protobuf',
-    file,
-    name,
-    compile: () => ({ codec: compiled().codec.only(name), texts: compiled().texts }),
-  }));
+  }
+  const texts = [...new Set([...needed].map(({ text }) => text))];
+  try {
+    // Compiling is tried even if imports are missing. A missing file does no harm if it only defines options, such as
+    // those for validation.
+    return { codec: protobufCodec(texts[0]!, texts.slice(1), false, findPayload), texts };
+  } catch (error) {
+    if (missing.size === 0) throw error;
+    throw new Error(
+      `${(error as Error).message}, and these imports are missing or ambiguous: ${[...missing].join(', ')}`,
+    );
+  }
 }

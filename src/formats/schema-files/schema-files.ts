@@ -9,9 +9,13 @@ import { editsBetween } from '../../runtime/options/read-options.ts';
 import { attempt, type Codec } from '../codec.ts';
 import { avroDeclarations } from './avro-files.ts';
 import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
+import { framedCodec, splitFraming } from './framings.ts';
 import { protoDeclarations } from './proto-files.ts';
 
-/** The name of a format whose type is in a schema file, such as `protobuf/shop.Order`. */
+/**
+ * The name of a format whose type is in a schema file, such as `protobuf/shop.Order`. It may end in the name of a
+ * framing, as `protobuf/shop.Order+delimited` does.
+ */
 export type FileFormatName = `${Declaration['language']}/${string}`;
 
 export function isFileFormatName(name: string): name is FileFormatName {
@@ -102,6 +106,11 @@ export class SchemaFiles {
    */
   typeOf(name: FileFormatName): FileType {
     return getOrAdd(this.#types, name, () => {
+      const [typeName, framing] = splitFraming(name);
+      if (framing !== undefined) {
+        const type = this.typeOf(typeName);
+        return { ...type, name, codec: framedCodec(type.codec, framing, name.startsWith('protobuf/')) };
+      }
       const declarations = this.#byName().get(name);
       if (declarations === undefined) throw this.#unknown(name);
       const types = declarations.map((declaration) => compile(name, declaration));

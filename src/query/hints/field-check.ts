@@ -21,6 +21,7 @@ export const hintCodes = [
   'include_unmatched',
   'values_undecoded',
   'value_unavailable',
+  'field_unfilled',
   'type_unfit',
   'time_as_text',
 ] as const;

@@ -1,4 +1,5 @@
 import { typesProblem } from '../../formats/documents/types/types.ts';
+import { embedsSchemas, hasVersions } from '../../formats/formats.ts';
 import { unkeptField } from '../../formats/kept/kept-fields.ts';
 import { checkRelations } from '../../node/includable.ts';
 import type { TableList, TableSettings } from '../../node/table-settings.ts';
@@ -86,6 +87,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     throw new FatalError('KEEP_FIELDS is only for tables that keep rows: set KEEP=rows too, or unset it');
   }
   for (const [at, table] of tables.entries()) checkKeep(table, listed?.[at]);
+  checkNewestSchema(values, tables, listed);
   checkRelations(tables, values.shard !== undefined);
   const { defaultTable = names[0]! } = values;
   const first = tables.find(({ name }) => name === defaultTable);
@@ -94,6 +96,29 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     throw new FatalError(`DEFAULT_TABLE is "${defaultTable}", which ${list} does not name${hint}`);
   }
   return [first, ...tables.filter((table) => table !== first)];
+}
+
+function checkNewestSchema(
+  values: Values,
+  tables: readonly TableSettings[],
+  listed: readonly FileTable[] | undefined,
+): void {
+  const canUse = ({ valueFormat }: TableSettings): boolean =>
+    hasVersions(valueFormat, values.schemaRegistryUrl !== undefined);
+  const need = 'needs the value format registry, connect or debezium, or auto with SCHEMA_REGISTRY_URL';
+  if (values.newestSchema && !tables.some(canUse)) {
+    throw new FatalError(`BITACORA_NEWEST_SCHEMA ${need}: set one of these, or unset it`);
+  }
+  for (const [at, table] of tables.entries()) {
+    if (listed?.[at]?.own.newestSchema && !canUse(table)) {
+      throw new FatalError(`${listed[at].places.newestSchema}: newestSchema ${need}: set one of these, or remove it`);
+    }
+    if (table.newestSchema && values.shard !== undefined && embedsSchemas(table.valueFormat)) {
+      throw new FatalError(
+        `table "${table.name}" cannot have newestSchema with SHARD, because the format ${table.valueFormat} finds the newest schema among all records, and this node reads only a part: set "newestSchema: false" for the table, or unset SHARD`,
+      );
+    }
+  }
 }
 
 function checkKeep(table: TableSettings, entry: FileTable | undefined): void {

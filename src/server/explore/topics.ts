@@ -1,5 +1,5 @@
 import { invalid } from '../../formats/documents/path.ts';
-import { fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
+import { embedsSchemas, fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
 import type { TableSettings } from '../../node/table-settings.ts';
@@ -98,7 +98,15 @@ export class Topics {
     const { config, kafka, registry, open, wishesFor } = this.#options;
     const { since: _since, ...wishes } = wishesFor?.(topic) ?? {};
     const { settings, notes } = open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
-    const log = topicLogOf({ kafka, registry, schemaFiles: config.schemaFiles }, { topic, ...settings });
+    const table = open.all.find(({ table }) => table.name === topic && table.replica.hasCaughtUp)?.table;
+    const parts = { kafka, registry, schemaFiles: config.schemaFiles };
+    const log = topicLogOf(parts, { topic, ...settings }, table?.format.versions?.seen);
+    // Without a table that has read the topic, its newest records tell which embedded schema is the newest.
+    if (table === undefined && settings.newestSchema && embedsSchemas(settings.valueFormat)) {
+      for (const { value, ...stamp } of (await kafka.sample(topic, signal))?.records ?? []) {
+        if (value !== null) log.format.versions!.seen.note(value, 0, value.length, undefined, stamp);
+      }
+    }
     return { ...log, doubts: notes };
   }
 

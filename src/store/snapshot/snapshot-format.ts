@@ -89,6 +89,8 @@ export interface SnapshotSummary {
    * events, or no registry.
    */
   readonly schemas?: string | undefined;
+  /** The table's `SeenSchemas`, serialized. It is absent if no value has named or carried a schema. */
+  readonly seenSchemas?: string | undefined;
   /** The table's `Overruns`, serialized. It is absent if there are none. */
   readonly overruns?: string | undefined;
   /**
@@ -299,6 +301,7 @@ export function decodeTail(
     knownTo: wholeNumbers(fields, 'knownTo', 0, summaryAt),
     leaderEpochs: wholeNumbers(fields, 'leaderEpochs', -1, summaryAt),
     ...(fields.schemas !== undefined && { schemas: string(fields, 'schemas', summaryAt) }),
+    ...(fields.seenSchemas !== undefined && { seenSchemas: string(fields, 'seenSchemas', summaryAt) }),
     ...(fields.overruns !== undefined && { overruns: string(fields, 'overruns', summaryAt) }),
     ...(fields.drops !== undefined && { drops: decodeDrops(fields.drops, summaryAt) }),
     entries: wholeNumber(fields, 'entries', summaryAt),

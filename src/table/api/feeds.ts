@@ -3,6 +3,7 @@ import type { DeclaredFields } from '../../formats/declared.ts';
 import { awaitSchema } from '../../formats/documents/documents.ts';
 import { Path } from '../../formats/documents/path.ts';
 import { type TypeList, typeListOf } from '../../formats/documents/types/types.ts';
+import { unkeptField } from '../../formats/kept/kept-fields.ts';
 import { isValueField } from '../../query/undecoded.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
@@ -39,6 +40,11 @@ export interface FeedFacts {
   readonly isCutByAge: boolean;
   /** Lists the fields in which Debezium has sent a placeholder instead of a large, unchanged value. */
   readonly unavailable: readonly string[];
+  /**
+   * Lists the paths, such as `cancelled` or `address.zip`, that records of an older schema lack, and that the setting
+   * `newestSchema` would fill. It is empty with that setting, and for a client that may see only some rows or fields.
+   */
+  readonly unfilledFields: readonly string[];
 }
 
 export interface FeedPoint {
@@ -118,6 +124,8 @@ export class FeedApi extends ApiGroup {
     const { kind, format, completeSince, isCutByAge, replica, rowCount } = this.table;
     const view = this.#view();
     const types = Object.entries(typeListOf(format.value.types) ?? {});
+    const unfilled = view.hidesRows ? undefined : format.versions?.unfilled;
+    await unfilled?.prepare();
     return {
       hasRecords: kind.hasRecords ?? false,
       types: Object.fromEntries(types.filter(([field]) => view.shows(field))),
@@ -130,6 +138,7 @@ export class FeedApi extends ApiGroup {
       completeSince,
       isCutByAge,
       unavailable: view.hidesRows ? [] : Object.keys(replica.unavailable.counts ?? {}),
+      unfilledFields: unfilled?.paths.filter((path) => unkeptField(format.keep?.fields, [path]) === undefined) ?? [],
     };
   }
 

@@ -76,6 +76,20 @@ export class TableApi {
     this.#onWritten = onWritten;
   }
 
+  /**
+   * The format that shows values as they were written, without what the setting `newestSchema` adds. Throws
+   * `parameter_invalid` if the client can get only rows, and no records.
+   */
+  get formatAsWritten(): TableFormat {
+    const { format } = this;
+    if (this.view !== undefined || format.keep !== undefined) {
+      const what = this.view === undefined ? 'keeps only rows' : 'is a view';
+      const detail = `"${this.name}" ${what}, and so has no values as they were written. Leave "asWritten" out.`;
+      throw new BitacoraError('parameter_invalid', detail);
+    }
+    return { ...format, value: format.versions?.asWritten ?? format.value };
+  }
+
   get reads(): ReadApi {
     return new (this.view === undefined ? ReadApi : ViewReadApi)(this.#rights, this.#others);
   }

@@ -45,7 +45,7 @@ export function runQuery(
   end?: GroupsEnd,
 ): Promise<QueryResult> {
   const { indexes, keys, allowance } = parts;
-  const { clearings } = indexes;
+  const { emptyings } = indexes;
   let path = cheapest;
   let attempts = 0;
   return allowance.run(deadline, async (fits) => {
@@ -53,7 +53,7 @@ export function runQuery(
       await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
     }
     while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
-    if (indexes.clearings !== clearings) throw notCaughtUp('The query would leave keys out.');
+    if (indexes.emptyings !== emptyings) throw notCaughtUp('The query would leave keys out.');
     const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
     const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
     if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);

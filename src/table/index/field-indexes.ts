@@ -54,6 +54,8 @@ export class FieldIndexes implements Listener, Indexes {
    * decode.
    */
   clearings = 0;
+  /** Counts how often the store was cleared. */
+  emptyings = 0;
   /**
    * The changed rows that wait to be indexed, because a large batch of writes used up the time for indexing. No row is
    * added while an index is being built; changes are then handled at once. A build starts only when the backlog is
@@ -86,7 +88,7 @@ export class FieldIndexes implements Listener, Indexes {
     this.#builder = new IndexBuilder({ ...options, documentOf: (entry) => this.#documentIn(entry) });
     rows.listeners.add(this);
     memory?.indexes.set(rows, this);
-    format.schemas?.onChange(() => this.#rebuild());
+    format.schemas?.onChange(() => this.rebuild());
   }
 
   get bytes(): number {
@@ -284,13 +286,14 @@ export class FieldIndexes implements Listener, Indexes {
   }
 
   emptied(): void {
+    this.emptyings += 1;
     this.stop();
     this.#reader.release();
-    this.#rebuild();
+    this.rebuild();
   }
 
   /** Builds all indexes again, because the values are gone or a changed schema has given them another meaning. */
-  #rebuild(): void {
+  rebuild(): void {
     this.clearings += 1;
     this.#checked = new IdSet();
     this.#withLeftovers = new IdSet();

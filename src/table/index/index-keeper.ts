@@ -1,5 +1,5 @@
 import { typesText } from '../../formats/documents/types/types.ts';
-import { type Format, type TableFormat, valueReading } from '../../formats/format.ts';
+import { type Format, rowReading, type TableFormat } from '../../formats/format.ts';
 import type { DumpPart, PartKeeper, PartName } from '../../store/snapshot/snapshot-file.ts';
 import { IdSet } from '../../store/sorted-texts.ts';
 import type { FieldIndex } from './field-index.ts';
@@ -31,7 +31,7 @@ export class IndexKeeper implements PartKeeper {
     this.#indexes = indexes;
     this.#types = value.types;
     this.#schemas = value.prepare && value.schemas;
-    this.#reading = value.documents === undefined ? 'as stored' : `as ${valueReading(format)}`;
+    this.#reading = value.documents === undefined ? 'as stored' : `as ${rowReading(format)}`;
   }
 
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void } {

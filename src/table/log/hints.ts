@@ -1,6 +1,7 @@
 import { DocumentReader } from '../../formats/documents/documents.ts';
 import { FieldCheck, type Hint } from '../../query/hints/field-check.ts';
 import { FieldNames } from '../../query/hints/field-names.ts';
+import { namesFields, unfilledHints } from '../../query/hints/unfilled.ts';
 import { paced } from '../../runtime/turns.ts';
 import { fieldsPerSample, needing } from '../execute/hints.ts';
 import type { TopicMatcher } from './topic-matcher.ts';
@@ -38,4 +39,18 @@ export async function sampleHints(
     common = common?.filter(({ field }) => own.some((hint) => hint.field === field)) ?? own;
   }
   return common ?? [];
+}
+
+/**
+ * Returns hints on the query's fields that older records lack, as far as the topics' tables have seen their schemas.
+ */
+export async function olderSchemaHints(topics: readonly TopicMatcher[]): Promise<Hint[]> {
+  const hints = new Map<string, Hint>();
+  for (const { source, query } of topics) {
+    const unfilled = source.format.versions?.unfilled;
+    if (unfilled === undefined || query.view.hidesRows || !namesFields(query)) continue;
+    await unfilled.prepare();
+    for (const hint of unfilledHints(query, unfilled.paths)) hints.set(hint.field, hint);
+  }
+  return [...hints.values()];
 }

@@ -7,7 +7,7 @@ import type { Reservation } from '../memory/allowance.ts';
 import { BatchMatches } from './batch-matches.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
-import { sampleHints } from './hints.ts';
+import { olderSchemaHints, sampleHints } from './hints.ts';
 import { type LogLimits, Meter } from './limits.ts';
 import type { LogMatch } from './match.ts';
 import type { PartitionScan } from './partition-scan.ts';
@@ -376,6 +376,7 @@ class LogRun {
     const matchers = this.#topics.flatMap(({ matcher }) => matcher ?? []);
     const isFirstPage = cursor === undefined && query.after === undefined;
     const hints = isFirstPage ? await sampleHints(matchers, this.#matches === 0, idleFields) : [];
+    if (isFirstPage) hints.push(...(await olderSchemaHints(matchers)));
     if (passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, passedOver));
     this.#checkRights();
     const tables = this.#topics.map(({ report }) => report);

@@ -1,5 +1,6 @@
 import type { KeptRow, RecordKind } from '../../formats/format.ts';
 import { isFailure } from '../../formats/kept/row-note.ts';
+import type { SeenSchemas } from '../../formats/versions/seen-schemas.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { FatalError, rootMessage } from '../../runtime/errors.ts';
 import { readTime } from '../../store/expiry.ts';
@@ -73,6 +74,7 @@ export interface ApplyContext extends Authorship {
   readonly firstRecords: FirstRecords;
   readonly overruns?: Overruns | undefined;
   readonly unavailable?: UnavailableColumns | undefined;
+  readonly seen?: SeenSchemas | undefined;
   readonly topicId?: string | undefined;
   /** This is undefined while nobody watches the table. */
   readonly changes?: Changes | undefined;
@@ -83,7 +85,7 @@ export interface ApplyContext extends Authorship {
  * the store. `nowMs` is noted as the time at which tombstones were applied.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
-  const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes } = context;
+  const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes, seen } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(buffer, partition);
   const keyBytesMin = takesEmptyKey(context.format) ? 0 : 1;
@@ -143,6 +145,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.valueStart = valueStarts[i]!;
     record.valueEnd = record.valueStart + valueLengths[i]!;
     record.contentType = contentType;
+    seen?.note(buffer, record.valueStart, record.valueEnd, contentType, record);
     const row = valueLengths[i]! < 0 ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
     if (typeof row === 'object') keepRow(record, row, counters);
     // Apply a record that holds no row, such as a Debezium heartbeat, as a deletion. Like any record, it makes

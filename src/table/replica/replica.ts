@@ -1,5 +1,6 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { plain } from '../../formats/format.ts';
+import { schemasMax } from '../../formats/versions/seen-schemas.ts';
 import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
@@ -102,6 +103,8 @@ interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'pre
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
+const newerSchema = 'the records have a newer schema, from which the rows that the table keeps must be filled';
+const tooManySchemas = `the values carry more than ${schemasMax} schemas or 4 MiB of them, so "newestSchema" fills none of their rows; remove the setting, or write the schemas to a registry`;
 const sweepEveryMs = 2_000;
 /**
  * The most steps that the periodic sweep for expired values and old tombstones takes before it pauses for
@@ -154,8 +157,8 @@ export class Replica implements Service {
   /** Why the table was given up, unless it was merely closed. */
   #failure: Trouble | undefined;
   #schemaDelay: string | undefined;
-  /** Whether a schema that was used to decode records has changed since memory was last empty. */
-  #isOutdated = false;
+  /** Says which schema that was used to decode records has changed since memory was last empty, if any has. */
+  #outdated: string | undefined;
   #sweeping: Promise<void> = Promise.resolve();
 
   constructor(options: ReplicaOptions) {
@@ -164,6 +167,7 @@ export class Replica implements Service {
     this.kind = kindOf(options.format ?? plain);
     const { kept } = this.kind;
     const decoder = this.kind.decoding?.format;
+    const versions = options.format?.versions;
     this.#memoryPrefix = memoryPrefix(kept);
     const coverage = shard?.coverage;
     this.#waits = new OffsetWaits(clock);
@@ -199,6 +203,7 @@ export class Replica implements Service {
         unavailable: this.unavailable,
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
+        seen: versions?.seen,
         hasEmptyKey: () => (takesEmptyKey(options.format) ? store.copies(Buffer.alloc(0), 0).length > 0 : undefined),
       });
     const caughtUp = deferred();
@@ -215,7 +220,7 @@ export class Replica implements Service {
       },
       whyNotCreate: async () => this.#snapshots?.whyNotCreate(),
       startOver: () => {
-        this.#isOutdated = false;
+        this.#outdated = undefined;
         this.#snapshots?.startOver();
       },
       prepare: options.prepare ?? this.#upkeep.prepare,
@@ -226,8 +231,8 @@ export class Replica implements Service {
         this.#waits.advance(partition, position);
       },
       caughtUp: () => {
-        // The schema may have changed while the snapshot was read.
-        if (this.#isOutdated) this.#readAgain();
+        // A schema may have changed while the snapshot or the topic was read.
+        if (this.#outdated !== undefined) return this.#readAgain(this.#outdated);
         // The snapshot may have been written under a higher memory limit.
         this.checkMemory();
         if (homes.objection !== undefined) logger.warn(homes.objection);
@@ -254,6 +259,8 @@ export class Replica implements Service {
         window?.clear();
         this.#skipped.restart();
         this.unavailable.restart();
+        // If the topic is read again for the sake of its newest schema, its first rows already need that schema.
+        if (this.#outdated === undefined) versions?.seen.restart();
       },
     };
     const { onFatal, ...following } = options;
@@ -266,19 +273,31 @@ export class Replica implements Service {
       retention: options.retention ?? { isAllowed: false },
       ...(!options.waitsForTopic && { onFatal }),
     });
-    decoder?.schemas?.onChange(() => this.#readAgain());
+    decoder?.schemas?.onChange(() =>
+      this.#readAgain(`the registry has another schema for some ${this.kind.decoding!.dependents}`),
+    );
+    if (versions?.fills) {
+      versions.seen.onChange(() => {
+        if (versions.seen.isOverrun) logger.warn(tooManySchemas);
+        if (kept === undefined) return;
+        // The rest of the topic may have still newer schemas, so it is read to its end first.
+        this.#outdated = newerSchema;
+        if (this.hasCaughtUp) this.#readAgain(newerSchema);
+      });
+    }
     registerReplicaMetrics(options, this.#counters, () => this.status());
   }
 
   #upkeepOfKeys(): Upkeep {
-    const { share, clock, logger } = this.#options;
+    const { share, format, clock, logger } = this.#options;
     const decoder = this.kind.decoding?.format;
     const onWait = (isWaiting: boolean): void => {
       if (isWaiting && this.#schemaDelay === undefined) logger.warn(waitsForSchema);
       this.#schemaDelay = isWaiting ? waitsForSchema : undefined;
     };
     const wait = { clock, signal: this.#stopping.signal, onWait };
-    const prepare = decoder && ((records: RecordSlices) => awaitValueSchemas(decoder, records, wait));
+    const needsTypes = format?.versions?.fills && format.keep !== undefined && decoder?.schemas !== undefined;
+    const prepare = decoder && ((records: RecordSlices) => awaitValueSchemas(decoder, records, wait, needsTypes));
     return { share, prepare, apply: applyRecords, sweep: (lineage) => this.sweeper.step(lineage, this.expired) };
   }
 
@@ -299,7 +318,8 @@ export class Replica implements Service {
 
   async run(): Promise<void> {
     const { key, value } = this.#options.format ?? plain;
-    for (const { schemas } of [key, value]) void schemas?.follow(this.#stopping.signal);
+    const used = new Set([key.schemas, value.schemas, this.kind.decoding?.format.schemas]);
+    for (const schemas of used) void schemas?.follow(this.#stopping.signal);
     this.#snapshots?.run();
     this.#sweeping = this.#sweep();
     await this.#follower.run();
@@ -460,7 +480,7 @@ export class Replica implements Service {
     const counters = this.#counters;
     const { decoding } = this.kind;
     const { topicId } = lineage.topic;
-    const observers = { firstRecords, overruns, changes, unavailable: this.unavailable };
+    const observers = { firstRecords, overruns, changes, unavailable: this.unavailable, seen: format?.versions?.seen };
     const context = {
       store,
       homes,
@@ -496,10 +516,10 @@ export class Replica implements Service {
    * original bytes are gone: delete events are stored as tombstones, and with `keep: rows` other records are stored as
    * decoded rows.
    */
-  #readAgain(): void {
-    this.#isOutdated = true;
+  #readAgain(reason: string): void {
+    this.#outdated = reason;
     this.#snapshots?.giveUp();
-    this.#follower.lineage?.lose(`the registry has another schema for some ${this.kind.decoding!.dependents}`);
+    this.#follower.lineage?.lose(reason);
     this.#follower.look();
   }
 

@@ -1,5 +1,6 @@
 import type { Format } from '../../formats/format.ts';
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
+import type { SeenSchemas } from '../../formats/versions/seen-schemas.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { PartitionEnds } from '../../kafka/log.ts';
 import { pause, unlessAborted } from '../../runtime/clock.ts';
@@ -39,6 +40,7 @@ export interface SnapshotKeeperOptions
   readonly coverage?: string | undefined;
   /** The schemas with which the records in memory were decoded, or undefined if memory depends on none. */
   readonly schemas?: Format['schemas'];
+  readonly seen?: SeenSchemas | undefined;
   /** Returns whether memory has the key without bytes, or undefined if the table takes no such key. */
   readonly hasEmptyKey: () => boolean | undefined;
 }
@@ -264,6 +266,7 @@ export class SnapshotKeeper {
       const startedMs = clock.monotonicMs();
       homes.records.resumed(header.owners);
       this.#options.overruns.resumed(summary.overruns);
+      this.#options.seen?.restart(summary.seenSchemas);
       for (const fault of await file.restore(snapshot, signal)) {
         logger.warn(`cannot use an order in the snapshot ${file.path}: ${rootMessage(fault)}; sorting again`);
       }
@@ -280,6 +283,7 @@ export class SnapshotKeeper {
     } catch (error) {
       homes.records.clear();
       this.#options.overruns.clear();
+      this.#options.seen?.restart();
       if (signal.aborted) return undefined;
       const what = error instanceof SnapshotFault ? 'is damaged' : 'cannot be read';
       return { code: 'unsound', reason: `the snapshot ${file.path} ${what}: ${rootMessage(error)}` };
@@ -434,7 +438,11 @@ export class SnapshotKeeper {
       hasEmptyKey: this.#options.hasEmptyKey(),
       unavailable: this.#options.unavailable?.counts,
     };
+    // The schemas are those of the positions, so that a restart meets a newer one again, and rebuilds what depends on
+    // it.
+    const seenSchemas = this.#options.seen?.toText();
     const reach = () => ({
+      seenSchemas,
       knownTo: [...source.positions],
       leaderEpochs: [...source.leaderEpochs],
       schemas: schemas?.toText(),

@@ -1,4 +1,5 @@
 import type { Format } from '../../formats/format.ts';
+import { typeBytesMax } from '../../formats/formats.ts';
 import { framingBytesMax } from '../../formats/schema-id.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
 import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
@@ -28,12 +29,13 @@ export interface SchemaWait {
 /**
  * Fetches the schemas of the records' values, which are needed to tell a delete event from a row and to decode the row.
  * It waits as long as the registry is down, or until `signal` is aborted. It does not wait for a schema that the
- * registry reports as missing.
+ * registry reports as missing. With `needsTypes`, the schemas that a value needs also depend on its type.
  */
 export function awaitValueSchemas(
   format: Format,
   { count, buffer, valueStarts, valueLengths, headers }: RecordSlices,
   { clock, signal, onWait }: SchemaWait,
+  needsTypes = false,
 ): Promise<void> | undefined {
   if (format.lacksSchema === undefined) return undefined;
   const lacking = new Map<string, readonly [framing: string, contentType: string | undefined]>();
@@ -45,7 +47,11 @@ export function awaitValueSchemas(
     const isUnframed = contentType === undefined && (valueLengths[i] === 0 || buffer[start]! > 1);
     hasUnframed ||= isUnframed && valueLengths[i]! >= 0;
     if (isUnframed || valueLengths[i]! < 0) continue;
-    const framing = buffer.toString('latin1', start, start + framingBytes(buffer, start, valueLengths[i]!));
+    const length = needsTypes
+      ? Math.min(valueLengths[i]!, typeBytesMax)
+      : framingBytes(buffer, start, valueLengths[i]!);
+    const framing = buffer.toString('latin1', start, start + length);
+    if (needsTypes && !format.lacksSchema(framing, contentType)) continue;
     lacking.set(`${contentType} ${framing}`, [framing, contentType]);
   }
   // Some values have no schema id. If the format is `registry`, they need the subject's latest schema. Add the empty

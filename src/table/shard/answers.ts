@@ -1,11 +1,10 @@
-import { typesText } from '../../formats/documents/types/types.ts';
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import { Deadline } from '../consistency.ts';
 import type { GroupsEnd } from '../execute/sinks/groups.ts';
-import { type HolderAnswer, type HolderQuestion, topicIn } from '../peers.ts';
+import { comparingText, fillsMark, type HolderAnswer, type HolderQuestion, topicIn } from '../peers.ts';
 import { firstPartitions } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
@@ -87,9 +86,10 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));
   const { filter, order, grouping } = query;
   const paths = [...[...filter.fields, ...order.fields].map(({ path }) => path), ...(grouping?.paths ?? [])];
-  const own = typesText(table.format.value.types, paths);
+  const own = comparingText(table.format, paths);
   if (own !== types) {
-    const detail = `The nodes of this table differ in "types": one has ${own ?? 'none'} for the fields of this query, and another ${types ?? 'none'}. Give all nodes the same.`;
+    const setting = Boolean(own?.endsWith(fillsMark)) === Boolean(types?.endsWith(fillsMark)) ? 'types' : fillsMark;
+    const detail = `The nodes of this table differ in "${setting}": one has ${own ?? 'none'} for the fields of this query, and another ${types ?? 'none'}. Give all nodes the same.`;
     throw new BitacoraError('topic_unusable', detail);
   }
   const result = await table.queryHere(query, { level: 'local', deadline }, asStates);

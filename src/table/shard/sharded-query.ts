@@ -1,6 +1,5 @@
 import { awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
-import type { RowFormat } from '../../formats/documents/shown-row.ts';
-import { typesText } from '../../formats/documents/types/types.ts';
+import type { TableFormat } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { Order, type Place } from '../../query/order.ts';
 import { queryLimitMax } from '../../query/query.ts';
@@ -13,7 +12,7 @@ import { GroupSink } from '../execute/sinks/groups.ts';
 import { PageSink } from '../execute/sinks/page.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Fits } from '../memory/allowance.ts';
-import type { HeldMatches, HolderQuery } from '../peers.ts';
+import { comparingText, type HeldMatches, type HolderQuery } from '../peers.ts';
 import type { ViewedQuery } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 
@@ -34,7 +33,7 @@ const byKey = new Order([]);
 
 /** Answers a query with the help of nodes that together keep all partitions. */
 export class ShardedQuery {
-  readonly #format: RowFormat;
+  readonly #format: TableFormat;
   /** This is undefined if each key has only one spelling. */
   readonly #finder: KeyFinder | undefined;
   readonly #query: ViewedQuery;
@@ -51,7 +50,7 @@ export class ShardedQuery {
   #examined = 0;
   #notJson = 0;
 
-  constructor(parts: ShardParts, format: RowFormat, finder: KeyFinder | undefined, query: ViewedQuery, first: Timed) {
+  constructor(parts: ShardParts, format: TableFormat, finder: KeyFinder | undefined, query: ViewedQuery, first: Timed) {
     this.#format = format;
     this.#finder = finder;
     this.#query = query;
@@ -236,7 +235,7 @@ export class ShardedQuery {
   async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
     const { filter, order, grouping, view } = this.#query;
     const compared = [...filter.fields, ...(question.sort === undefined ? [] : order.fields)].map(({ path }) => path);
-    const types = typesText(this.#format.value.types, [
+    const types = comparingText(this.#format, [
       ...compared,
       ...((question.group ?? question.rangeGroup) === undefined ? [] : grouping!.paths),
     ]);

@@ -14,6 +14,8 @@ export function listenToKeys(listeners: Listeners, prefix: Buffer, listener: Key
     },
     cleared: () => listener.cleared(),
     keysChanged: () => listener.keysChanged?.(),
+    // A changed schema may give any row other fields, so what a client has read by value is out of date.
+    invalidated: () => listener.keysChanged?.(),
     replaced: (by, isSameName) => {
       stop();
       // Another table has become the node's default table, and the listener normally moves to it. But the client's

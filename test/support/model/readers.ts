@@ -7,7 +7,7 @@ import { includeReaders } from './includes.ts';
 import type { Row } from './key-kinds.ts';
 import { compareLog } from './logs.ts';
 import { rowNodeReaders } from './row-nodes.ts';
-import type { Value } from './value-kinds.ts';
+import { note, type Value } from './value-kinds.ts';
 import { readViews } from './view-readers.ts';
 import { colors, type Library, type World } from './world.ts';
 
@@ -171,6 +171,17 @@ function anySearch({ random }: World): { readonly part: string; readonly filter:
 
 const anyColor = ({ random }: World) => ({ color: random.pick(colors) });
 
+/** With `newestSchema`, every row has the field `note` of the later schema, for each way of reading it. */
+const readLaterField: NodeReader = async ({ world, compare, doors, number }) => {
+  if (!world.scenario.newestSchema || world.strayFieldsAt(number, { note }).length > 0) return;
+  const rows = await listed(doors, '/rpc/scan', {});
+  const having = rows.filter(([, value]) => 'note' in value).length;
+  // Connect's later schema exists only once a record has it.
+  const isExpected = world.values.subject === 'valueWithNote' || having > 0;
+  compare.equal('the rows with "note"', having, isExpected ? rows.length : 0);
+  if (isExpected) await queryInEachWay(compare, doors, { filter: { note: { $exists: true } } });
+};
+
 const nodeReaders: Readonly<Record<string, NodeReader>> = {
   GET: (reading) => getEach(reading, reading.doors),
   batch: ({ world, compare, doors }) => getInBatch(compare, doors, world.keys.rows),
@@ -195,6 +206,7 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
     await queryInEachWay(compare, doors, anySearch(world), { prefix });
     compare.rangeGroups(await rangeGroupsAt(doors), { prefix });
   },
+  'the field of the later schema': readLaterField,
   views: readViews,
   'Avro get': byBytes(async (doors, keys) => {
     const client = await doors.avro();

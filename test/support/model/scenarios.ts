@@ -57,6 +57,8 @@ const moreFormats = [
 export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> & {
   /** Whether the field `color` has the type `time`, which only some colors fit. */
   readonly types: boolean;
+  /** Whether the nodes have the setting `newestSchema`. */
+  readonly newestSchema: boolean;
   /** Whether the run reads only through views. */
   readonly viewsOnly?: boolean;
   readonly keys: (typeof dimensions.keys)[number] | (typeof moreFormats)[number]['keys'];
@@ -64,14 +66,21 @@ export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> &
 };
 
 // In `dimensions`, `types` would double the time that the search for pairs takes.
-const pairs = pairwise(dimensions, refusedPairs).map((each, i) => ({ ...each, types: i % 2 === 0 }));
+const pairs = pairwise(dimensions, refusedPairs).map((each, i) => ({
+  ...each,
+  types: i % 2 === 0,
+  // Nodes refuse Connect's schemas with SHARD. Those that keep rows would read the topic again in the midst of a step.
+  newestSchema: i % 3 !== 2 && (each.values === 'registry' || (each.values === 'connect' && !each.shard && !each.keep)),
+}));
 
 /** The format `gzip` repeats some scenarios of JSON, so that it adds few runs. */
 const gzipped = pairs
   .filter(({ values, strain }) => values === 'json' && !strain)
   .map((scenario) => ({ ...scenario, values: 'gzip' }) as const);
 
-const withMoreFormats = moreFormats.map((choices): Scenario => ({ ...pairs[0]!, tokens: true, ...choices }));
+const withMoreFormats = moreFormats.map(
+  (choices): Scenario => ({ ...pairs[0]!, tokens: true, newestSchema: false, ...choices }),
+);
 
 export const scenarios: readonly Scenario[] = [...pairs, ...gzipped, ...withMoreFormats];
 

@@ -44,7 +44,7 @@ export function unframed(bytes: Buffer): unknown {
 
 /**
  * Encodes a record as Connect's `JsonConverter` does. `note` and a field that is null are optional strings, and `at` is
- * a time.
+ * a time. The schema with `note` has the later version.
  */
 export function enveloped(name: string, payload: object): string {
   const fields = Object.entries(payload).map(([field, value]) => ({
@@ -53,7 +53,10 @@ export function enveloped(name: string, payload: object): string {
     ...(field === 'at' && { name: 'io.debezium.time.ZonedTimestamp' }),
     field,
   }));
-  return JSON.stringify({ schema: { name, type: 'struct', fields, optional: false }, payload });
+  return JSON.stringify({
+    schema: { name, type: 'struct', fields, optional: false, ...('note' in payload && { version: 2 }) },
+    payload,
+  });
 }
 
 export function unenveloped(bytes: Buffer): unknown {

@@ -4,7 +4,7 @@ import { type Combination, pairwise } from './covering.ts';
 import { packings } from './packings.ts';
 import type { keySpaces } from './rights-cases.ts';
 import type { Stage } from './stage.ts';
-import { conditions } from './view-rows.ts';
+import { conditions, secret } from './view-rows.ts';
 
 /** The formats and the kind of a table. It encodes values without the product's code. */
 export interface TableKind {
@@ -47,6 +47,18 @@ function inAvro(value: object, _before: object, { registry }: Stage): Buffer {
   return Buffer.concat([frame, avro.Type.forSchema(schema as avro.Schema).toBuffer(value)]);
 }
 
+/**
+ * The newest schema gives each row a hidden default, also inside a shown field, and another name for a hidden field.
+ */
+function underNewestSchema(value: object, before: object, stage: Stage): Buffer {
+  const added = { name: 'added', type: 'string', default: `${secret} open Cadiz` };
+  const address = { name: 'address', type: { type: 'record', name: 'Order_address', fields: [added] } };
+  const fields = [added, address, { name: 'remark', type: 'string', aliases: ['note'] }];
+  const latest = registered({ type: 'record', name: 'Order', fields }, { id: 1_000_000 });
+  stage.registry.answers['subjects/Order/versions/latest'] = latest;
+  return inAvro(value, before, stage);
+}
+
 function changeOf(after: object, before: object): object {
   return { before, after, source: { connector: 'postgresql', table: 'orders' }, op: 'u', ts_ms: 1 };
 }
@@ -68,6 +80,12 @@ export const tableKinds = {
     encode: (value) => packings.msgpack.spell(value)[0]!,
   },
   registry: { keys: 'registry', settings: { valueFormat: 'registry' }, opensTexts: true, encode: inAvro },
+  newest: {
+    keys: 'registry',
+    settings: { valueFormat: 'registry', newestSchema: true },
+    opensTexts: true,
+    encode: underNewestSchema,
+  },
   debezium: { keys: 'connect', settings: { valueFormat: 'debezium' }, opensTexts: true, encode: changeWithSchema },
   kept: {
     keys: 'json',

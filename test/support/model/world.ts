@@ -98,6 +98,7 @@ export class World {
       ...(`${scenario.keys}${scenario.values}`.includes('/') && { BITACORA_SCHEMA_PATH: schemaPath }),
       ALLOW_RETENTION: String(scenario.retention),
       ...(scenario.types && { BITACORA_TYPES: `${scenario.file ? 'rows:' : ''}color=time` }),
+      ...(scenario.newestSchema && { BITACORA_NEWEST_SCHEMA: 'true' }),
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
     // An include with `on` needs an index.

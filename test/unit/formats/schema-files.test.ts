@@ -3,7 +3,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { formatNamed } from '../../../src/embed/embed.ts';
+import { Path } from '../../../src/formats/documents/path.ts';
 import { patched } from '../../../src/formats/edit.ts';
+import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import { valueReading } from '../../../src/formats/format.ts';
 import { type FileFormatName, SchemaFiles, tableFormat } from '../../../src/formats/formats.ts';
 import { chooseFormat } from '../../../src/formats/guess/choose.ts';
@@ -55,6 +57,65 @@ describe('schemas in files', () => {
     }
     return new SchemaFiles(top);
   };
+
+  it("decodes an Any with any type of the folder, and keeps another payload's bytes through a patch", () => {
+    const envelope =
+      'syntax = "proto3"; import "google/protobuf/any.proto"; message E { string id = 1; google.protobuf.Any any = 2; }';
+    const withOrder = (field: string) =>
+      folderWith({ 'e.proto': envelope, 'o.proto': `syntax = "proto3"; message O { ${field} }` });
+    const files = withOrder('int32 total = 1;');
+    const format = formatOf('protobuf/E', files).value;
+    const holding = (name: string, ...payload: number[]) =>
+      Buffer.from([
+        0x0a,
+        1,
+        0x65,
+        0x12,
+        7 + payload.length,
+        0x0a,
+        3,
+        ...Buffer.from(`x/${name}`),
+        0x12,
+        payload.length,
+        ...payload,
+      ]);
+    for (const [bytes, any] of [
+      [holding('O', 8, 5), { '@type': 'x/O', total: 5 }],
+      [holding('P', 8, 5), { '@type': 'x/P', '@bytes': 'CAU=' }],
+    ] as const) {
+      expect(shown('protobuf/E', bytes, files)).to.deep.equal({ value: { id: 'e', any } });
+      expect(patched(format, stored(bytes), Buffer.from('{}'))).to.deep.equal(bytes);
+    }
+    const damaged = holding('O', 8);
+    expect(shown('protobuf/E', damaged, files).value).to.deep.equal({
+      id: 'e',
+      any: { '@type': 'x/O', '@bytes': 'CA==' },
+    });
+    expect(() => patched(format, stored(damaged), Buffer.from('{}'))).to.throw('@bytes');
+    expect(formatOf('protobuf/E', withOrder('int32 sum = 1;')).value.fingerprint).not.to.equal(format.fingerprint);
+  });
+
+  const confluent = Buffer.of(0, 0, 0, 0, 7);
+  for (const [name, framing, head, data, value] of [
+    [userType, 'confluent', confluent, userBytes, user],
+    [orderType, 'confluent', Buffer.of(...confluent, 2, 4), orderBytes, order],
+    [orderType, 'delimited', Buffer.of(orderBytes.length), orderBytes, order],
+  ] as const) {
+    it(`${name} names the format for values with the framing ${framing}, which reads them and writes none wrongly`, () => {
+      const bytes = Buffer.concat([head, data]);
+      const remedy = /set the format (\S+)\.$/.exec(shown(name, bytes).decodeError)![1] as FileFormatName;
+      expect(remedy).to.equal(`${name}+${framing}`);
+      expect(shown(remedy, bytes)).to.deep.equal({ value });
+      expect(shown(remedy, data).decodeError).to.include('it lacks');
+      const { value: format, keyValues } = formatOf(remedy);
+      const fields = new RowFields(format, [Path.of('id')]);
+      expect(fields.read(bytes, 0, bytes.length, undefined)).to.equal(true);
+      expect(keyValues!.members(bytes.toString('latin1'))).not.to.include('base64');
+      const put = () => format.bytesOf(Buffer.from(JSON.stringify(value)), 'json');
+      if (framing === 'confluent') expect(put).to.throw('only reads values');
+      else expect([put(), patched(format, stored(bytes), Buffer.from('{}'))]).to.deep.equal([bytes, bytes]);
+    });
+  }
 
   for (const [name, bytes, value] of [
     [orderType, orderBytes, order],

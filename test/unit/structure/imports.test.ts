@@ -58,6 +58,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'guess/',
     'csv.ts',
     'times/',
+    'versions/seen-schemas.ts',
     'connect/mongodb.ts',
   ],
   store: [

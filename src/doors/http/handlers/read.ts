@@ -16,6 +16,14 @@ import type { FieldText } from '../transport/response-writer.ts';
 
 export type Representation = 'json' | 'bytes' | 'text';
 
+interface ReadValues {
+  readonly key: Buffer;
+  readonly consistency: Consistency['level'];
+  readonly headers: boolean;
+  readonly include: string | undefined;
+  readonly asWritten: boolean;
+}
+
 interface Showing {
   readonly fields: FieldText;
   readonly representation: Representation;
@@ -32,9 +40,7 @@ interface Showing {
  * Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without
  * a promise.
  */
-export function readKey(
-  call: TableCall<{ key: Buffer; consistency: Consistency['level']; headers: boolean; include: string | undefined }>,
-): void | Promise<void> {
+export function readKey(call: TableCall<ReadValues>): void | Promise<void> {
   const { table, request, values } = call;
   const { key, headers, include } = values;
   const consistency = consistencyOf(values.consistency, request, table);
@@ -51,7 +57,7 @@ export function readKey(
 }
 
 async function readWithHeaders(
-  call: TableCall,
+  call: TableCall<ReadValues>,
   read: (wanted: Consistency) => FoundIncluding | Promise<FoundIncluding>,
   consistency: Consistency,
 ): Promise<void> {
@@ -68,10 +74,10 @@ async function readWithHeaders(
   throw new BitacoraError('headers_gone', detail);
 }
 
-function showReading(call: TableCall, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
+function showReading(call: TableCall<ReadValues>, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
   const { key, reading } = found;
   const { table, request } = call;
-  const { format } = table;
+  const format = call.values.asWritten ? table.formatAsWritten : table.format;
   const representation = representationOf(request);
   const topic = namedTopic(table);
   const fields = fieldsOf(reading, topic) + viewField(table) + ageFields(table.facts, found.tables?.staleMs);

@@ -23,6 +23,7 @@ interface ScanValues {
   readonly where: string | undefined;
   readonly limit: number;
   readonly keysOnly: boolean;
+  readonly asWritten: boolean;
   readonly consistency: Consistency['level'];
 }
 
@@ -32,7 +33,7 @@ interface ScanValues {
  */
 export async function scanKeys(call: TableCall<ScanValues>): Promise<void> {
   const { table, values, request } = call;
-  const { format } = table;
+  const format = values.asWritten ? table.formatAsWritten : table.format;
   const topic = namedTopic(table);
   const consistency = consistencyOf(values.consistency, request, table);
   const scan = await (values.where === undefined

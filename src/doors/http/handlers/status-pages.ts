@@ -287,6 +287,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       ...(table.format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
       types: typeListOf(table.format.value.types),
+      newestSchema: table.format.versions?.fills || undefined,
       readOnly: table.writes.isReadOnly || undefined,
       state,
       ready,

@@ -162,8 +162,10 @@ export class PlainReads {
 
   #respond(url: string, { credentials, representation }: Fields, socket: Socket): boolean {
     const { recall, responses } = this.#options;
-    const { key: text, table, consistency, headers, include } = readQuery.read(url, path.length);
-    if (consistency !== 'local' || headers || (include !== undefined && representation !== 'json')) return false;
+    const { key: text, table, consistency, headers, include, asWritten } = readQuery.read(url, path.length);
+    if (consistency !== 'local' || headers || asWritten || (include !== undefined && representation !== 'json')) {
+      return false;
+    }
     const recalled = recall({ key: text, table, include, credentials });
     if (recalled?.reading?.found === undefined) return false;
     const { key, reading, format, topic, more } = recalled;
