@@ -177,12 +177,13 @@ export class RegistryFormat implements Format {
     return fills;
   }
 
-  /** Returns the version of a value, or undefined if its schema has not been fetched. */
+  /** Returns the version of a value, or undefined if its schema is the latest one or has not been fetched. */
   #versionAmong(candidates: readonly Candidate[]): Version | undefined {
     const { registry } = this.#options;
     const given = candidates.find(({ path }) => !isAbsent(registry.known(path)));
     const schema = given && registry.known(given.path);
-    return schema === undefined || 'problem' in schema ? undefined : this.#versionOf(given!, schema);
+    if (schema === undefined || 'problem' in schema || this.#newest.isLatest(schema)) return undefined;
+    return this.#versionOf(given!, schema);
   }
 
   #versionOf(given: Candidate, schema: Schema): Version {
@@ -195,7 +196,8 @@ export class RegistryFormat implements Format {
 
   /** Returns what a value gains from the newest schema of its type, if the format fills values. */
   #fillOf(given: Candidate, schema: Schema): Fill | Unknown | undefined {
-    return this.#options.fills ? this.#newest.fillOf(this.#versionOf(given, schema)) : undefined;
+    if (!this.#options.fills || this.#newest.isLatest(schema)) return undefined;
+    return this.#newest.fillOf(this.#versionOf(given, schema));
   }
 
   jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {

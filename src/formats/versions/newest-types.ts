@@ -16,7 +16,7 @@ export interface Unknown {
 export interface Version {
   readonly schema: Schema;
   readonly id: number | undefined;
-  /** Returns the name of the value's type. It is called only if the schema is not the latest one. */
+  /** Returns the name of the value's type. */
   name(): string | undefined;
 }
 
@@ -54,12 +54,16 @@ export class NewestTypes {
     this.#latest = latestOf(options.subject);
   }
 
+  /** A quick test that spares most rows `fillOf`: whether the schema is the latest one of the table's own subject. */
+  isLatest({ fingerprint }: Schema): boolean {
+    const latest = this.#known(this.#latest);
+    return 'codec' in latest && latest.fingerprint === fingerprint;
+  }
+
   /** Returns what rows of this version gain, or undefined if they gain nothing. It sends no request. */
   fillOf(version: Version): Fill | Unknown | undefined {
     const { registry } = this.#options;
     const { schema } = version;
-    const latest = this.#known(this.#latest);
-    if ('codec' in latest && latest.fingerprint === schema.fingerprint) return undefined;
     const { type, paths } = this.#ownType(schema, version.name() ?? '');
     let outage: string | undefined;
     for (const path of type === undefined ? [] : paths) {

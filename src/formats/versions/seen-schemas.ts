@@ -53,12 +53,15 @@ export class SeenSchemas {
   #embedded: Map<string, Embedded> | undefined = new Map();
   #newest = new Map<string, Embedded>();
   #fills = new WeakMap<Envelope, Fill | undefined>();
+  /** The schema of the last value. It is set only if not all values are looked at. */
+  #last: Embedded | undefined;
   #lastType: string | undefined;
   #namesSchema = false;
 
   /**
-   * `embedded` says which of Connect's JSON values to look at. With `usual`, values that are spelled otherwise than by
-   * Connect's converter are passed over, because each would have to be parsed.
+   * `embedded` says which of Connect's JSON values to look at. `usual` costs nearly nothing, and is enough for hints.
+   * It passes over values that Connect's converter would spell otherwise, and schemas of the same length as the last
+   * one.
    */
   constructor(embedded: 'none' | 'usual' | 'all') {
     this.#envelopes = embedded === 'none' ? undefined : new Envelopes();
@@ -99,8 +102,10 @@ export class SeenSchemas {
       const length = bytes[start] === 1 ? framingBytesMax : id === 0 ? 9 : 5;
       if (length <= end - start) this.#noteNamed(id || bytes.readInt32BE(start + 5), bytes, start, length, undefined);
     } else if (stamp !== undefined && this.#envelopes !== undefined && this.#embedded !== undefined) {
+      if (this.#last !== undefined && seemsKnown(this.#last, bytes, start, stamp)) return;
       const envelope = this.#envelopes.recognize(bytes, start, end) ?? this.#parse(bytes, start, end);
       if (envelope !== undefined && this.#noteEmbedded(envelope, stamp)) for (const tell of this.#listeners) tell();
+      if (!this.#isThorough) this.#last = envelope && this.#embedded?.get(envelope.text);
     }
   }
 
@@ -138,6 +143,7 @@ export class SeenSchemas {
     const saved = text === undefined ? undefined : (JSON.parse(text) as Saved);
     const { named = [], embedded = [] } = saved?.version === formatVersion ? saved : {};
     this.#named = new Map();
+    this.#last = undefined;
     this.#embedded = embedded === null ? undefined : new Map();
     this.#choose();
     for (const { latin1, contentType } of named) {
@@ -185,6 +191,19 @@ export class SeenSchemas {
     this.#fills = new WeakMap();
     this.revision += 1;
   }
+}
+
+/**
+ * Whether `"payload":` ends where it does after this schema, in a record that is not earlier than the schema's first.
+ */
+function seemsKnown({ envelope, first }: Embedded, bytes: Buffer, start: number, stamp: Stamp): boolean {
+  const payload = start + envelope.opening.length;
+  return (
+    bytes[payload - 1] === 0x3a &&
+    bytes[payload - 3] === 0x64 &&
+    bytes[payload - 9] === 0x70 &&
+    compare(stamp, first) >= 0
+  );
 }
 
 function compare(a: Stamp, b: Stamp): number {

@@ -82,7 +82,16 @@ const withMoreFormats = moreFormats.map(
   (choices): Scenario => ({ ...pairs[0]!, tokens: true, newestSchema: false, ...choices }),
 );
 
-export const scenarios: readonly Scenario[] = [...pairs, ...gzipped, ...withMoreFormats];
+/** No pair has `newestSchema` with two of Connect's schemas. */
+const withEmbeddedVersions: Scenario = {
+  ...pairs[0]!,
+  values: 'connect',
+  versions: 2,
+  indexes: true,
+  newestSchema: true,
+};
+
+export const scenarios: readonly Scenario[] = [...pairs, ...gzipped, ...withMoreFormats, withEmbeddedVersions];
 
 /** These runs take fewer steps, and leave out what waits for timers or has no bearing on views. */
 export const viewScenarios: readonly Scenario[] = [...pairs, ...withMoreFormats].map((scenario, i) => ({
