@@ -109,6 +109,11 @@ export class SeenSchemas {
     }
   }
 
+  /** Notes the records of a sample, which stand in for those that a table would have applied. */
+  noteSample(records: readonly (Stamp & { readonly value: Buffer | null })[]): void {
+    for (const { value, ...stamp } of records) if (value !== null) this.note(value, 0, value.length, undefined, stamp);
+  }
+
   /** Returns what values with this embedded schema gain from the newest one of the same name. */
   fillOf(envelope: Envelope): Fill | undefined {
     if (!this.#fills.has(envelope)) {

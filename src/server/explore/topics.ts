@@ -103,9 +103,7 @@ export class Topics {
     const log = topicLogOf(parts, { topic, ...settings }, table?.format.versions?.seen);
     // Without a table that has read the topic, its newest records tell which embedded schema is the newest.
     if (table === undefined && settings.newestSchema && embedsSchemas(settings.valueFormat)) {
-      for (const { value, ...stamp } of (await kafka.sample(topic, signal))?.records ?? []) {
-        if (value !== null) log.format.versions!.seen.note(value, 0, value.length, undefined, stamp);
-      }
+      log.format.versions!.seen.noteSample((await kafka.sample(topic, signal))?.records ?? []);
     }
     return { ...log, doubts: notes };
   }

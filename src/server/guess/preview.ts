@@ -27,6 +27,7 @@ export async function previewOf(
   rows: 'keys' | 'records',
 ): Promise<string[]> {
   const format = rows === 'keys' ? tableFormat(options) : recordsFormat(options);
+  if (format.versions?.fills) format.versions.seen.noteSample(records);
   const { registry } = options;
   const shown = records.slice(0, entriesMax);
   if (registry !== undefined) {
