@@ -213,6 +213,8 @@ export interface Deletions {
    * first.
    */
   kindOf(value: Buffer, contentType: string | undefined): RecordKind;
+  /** Whether a value is a change event without Debezium's `op`. Earlier releases took such an event for a row. */
+  isBareEvent?(value: Buffer, contentType: string | undefined): boolean;
 }
 
 /** The data that a table with `keep: rows` stores for a record. */

@@ -272,7 +272,7 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     counts,
     deletions:
       events instanceof ConnectFormat && isDebezium
-        ? { format: events, kindOf: (bytes, contentType) => events.kindOf(bytes, contentType) }
+        ? { format: events, kindOf: events.kindOf.bind(events), isBareEvent: events.isBareEvent.bind(events) }
         : undefined,
     versions: seen && { fills, seen, asWritten, unfilled },
     value: valueFormat,

@@ -102,14 +102,14 @@ const ofRecords: TableKind = {
 
 /**
  * Returns the `TableKind` for Debezium's change events, which stores delete events as tombstones. If you change which
- * records count as deletions, raise the number in "(rules 3)" below, so that nodes reject snapshots that were made
+ * records count as deletions, raise the number in "(rules 2)" below, so that nodes reject snapshots that were made
  * under the old rules.
  */
 function ofChangeEvents(deletions: Deletions): TableKind {
   return {
     ...ofValues,
     whyReadOnly: 'This table follows a database (VALUE_FORMAT=debezium). Change the row there.',
-    settings: ['VALUE_FORMAT=debezium (rules 3)'],
+    settings: ['VALUE_FORMAT=debezium (rules 2)'],
     decoding: {
       format: deletions.format,
       dependents: 'change events, which may delete other rows',

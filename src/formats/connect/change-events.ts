@@ -102,6 +102,12 @@ export function recordKindOf(json: string): RecordKind {
   return json === 'null' ? 'deletion' : (kindOfEvent(members) ?? kindOfOther(members));
 }
 
+/** Whether the JSON is a change event without Debezium's `op`. */
+export function isBareEvent(json: string): boolean {
+  const members = membersIn(json);
+  return !isEvent(members) && hasBareMembers(members);
+}
+
 /** Whether a schema with these fields can only be that of a change event. */
 export function areEventFields(names: readonly string[]): boolean {
   return names.includes('after') && names.every((name) => bareEventMembers.has(name));
@@ -131,9 +137,12 @@ export function kindOfOp(op: string): RecordKind {
 /** Returns the kind of a change event, or undefined if the members are not those of one. */
 function kindOfEvent(members: Members): RecordKind | undefined {
   if (isEvent(members)) return kindOfOp(members.get('op')![1]!);
-  const isBare = members.has('after') && [...members].every(([name, json]) => bareEventMembers.get(name)?.test(json));
-  if (!isBare) return undefined;
+  if (!hasBareMembers(members)) return undefined;
   return members.get('after') === 'null' || /^"d/i.test(members.get('op') ?? '') ? 'deletion' : 'row';
+}
+
+function hasBareMembers(members: Members): boolean {
+  return members.has('after') && [...members].every(([name, json]) => bareEventMembers.get(name)?.test(json));
 }
 
 /** Returns the kind of a value that is no change event. */

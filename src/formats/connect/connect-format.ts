@@ -25,7 +25,7 @@ import type { Spellings } from '../spelling.ts';
 import type { UsedSchemas } from '../used-schemas.ts';
 import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from '../verbatim.ts';
 import type { SeenSchemas } from '../versions/seen-schemas.ts';
-import { isSurelyRow, recordKindOf, rowOf } from './change-events.ts';
+import { isBareEvent, isSurelyRow, recordKindOf, rowOf } from './change-events.ts';
 import { converterReader } from './converter-fields.ts';
 import { type Envelope, Envelopes } from './envelopes.ts';
 import { rowReader } from './event-fields.ts';
@@ -141,12 +141,17 @@ export class ConnectFormat implements Format {
 
   /** Returns the kind of a record. If the value names a schema, `prepare` must have fetched it. */
   kindOf(bytes: Buffer, contentType: string | undefined): RecordKind {
-    const json = isFramed(bytes[0], contentType)
-      ? this.#options.framed?.eventOf(bytes.toString('latin1'), contentType)
-      : isSurelyRow(bytes)
-        ? undefined
-        : attempt(() => this.#envelopes.open(bytes).payload);
+    const json = !isFramed(bytes[0], contentType) && isSurelyRow(bytes) ? undefined : this.#eventOf(bytes, contentType);
     return json === undefined ? 'row' : recordKindOf(json);
+  }
+
+  isBareEvent(bytes: Buffer, contentType: string | undefined): boolean {
+    return isBareEvent(this.#eventOf(bytes, contentType) ?? '');
+  }
+
+  #eventOf(bytes: Buffer, contentType: string | undefined): string | undefined {
+    if (isFramed(bytes[0], contentType)) return this.#options.framed?.eventOf(bytes.toString('latin1'), contentType);
+    return attempt(() => this.#envelopes.open(bytes).payload);
   }
 
   jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {

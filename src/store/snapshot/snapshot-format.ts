@@ -89,6 +89,8 @@ export interface SnapshotSummary {
    * events, or no registry.
    */
   readonly schemas?: string | undefined;
+  /** It is true if the table has told change events without `op` from rows, which earlier releases did not. */
+  readonly readsBareEvents?: boolean | undefined;
   /** The table's `SeenSchemas`, serialized. It is absent if no value has named or carried a schema. */
   readonly seenSchemas?: string | undefined;
   /** The table's `Overruns`, serialized. It is absent if there are none. */
@@ -301,6 +303,7 @@ export function decodeTail(
     knownTo: wholeNumbers(fields, 'knownTo', 0, summaryAt),
     leaderEpochs: wholeNumbers(fields, 'leaderEpochs', -1, summaryAt),
     ...(fields.schemas !== undefined && { schemas: string(fields, 'schemas', summaryAt) }),
+    ...(fields.readsBareEvents === true && { readsBareEvents: true }),
     ...(fields.seenSchemas !== undefined && { seenSchemas: string(fields, 'seenSchemas', summaryAt) }),
     ...(fields.overruns !== undefined && { overruns: string(fields, 'overruns', summaryAt) }),
     ...(fields.drops !== undefined && { drops: decodeDrops(fields.drops, summaryAt) }),

@@ -26,7 +26,10 @@ export type SnapshotDisk = Pick<typeof files, 'open' | 'rename' | 'rm'>;
  * The fields of the summary that are known only after the last entry is dumped, such as the offsets up to which the
  * dump may contain records.
  */
-export type SnapshotReach = Pick<SnapshotSummary, 'knownTo' | 'leaderEpochs' | 'schemas' | 'seenSchemas' | 'overruns'>;
+export type SnapshotReach = Pick<
+  SnapshotSummary,
+  'knownTo' | 'leaderEpochs' | 'schemas' | 'seenSchemas' | 'readsBareEvents' | 'overruns'
+>;
 
 export interface SnapshotWriting {
   readonly path: string;

@@ -105,6 +105,8 @@ const waitsForSchema = 'the node reads no further until the schema registry retu
 const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
 const newerSchema = 'the records have a newer schema, from which the rows that the table keeps must be filled';
 const tooManySchemas = `the values carry more than ${schemasMax} schemas or 4 MiB of them, so "newestSchema" fills none of their rows; remove the setting, or write the schemas to a registry`;
+const misreadEvents = 'an earlier release has saved change events without "op" as rows, and missed their deletions';
+const sampledEvents = 64;
 const sweepEveryMs = 2_000;
 /**
  * The most steps that the periodic sweep for expired values and old tombstones takes before it pauses for
@@ -204,6 +206,7 @@ export class Replica implements Service {
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
         seen: versions?.seen,
+        readsBareEvents: options.format?.deletions?.isBareEvent && true,
         hasEmptyKey: () => (takesEmptyKey(options.format) ? store.copies(Buffer.alloc(0), 0).length > 0 : undefined),
       });
     const caughtUp = deferred();
@@ -233,6 +236,7 @@ export class Replica implements Service {
       caughtUp: () => {
         // A schema may have changed while the snapshot or the topic was read.
         if (this.#outdated !== undefined) return this.#readAgain(this.#outdated);
+        if (this.#hasMisreadEvents()) return this.#readAgain(misreadEvents);
         // The snapshot may have been written under a higher memory limit.
         this.checkMemory();
         if (homes.objection !== undefined) logger.warn(homes.objection);
@@ -521,6 +525,21 @@ export class Replica implements Service {
     this.#snapshots?.giveUp();
     this.#follower.lineage?.lose(reason);
     this.#follower.look();
+  }
+
+  /**
+   * Whether memory comes from a snapshot that took change events without `op` for rows. A topic has such events
+   * throughout or not at all, so a sample tells, and all other snapshots of earlier releases stay in use.
+   */
+  #hasMisreadEvents(): boolean {
+    const { store, format, clock } = this.#options;
+    const isBareEvent = format?.deletions?.isBareEvent;
+    const isDoubtful = this.#snapshots?.startedFrom?.place === 'snapshot' && !this.#snapshots.knewBareEvents;
+    if (isBareEvent === undefined || !isDoubtful) return false;
+    return store.sample(sampledEvents).some(({ key }) => {
+      const found = store.view(key, () => clock.nowMs())?.copy();
+      return found !== undefined && isBareEvent(found.value, found.contentType);
+    });
   }
 
   /**

@@ -41,6 +41,7 @@ export interface SnapshotKeeperOptions
   /** The schemas with which the records in memory were decoded, or undefined if memory depends on none. */
   readonly schemas?: Format['schemas'];
   readonly seen?: SeenSchemas | undefined;
+  readonly readsBareEvents?: true | undefined;
   /** Returns whether memory has the key without bytes, or undefined if the table takes no such key. */
   readonly hasEmptyKey: () => boolean | undefined;
 }
@@ -79,6 +80,8 @@ const keptMax = 3;
 export class SnapshotKeeper {
   /** Where memory was filled from, or undefined until that is decided. */
   startedFrom: StartedFrom | undefined;
+  /** Whether memory was filled from a snapshot whose node has told change events without `op` from rows. */
+  knewBareEvents = false;
   readonly #options: SnapshotKeeperOptions;
   readonly #guard: SnapshotGuard;
   readonly #stopping = new AbortController();
@@ -275,6 +278,7 @@ export class SnapshotKeeper {
       logger.info(`resumed from the snapshot: ${keys} keys in ${seconds} s`);
       this.#restored = keys;
       this.startedFrom = { place: 'snapshot', keys };
+      this.knewBareEvents = summary.readsBareEvents === true;
       this.#saved = header;
       this.#options.skipped.restart(header.skipped);
       this.#options.unavailable?.restart(header.unavailable);
@@ -443,6 +447,7 @@ export class SnapshotKeeper {
     const seenSchemas = this.#options.seen?.toText();
     const reach = () => ({
       seenSchemas,
+      readsBareEvents: this.#options.readsBareEvents,
       knownTo: [...source.positions],
       leaderEpochs: [...source.leaderEpochs],
       schemas: schemas?.toText(),

@@ -18,7 +18,13 @@ import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../..
 import { AccessFile, basic } from '../../../../support/nodes/access-file.ts';
 import { complaintOf } from '../../../../support/nodes/arguments.ts';
 import { runCli } from '../../../../support/nodes/cli-process.ts';
-import { HeldLog, type NodeOptions, startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
+import {
+  HeldLog,
+  type NodeOptions,
+  startNode,
+  startReadyNode,
+  type TestNode,
+} from '../../../../support/nodes/http-node.ts';
 import { silentLogger } from '../../../../support/rigs/kafka-log.ts';
 import { shardNodes } from '../../../../support/rigs/shard-rig.ts';
 import { ignoreTimeout, until } from '../../../../support/until.ts';
@@ -249,4 +255,37 @@ describe('the setting newestSchema', () => {
       'cannot have newestSchema with SHARD',
     );
   });
+});
+
+describe('a snapshot that has taken change events without op for rows', () => {
+  for (const keep of [undefined, {}]) {
+    it(`makes the node read the topic again, and only once${keep ? ' (keep: rows)' : ''}`, async () => {
+      const folder = mkdtempSync(join(tmpdir(), 'bitacora-events-'));
+      const snapshots = { path: join(folder, 'snapshot'), intervalMs: 60_000 };
+      const log = new LogWithId('test');
+      await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
+      log.appendForeign(0, Buffer.from('kept'), Buffer.from('{"after":{"id":1}}'), 1);
+      log.appendForeign(0, Buffer.from('gone'), Buffer.from('{"after":null}'), 2);
+      const current = () => tableFormat({ topic: 'test', key: 'string', value: 'debezium', registry: undefined, keep });
+      const earlier = current();
+      Object.assign(earlier.deletions!, { kindOf: () => 'row', isBareEvent: undefined });
+      Object.assign(earlier.keep ?? {}, { rowOf: (value: Buffer) => ({ value, note: undefined }) });
+      const starts: unknown[] = [];
+      try {
+        for (const format of [earlier, current(), current()]) {
+          const { table, stop } = await startNode({ log, format, snapshots });
+          await table.replica.caughtUp;
+          starts.push([table.status().startedFrom?.place, table.rowCount]);
+          await stop();
+        }
+      } finally {
+        rmSync(folder, { recursive: true });
+      }
+      expect(starts).to.deep.equal([
+        ['beginning', 2],
+        ['beginning', 1],
+        ['snapshot', 1],
+      ]);
+    });
+  }
 });

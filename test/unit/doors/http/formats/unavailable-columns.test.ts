@@ -138,6 +138,6 @@ describe("Debezium's placeholder for a column that it has not sent", () => {
   it('is not left in the rows of an older snapshot, and peers of that release are still asked', () => {
     const { settings, kept } = kindOf(formatOf({}));
     expect(kept).to.equal('KEEP=rows (of debezium, rules 1)');
-    expect(settings).not.to.deep.equal(['VALUE_FORMAT=debezium (rules 3)', kept]);
+    expect(settings).not.to.deep.equal(['VALUE_FORMAT=debezium (rules 2)', kept]);
   });
 });
