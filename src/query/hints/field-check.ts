@@ -24,6 +24,7 @@ export const hintCodes = [
   'include_unmatched',
   'values_undecoded',
   'value_unavailable',
+  'field_unfilled',
   'type_unfit',
   'time_as_text',
   'search_misses',

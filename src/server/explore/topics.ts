@@ -1,5 +1,5 @@
 import { invalid } from '../../formats/documents/path.ts';
-import { fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
+import { embedsSchemas, fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
 import type { TableSettings } from '../../node/table-settings.ts';
@@ -97,9 +97,14 @@ export class Topics {
   async openLog(topic: string, signal: AbortSignal): Promise<LogSource> {
     const { config, kafka, registry, open, wishesFor } = this.#options;
     const { since: _since, ...wishes } = wishesFor?.(topic) ?? {};
-    const { settings, doubts } =
-      open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
-    const log = topicLogOf({ kafka, registry, schemaFiles: config.schemaFiles }, { topic, ...settings });
+    const { settings, doubts } = open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
+    const table = open.all.find(({ table }) => table.name === topic && table.replica.hasCaughtUp)?.table;
+    const parts = { kafka, registry, schemaFiles: config.schemaFiles };
+    const log = topicLogOf(parts, { topic, ...settings }, table?.format.versions?.seen);
+    // Without a table that has read the topic, its newest records tell which embedded schema is the newest.
+    if (table === undefined && settings.newestSchema && embedsSchemas(settings.valueFormat)) {
+      log.format.versions!.seen.noteSample((await kafka.sample(topic, signal))?.records ?? []);
+    }
     return { ...log, doubts };
   }
 

@@ -59,6 +59,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'csv.ts',
     'times/',
     'connect/advice.ts',
+    'versions/seen-schemas.ts',
     'connect/mongodb.ts',
   ],
   store: [

@@ -288,6 +288,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
       types: typeListOf(table.format.value.types),
       strictColumns: table.hasStrictColumns || undefined,
+      newestSchema: table.format.versions?.fills || undefined,
       readOnly: table.writes.isReadOnly || undefined,
       state,
       ready,
