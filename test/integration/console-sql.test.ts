@@ -297,6 +297,27 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     await hasRows(`${orders.filter(({ value }) => JSON.parse(value).price > 0).length} rows`);
   });
 
+  it('changes the types that a notice names with one click, under explore', async () => {
+    await createTopic(kafka, 'flights');
+    await produceRaw(
+      kafka,
+      'flights',
+      ['997', 'NA', '4983'].map((distance) => ({ value: JSON.stringify({ distance, n: '1' }) })),
+    );
+    const view = `#/sql/?sql=${encodeURIComponent('select max(distance) + 0 * max(n) from flights')}`;
+    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, '--types', 'n=number']);
+    try {
+      await page.goto(explored.process.stdout.trim());
+      await button('Run').click();
+      await button('Change the types and run again').click();
+      await hasRows('1 row');
+      expect(await cells()).to.deep.equal(['4983']);
+      await page.getByText('The column _unfit has them').waitFor();
+    } finally {
+      await explored.stop();
+    }
+  });
+
   it('opens the topics that a statement names under explore [nightly]', async () => {
     const view = `#/sql/?sql=${encodeURIComponent('select count(*) from orders join "shop.events" using (at)')}`;
     const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view]);

@@ -15,6 +15,7 @@ import { renewedRegistry } from '../../server/config/registry-renewal.ts';
 import { type CliContext, command } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
 import { percentEncoded } from '../node-request.ts';
+import { checkNamedTopics, wishesFor, wishFlags } from './wish-flags.ts';
 
 /**
  * The read timeout is long because the first query on a field of a large topic takes seconds, and a user would rather
@@ -74,6 +75,7 @@ export const exploreCommand = command({
       help: 'The view to open in place of the list of topics. "Share" in the console gives it.',
     },
     noBrowser: { help: 'Only print the link. Without a terminal, no browser is opened anyway.' },
+    ...wishFlags,
     ...nodeOptions,
   },
   unlistedFlags: { ...kafkaOptions, ...registryOptions },
@@ -92,12 +94,18 @@ export const exploreCommand = command({
     const setUp = readerSetUp(values, { ...context, environment }, createLogger(values.logLevel, { terminal }));
     const { connection } = setUp;
     const { startExplorer } = await import('../../server/explore/explorer.ts');
-    const explorer = await startExplorer({ ...setUp, port: flags.port, view: flags.open, defaultPort }).catch(
-      setUp.explain,
-    );
+    const explorer = await startExplorer({
+      ...setUp,
+      port: flags.port,
+      view: flags.open,
+      defaultPort,
+      wishesFor: (topic) => wishesFor(flags, topic),
+    }).catch(setUp.explain);
     try {
+      checkNamedTopics(flags, explorer.topicNames);
+      const { length } = explorer.topicNames;
       const signal = context.interrupted();
-      const topics = `${withCommas(explorer.topicCount)} topic${explorer.topicCount === 1 ? '' : 's'}`;
+      const topics = `${withCommas(length)} topic${length === 1 ? '' : 's'}`;
       context.note(`Kafka at ${connection.brokers.join(',')} has ${topics}. Nothing is written to it. Ctrl-C stops.`);
       if (explorer.sqlUrl !== undefined) context.note(`Clients of PostgreSQL connect to ${explorer.sqlUrl}`);
       await context.output.line(explorer.link);

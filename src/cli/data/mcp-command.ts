@@ -2,7 +2,7 @@ import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { registryOptions } from '../../server/config/registry-options.ts';
 import { command } from '../command.ts';
 import { noteLogger, readerOptions, readerSetUp, readWith } from './explore-command.ts';
-import { checkNamedTopics, wishesFor, wishFlags } from './sql/flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags } from './wish-flags.ts';
 
 export const mcpCommand = command({
   path: ['mcp'],

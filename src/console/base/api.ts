@@ -54,6 +54,7 @@ export interface Table {
   columns?: { field: string; complete: boolean; bytes: number }[];
   types?: Record<string, string>;
   strictColumns?: true;
+  newestSchema?: true;
   timeFields?: string[];
   dateFields?: string[];
   keep?: 'rows';

@@ -51,6 +51,11 @@ export function isClock(form: TimeForm): boolean {
   return form === 'clock' || form === 'zonedClock' || form === 'duration';
 }
 
+/** Returns what messages call several times of this form. */
+export function pluralOf(form: TimeForm): 'times' | 'times of day' | 'durations' {
+  return form === 'duration' ? 'durations' : isClock(form) ? 'times of day' : 'times';
+}
+
 /**
  * Parses ISO 8601, and the times that SQL databases and `strftime` print. Returns undefined if the text is not a time.
  */

@@ -7,7 +7,7 @@ import { epochDigits, plausibleSeconds } from '../../formats/documents/types/fie
 import { type Kind, kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import { itemsOf } from '../../formats/json/text.ts';
-import { isClock, timeForms } from '../../formats/times/time.ts';
+import { pluralOf, timeForms } from '../../formats/times/time.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { holds } from '../expr.ts';
 import { type FieldFilter, operatorsIn } from '../filter.ts';
@@ -97,6 +97,7 @@ const listItemsMax = 100;
 const timeExamples = new Map([
   ['times', '"2026-03-01T10:00:00Z" or "2026-03-01"'],
   ['times of day', '"10:00:00"'],
+  ['durations', '"90s" or "1h30m"'],
 ]);
 
 /** Finds out from a sample of values whether the conditions on one field can match at all. */
@@ -187,7 +188,7 @@ export class FieldCheck implements Check {
       const end = skipValue(document.bytes, at, Math.min(document.end, at + exampleBytesMax));
       this.#example = document.bytes.toString('latin1', at, end).replace(/^""$/, '');
     }
-    const held = mark === 0 ? words.get(kind)![0] : isClock(timeForms[mark - 1]!) ? 'times of day' : 'times';
+    const held = mark === 0 ? words.get(kind)![0] : pluralOf(timeForms[mark - 1]!);
     const isTime = !Number.isNaN(momentAt(document, at));
     const type = `${document.isTyped} ${isTime} ${held}`;
     if (this.#tried.has(type)) return false;

@@ -1,7 +1,7 @@
 import { type Path, type Reached, shown } from '../../formats/documents/path.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, firstItem, missing, quote } from '../../formats/json/bytes.ts';
-import { isClock, timeForms } from '../../formats/times/time.ts';
+import { isClock, pluralOf, timeForms } from '../../formats/times/time.ts';
 import type { Grouping } from '../groups/grouping.ts';
 import type { Hint } from './field-check.ts';
 
@@ -26,6 +26,7 @@ const timeAdviceByKind = {
     ' If they count from 1970, all must have the unit that the setting "types" names for the field, such as epoch_s or epoch_ms.',
   text: ' Text must be a time like "2026-03-01T10:00:00Z". Digits in quotes need the setting "types".',
   'times of day': ' A time of day has no date.',
+  durations: '',
   arrays: '',
   objects: adviceByKind.objects,
   booleans: '',
@@ -39,6 +40,7 @@ const widthAdviceByKind = {
   text: ' A number in quotes is text, unless the setting "types" calls the field a number.',
   times: ' For times, write a length such as "1h".',
   'times of day': '',
+  durations: '',
   arrays: '',
   objects: adviceByKind.objects,
   booleans: '',
@@ -51,7 +53,7 @@ const widthAdviceByKind = {
 export function unrangedKindOf(document: Document, at: number): string | undefined {
   if (kindAt(document, at) === kinds.number) return 'numbers';
   const form = timeForms[timeMarkAt(document, at) - 1];
-  return form !== undefined && isClock(form) ? 'times of day' : passedKindOf({ document, at, depth: 0 });
+  return form !== undefined && isClock(form) ? pluralOf(form) : passedKindOf({ document, at, depth: 0 });
 }
 
 /**

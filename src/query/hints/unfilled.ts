@@ -2,6 +2,9 @@ import { shown } from '../../formats/documents/path.ts';
 import type { Query } from '../query.ts';
 import type { Hint } from './field-check.ts';
 
+export const unfilledAdvice =
+  'To give them its default, or its value under an earlier name, set "newestSchema: true" for the table (--newest-schema true).';
+
 /** Whether the query filters, sorts or groups by any field. */
 export function namesFields({ filter, grouping, order }: Query): boolean {
   return filter.fields.length + (grouping?.paths ?? order.fields).length > 0;
@@ -23,6 +26,6 @@ export function unfilledHints({ filter, grouping, order }: Query, unfilled: read
     .map((field) => ({
       code: 'field_unfilled',
       field,
-      message: `Records of an older schema lack ${shown(field)}, and count as if it were missing. To give them its default, or its value under an earlier name, set "newestSchema: true" for the table (--newest-schema true).`,
+      message: `Records of an older schema lack ${shown(field)}, and count as if it were missing. ${unfilledAdvice}`,
     }));
 }

@@ -27,8 +27,8 @@ export interface Explorer {
   readonly linkForOnce: string;
   /** The address for clients of PostgreSQL, with the token. It is undefined without a SQL port. */
   readonly sqlUrl: string | undefined;
-  /** How many topics Kafka had at the start. */
-  readonly topicCount: number;
+  /** Lists the topics that Kafka had at the start. */
+  readonly topicNames: readonly string[];
   stop(): Promise<void>;
 }
 
@@ -106,7 +106,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
     const url = `http://${address()}`;
     const links = { link: url + entrance, linkForOnce: `${url}${enterPath}?ticket=${ticket}` };
     const sqlUrl = postgres && `postgresql://${only.name}:${token}@${host}:${sqlPort}/bitacora`;
-    return { ...links, sqlUrl, topicCount: names.length, stop };
+    return { ...links, sqlUrl, topicNames: names, stop };
   } catch (error) {
     await stop();
     throw error;

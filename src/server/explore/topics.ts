@@ -34,10 +34,7 @@ export interface TopicsOptions {
   readonly open: OpenTables<Opening>;
   /** The most memory that one table of records may take. */
   readonly recordsBytesMax: number;
-  /**
-   * Returns the user's settings for a topic that a SQL statement opens. Without this callback, all settings are
-   * guessed.
-   */
+  /** Returns the settings that the command's flags give a topic. Without this callback, all settings are guessed. */
   readonly wishesFor?: ((topic: string) => Wishes) | undefined;
 }
 
@@ -82,7 +79,7 @@ export class Topics {
    * read the topic.
    */
   open(topic: string, wishes: Wishes): Promise<Opening> {
-    return this.#inTurn(topic, () => this.#open(topic, wishes));
+    return this.#inTurn(topic, () => this.#open(topic, { ...this.#options.wishesFor?.(topic), ...wishes }));
   }
 
   /** Opens the topic for a SQL statement. If the topic is open already, it keeps its settings. */
@@ -97,7 +94,8 @@ export class Topics {
   async openLog(topic: string, signal: AbortSignal): Promise<LogSource> {
     const { config, kafka, registry, open, wishesFor } = this.#options;
     const { since: _since, ...wishes } = wishesFor?.(topic) ?? {};
-    const { settings, doubts } = open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
+    const { settings, doubts } =
+      open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
     const table = open.all.find(({ table }) => table.name === topic && table.replica.hasCaughtUp)?.table;
     const parts = { kafka, registry, schemaFiles: config.schemaFiles };
     const log = topicLogOf(parts, { topic, ...settings }, table?.format.versions?.seen);

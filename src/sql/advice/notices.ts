@@ -4,6 +4,7 @@
 import { shown } from '../../formats/documents/path.ts';
 import type { TypeName } from '../../formats/documents/types/field-type.ts';
 import { noFixedOrder } from '../../formats/times/spellings.ts';
+import { unfilledAdvice } from '../../query/hints/unfilled.ts';
 import type { ColumnType, Contents, FieldFacts, TableShape } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
@@ -77,6 +78,12 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
   }
   if (facts === undefined) return undefined;
   if (use.kind === 'read') {
+    const unfilled = contents.unfilledFields.find((path) => `${path}.`.startsWith(`${facts.field}.`));
+    if (unfilled !== undefined) {
+      return [
+        `Records of an older schema lack ${shown(unfilled)}, so ${title} is NULL or incomplete in them. ${unfilledAdvice}`,
+      ];
+    }
     if (!facts.hasUnfit) return undefined;
     const arrays = facts.hasUnfitArrays ? ' Some are arrays, whose items a filter would test.' : '';
     return [

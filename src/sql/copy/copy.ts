@@ -1,6 +1,7 @@
 import type { DuckDBConnection } from '@duckdb/node-api';
 import { shown } from '../../formats/documents/path.ts';
 import { unavailableAdvice } from '../../formats/documents/placeholders.ts';
+import { keylessHint } from '../../query/hints/keyless.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
@@ -61,7 +62,7 @@ export class Copy {
 
   get shape(): TableShape {
     const { columns, widened } = this.#reader;
-    const contents = this.#reader.contentsOf(this.name);
+    const contents = this.#reader.contentsOf(this.name, this.#opened!.unfilledFields);
     return { name: this.name, columns: columns.map(({ name, type }) => ({ name, type })), widened, contents };
   }
 
@@ -85,7 +86,7 @@ export class Copy {
   /** Returns notices about the rows and values that the copy lacks. */
   get gapNotices(): string[] {
     const { name } = this;
-    const { hasRecords, completeSince = 'beginning', isCutByAge, unavailable } = this.#opened!;
+    const { hasRecords, completeSince = 'beginning', isCutByAge, unavailable, keylessCount } = this.#opened!;
     const count = this.#undecodedCount;
     const notices: string[] = [];
     if (count > 0) {
@@ -96,6 +97,7 @@ export class Copy {
         [`${subject} cannot be decoded, and ${verb} ${fate}.`, ...this.#examples.values()].slice(0, 2).join(' '),
       );
     }
+    if (keylessCount > 0) notices.push(`"${name}": ${keylessHint(keylessCount, name).message}`);
     const cause = isCutByAge
       ? '--since, or the setting "since" of the table, leaves them out'
       : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since";

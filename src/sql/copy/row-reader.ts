@@ -142,7 +142,7 @@ export class RowReader implements ColumnListener {
     ];
   }
 
-  contentsOf(table: string): Contents {
+  contentsOf(table: string, unfilledFields: readonly string[]): Contents {
     const { types, hasStrictColumns, members } = this.#facts;
     const byName = onDemand(() => {
       const stored = new Map(this.#all.map((column) => [column.storedName, column]));
@@ -152,6 +152,7 @@ export class RowReader implements ColumnListener {
       table: members === undefined ? table : undefined,
       types,
       hasStrictColumns,
+      unfilledFields,
       looks: this.#looks,
       fieldIn: (name) => byName().get(name)?.facts,
     };

@@ -33,6 +33,8 @@ export interface Contents {
   readonly table: string | undefined;
   readonly types: TypeList;
   readonly hasStrictColumns: boolean;
+  /** The paths that rows of an older schema lack, and that the setting `newestSchema` would fill. */
+  readonly unfilledFields: readonly string[];
   readonly looks: Looks;
   /** Returns the facts about a column that holds a field, and undefined for any other, such as `_key`. */
   fieldIn(column: string): FieldFacts | undefined;

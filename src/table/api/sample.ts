@@ -46,6 +46,8 @@ export async function tableSample(
     completeSince: undefined,
     isCutByAge: false,
     unavailable: [],
+    keylessCount: 0,
+    unfilledFields: [],
   };
   return { facts, rows: writer.batch };
 }

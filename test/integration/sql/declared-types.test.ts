@@ -199,6 +199,25 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
     });
   });
 
+  it('tells of records without a key, and of a field that an older schema lacks', async () => {
+    const row = (fields: object[], payload: object) => JSON.stringify({ schema: { type: 'struct', fields }, payload });
+    const id = { field: 'id', type: 'int32' };
+    const newer = row([id, { field: 'cancelled', type: 'boolean', default: false }], { id: 2, cancelled: false });
+    await createTopic(kafka, 'old', { partitions: 1 });
+    await produceRaw(kafka, 'old', [
+      { key: 'a', value: row([id], { id: 1 }) },
+      { key: 'b', value: newer },
+      { value: newer },
+    ]);
+    const sql = 'select count(*) from old where not cancelled';
+    await explored.read('old', { valueFormat: 'connect', rows: 'keys', newestSchema: false });
+    const { rows, advice } = await run(sql);
+    expect(rows).to.deep.equal([[1]]);
+    expect(advice).to.include('left out 1 record without a key').and.include('"newestSchema: true"');
+    await explored.read('old', { valueFormat: 'connect', rows: 'records', newestSchema: true });
+    expect(await run(sql)).to.deep.equal({ rows: [[3]], advice: '' });
+  });
+
   it('reads a header beside a binary one', async () => {
     await createTopic(kafka, 'dead');
     await produceRaw(kafka, 'dead', [{ value: '{}', headers: { why: 'too slow', offset: Buffer.of(0, 0, 0, 42) } }]);

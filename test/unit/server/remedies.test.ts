@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { wishesFor, wishFlags } from '../../../src/cli/data/sql/flags.ts';
+import { wishesFor, wishFlags } from '../../../src/cli/data/wish-flags.ts';
 import type { TypeList } from '../../../src/formats/documents/types/types.ts';
 import { SchemaFiles, type TableFormatOptions, tableFormat } from '../../../src/formats/formats.ts';
 import { recordsFormat } from '../../../src/formats/records/record-format.ts';
@@ -198,6 +198,18 @@ const hintCases: readonly HintCase[] = [
     { values: each(1_772_359_201), types: { a: 'epoch_ms' }, where: { a: { $gt: '2026' } } },
     giveType(/look like (\w+)/),
     1,
+  ],
+  ['time_as_text', { values: each('01/Mar/2026:10:00:00 +0000'), where: { a: { $gt: '2026-02' } } }, giveType(), 1],
+  ['time_as_text', { values: each('10s', '2s'), where: { a: { $gt: '9s' } } }, giveType(), 1],
+  [
+    'field_unfilled',
+    {
+      values: [wrapped([], '{}'), wrapped([{ field: 'a', type: 'boolean', default: false }], '{"a":false}')],
+      format: connect,
+      where: { a: false },
+    },
+    (message) => ({ format: () => ({ ...connect(), [taken(message, /set "(\w+): true"/)]: true }) }),
+    2,
   ],
   ['not_a_number', { values: each('1', 2), group: sum() }, giveType(), [{ s: 3 }]],
   [

@@ -3,8 +3,8 @@ import type { ValuesOf } from '../../../runtime/options/read-options.ts';
 import { timeFlags } from '../../time-flags.ts';
 import { readerOptions } from '../explore-command.ts';
 import { defaultLimit, queryFlags } from '../query/flags.ts';
-import { wishFlags } from '../sql/flags.ts';
 import { filterFlags } from '../where.ts';
+import { wishFlags } from '../wish-flags.ts';
 
 const topicPatterns: OptionType<readonly string[]> = {
   label: 'names of topics, separated by commas, in which * stands for any text',

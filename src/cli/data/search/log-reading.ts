@@ -19,7 +19,7 @@ import { checkTimeFlags } from '../../time-flags.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
 import { hintLine } from '../query/question.ts';
 import { zoneOf } from '../query/zoned.ts';
-import { checkNamedTopics, wishesFor } from '../sql/flags.ts';
+import { checkNamedTopics, wishesFor } from '../wish-flags.ts';
 import { type LogFlags, logOptions } from './flags.ts';
 
 type Flags = LogFlags & { readonly zone: string | undefined };

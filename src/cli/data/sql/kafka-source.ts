@@ -4,7 +4,8 @@ import type { CliContext } from '../../command.ts';
 import { progressTo } from '../../print/output.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
 import { typedFlag } from '../row-files/row.ts';
-import { checkNamedTopics, type SqlFlags, wishesFor, wishFlags } from './flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags } from '../wish-flags.ts';
+import type { SqlFlags } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
 const lookEveryMs = 250;

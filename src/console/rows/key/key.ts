@@ -105,6 +105,13 @@ export class KeyPanel {
     return `/rpc?table=${this.table}&key=${key}`;
   }
 
+  /** Returns the path that reads the key. A value that the user may save again is read as it was written. */
+  readPath(key = this.key) {
+    const table = this.host.table();
+    const isEditable = table?.newestSchema && !table.readOnly && !table.keep && !table.view && may(table, 'write', key);
+    return this.path(key) + (isEditable ? '&asWritten=true' : '');
+  }
+
   close() {
     this.leave.abort();
     this.extras.abort();
@@ -150,7 +157,7 @@ export async function load(panel: KeyPanel) {
   try {
     const batch = misfitRequest(panel);
     const misfit = batch && (await readMisfit(batch));
-    const found = batch ? undefined : ((await read(panel.path(), page.isView)) ?? null);
+    const found = batch ? undefined : ((await read(panel.readPath(), page.isView)) ?? null);
     if (leave.signal.aborted) return;
     panel.found = found;
     panel.misfit = misfit;
@@ -265,7 +272,7 @@ export async function write(panel: KeyPanel, current: Task, over: Found | undefi
     if (!signal.aborted) await finish();
   } catch (reason) {
     const isConflict = reason instanceof ApiError && reason.status === 412;
-    const theirs = isConflict && !signal.aborted ? await read(panel.path(key)).catch(() => undefined) : undefined;
+    const theirs = isConflict && !signal.aborted ? await read(panel.readPath(key)).catch(() => undefined) : undefined;
     if (signal.aborted) return;
     // If an earlier save failed but the stored value equals the user's, that save worked after all.
     if (current.problem !== undefined && mine !== undefined && theirs?.forms.text === mine.text) return finish();

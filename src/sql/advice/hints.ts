@@ -3,11 +3,11 @@
 import { shown } from '../../formats/documents/path.ts';
 import type { TypeName } from '../../formats/documents/types/field-type.ts';
 import { noFixedOrder } from '../../formats/times/spellings.ts';
-import { memberSql, type Need, remedyFor, typeOf, valuesOf } from '../advice/remedy.ts';
 import type { Contents, TableShape, WidenedColumn } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import type { Route } from '../routing/route.ts';
 import { SqlError, type SqlFault } from '../sql-error.ts';
+import { memberSql, type Need, remedyFor, typeOf, valuesOf } from './remedy.ts';
 
 const columnsMax = 3;
 const needsMax = 20;
