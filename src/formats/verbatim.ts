@@ -3,6 +3,7 @@ import { folded } from './documents/fold.ts';
 import type { FieldReader } from './fields/field.ts';
 import { backslash } from './json/bytes.ts';
 import { type Protobuf, protobuf } from './protobuf/library.ts';
+import { parseDuration } from './times/duration.ts';
 import { parseTime } from './times/time.ts';
 
 // Decides whether a search may look for a text in a value's stored bytes, without decoding them. Avro, Protobuf and
@@ -10,7 +11,7 @@ import { parseTime } from './times/time.ts';
 // decoding makes up. All sought texts in this file are folded.
 
 /** Matches each part of a number, a time or a Protobuf duration, such as `1.5e-7`, `03-01t10:15:30.5z` or `90s`. */
-const numberOrTimePart = /^[-+:\d]*(t[:\d]*)?(\.\d*)?(e[-+]?\d*|[sz])?$/;
+const numberOrTimePart = /^[-+:;\d]*(t[:\d]*)?(\.\d*)?(e[-+]?\d*|[sz])?$/;
 const scalarWords = ['true', 'false', 'nan', '-infinity'];
 /** Matches the marks of decoded times, the NUL that a search puts between values, and the sign for invalid UTF-8. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the marks are control characters.
@@ -25,7 +26,8 @@ export function anySchemaMayMakeUp(text: string): boolean {
     numberOrTimePart.test(text) ||
     scalarWords.some((word) => word.includes(text)) ||
     madeUpCharacter.test(text) ||
-    parseTime(text) !== undefined
+    parseTime(text) !== undefined ||
+    (parseDuration(text) ?? parseDuration(text.toUpperCase())) !== undefined
   );
 }
 

@@ -102,8 +102,8 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
   // Drop the two-character terminator of the encoded string, so that the rest is a prefix of longer encoded strings.
   const start = text.slice(0, -2);
   const begins: Visitor = (document, at) => isText(document, at) && textAt(document, at).startsWith(start);
-  // An index can find a time only by a prefix that begins with its year.
-  if (isNumeric(type) || (type !== undefined && !/^.\d{4}(-|$)/.test(start))) {
+  // An index cannot find a time by the start of another spelling than ISO 8601, such as `01/Mar` or `Sun`.
+  if (isNumeric(type) || (type !== undefined && /^.(\d\d?([-/ ]|$)|[a-z]|\d{4}[/\d])/is.test(start))) {
     const visit: Visitor = (document, at) =>
       digitsAt(document, at)?.startsWith(start.slice(1)) ?? begins(document, at, false);
     return { op: 'test', path, visit, numbers: [], isOfShownRow: true };

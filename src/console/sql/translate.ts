@@ -284,7 +284,7 @@ class Writer {
     if ((hasSchema && hasNumber && sign !== '==') || (hasQuoted && (hasSchema || this.isRecords))) {
       this.notes.add(`SQL compares “${field}” as plain JSON, in which a schema's times and decimals may be texts.`);
     }
-    if (hasSchema && sign !== '==' && constants.some((json) => parseDuration(json.slice(1, -1)) !== undefined)) {
+    if (hasSchema && constants.some((json) => parseDuration(json.slice(1, -1)) !== undefined)) {
       this.notes.add(`SQL compares “${field}” as text, also if it is a duration.`);
     }
     return this.inPath(source, constants, sign);

@@ -27,7 +27,8 @@ export class Constant {
   readonly text: string;
   /**
    * The number or MongoDB ObjectId that the constant may also stand for, such as 5 for "5". A value that a schema has
-   * decoded to that type is compared with this instead. It is undefined if the constant looks like neither.
+   * decoded to that type is compared with this instead. For an array or object with texts such as
+   * "1.5s", it has durations in their place. It is undefined for any other constant.
    */
   readonly typed: Constant | undefined;
   /**
@@ -70,7 +71,7 @@ export class Constant {
     const extended = hasTyped && this.kind === kinds.object ? extendedValue(json) : undefined;
     const number =
       text === undefined || likeNumber.test(json) ? text : /^"-?Infinity"$/.test(json) ? queriedFloat(json) : undefined;
-    const typed = hasTyped ? (number ?? extended) : undefined;
+    const typed = hasTyped ? (number ?? extended ?? withComparableDurations(json)) : undefined;
     this.typed = typeof typed === 'string' ? new Constant(typed, false) : undefined;
     const time = hasTyped && text !== undefined ? timeOf(text, isBound) : extended;
     this.times = typeof time === 'object' ? inEachForm(time) : noTimes;
@@ -104,6 +105,10 @@ export class Constant {
   compare(document: Document, at: number): number {
     const kind = kindAt(document, at);
     if (!document.isTyped) return this.#compare(document, at, kind, at + 1);
+    if (kind === this.typed?.kind && kind === this.kind) {
+      // The texts in an array or object may be durations or plain texts, so the value equals the constant in either way.
+      return this.typed.#compare(document, at, kind, at + 1) === 0 ? 0 : this.#compare(document, at, kind, at + 1);
+    }
     const mark = timeMarkAt(document, at);
     const meaning = mark > 0 ? this.#asTime(mark) : this.typed?.kind === kind ? this.typed : this;
     return meaning === undefined ? Number.NaN : meaning.#compare(document, at, kind, mark > 0 ? at + 2 : at + 1);
@@ -133,6 +138,15 @@ export class Constant {
     const text = textAt(document, at, this.text.length + 1);
     return text === this.text ? 0 : text < this.text ? -1 : 1;
   }
+}
+
+/** Returns an array or object with its durations as queries compare them, or undefined if it has none. */
+function withComparableDurations(json: string): string | undefined {
+  if (json[0] !== '[' && json[0] !== '{') return undefined;
+  const comparable = json.replace(/(?<=")-?\d{1,12}(\.\d{1,9})?s(?="\s*[\]},])/g, (text) =>
+    comparableText({ form: 'duration', nanos: parseDuration(text) ?? 0n }),
+  );
+  return comparable === json ? undefined : comparable;
 }
 
 /**

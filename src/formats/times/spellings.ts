@@ -7,10 +7,10 @@ const year = String.raw`(?<year>\d{4})`;
 const monthName = `(?<month>${months.join('|')})`;
 const day = String.raw`(?<day>\d\d?)`;
 const weekday = '(?:(?:mon|tue|wed|thu|fri|sat|sun),? )?';
-const clock = String.raw`(?<clock>\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)`;
+const clock = String.raw`(?<clock>\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?:\s?(?<half>[ap]m))?`;
 const zone = String.raw`(?: ?(?:(?:GMT|UTC)?(?<offset>[+-]\d\d:?\d\d)|(?<utc>Z|GMT|UTC)))?`;
 /** Matches the zone's name after its offset, as Java, JavaScript and Go write it. Go may add a monotonic time. */
-const zoneName = String.raw`(?:(?<=Z|[+-]\d\d:?\d\d)(?:\[[\w/+:-]+\]| \([^()]+\)| [a-z\d+-]+(?: m=[+-][\d.]+)?))?`;
+const zoneName = String.raw`(?:(?<=Z|[+-]\d\d:?\d\d)(?:\[[\w/+:-]+\]| \([^()]+\)| (?!BC$)[a-z\d+-]+(?: m=[+-][\d.]+)?))?`;
 
 const spellings = [
   // 2026/03/01 10:00:00, 2026-03-01T10:00Z[Europe/London] and 2026-03-01 10:00:00 +0000 UTC
@@ -31,7 +31,7 @@ const spellings = [
  */
 export function isoSpelling(text: string): string | undefined {
   for (const pattern of text.length > 100 ? [] : spellings) {
-    const { year, month = '', day = '', clock, offset = '', utc } = pattern.exec(text)?.groups ?? {};
+    const { year, month = '', day = '', clock, half, offset = '', utc } = pattern.exec(text)?.groups ?? {};
     if (year === undefined) continue;
     const number = String(months.indexOf(month.toLowerCase()) + 1 || month);
     const date = `${year}-${number.padStart(2, '0')}-${day.padStart(2, '0')}`;
@@ -40,17 +40,24 @@ export function isoSpelling(text: string): string | undefined {
       .replace(/^(\d\d)(\d\d)/, '$1:$2:')
       .replace(/^\d:/, '0$&')
       .replace(',', '.');
-    return `${date}T${time.slice(0, 18)}${utc === undefined ? offset : 'Z'}`;
+    const hour = Number(time.slice(0, 2));
+    if (half !== undefined && (hour < 1 || hour > 12)) return undefined;
+    const hours = half === undefined ? hour : (hour % 12) + (/p/i.test(half) ? 12 : 0);
+    return `${date}T${String(hours).padStart(2, '0')}${time.slice(2, 18)}${utc === undefined ? offset : 'Z'}`;
   }
   return undefined;
 }
 
 /**
- * Whether the text begins with a date such as `03/01/2026`, in which countries put day and month in different orders.
+ * Whether the text is a time whose meaning depends on the country: by the order of day and month, as in `03/01/2026`, or
+ * by a zone's short name, as in `Sun Mar 01 10:00:00 CST 2026`.
  */
-export function hasNoFixedOrder(text: string): boolean {
-  return /^[0-3]?\d([-/.])[0-3]?\d\1(19|20)\d\d(,? \d|$)/.test(text);
+export function dependsOnCountry(text: string): boolean {
+  return /^[0-3]?\d([-/.])[0-3]?\d\1(19|20)\d\d(,? \d|$)|^[\w,/ -]{8,20} \d\d?:\d\d(:[\d.]+)? [A-Z]{2,4}T( \d{4})?$/.test(
+    text,
+  );
 }
 
-/** The advice for the dates of `hasNoFixedOrder`. */
-export const noFixedOrder = 'No type can tell its day from its month, so read it with to_timestamp and a pattern';
+/** The advice for the times of `dependsOnCountry`. */
+export const countryAdvice =
+  'No type reads it, because its meaning depends on the country. Use to_timestamp with a pattern';

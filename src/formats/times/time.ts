@@ -163,7 +163,12 @@ export function comparableTimeJson(time: Time, view: Exclude<JsonForm, 'shown'>)
  */
 export function withoutTimeMarks(json: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are the marks.
-  return json.replace(/[\x01-\x06]/g, '');
+  return withReadableDurations(json.replace(/[\x01-\x06]/g, ''));
+}
+
+/** Replaces the comparable text of each duration in the JSON, which has lost its marks, with the text for people. */
+export function withReadableDurations(json: string): string {
+  return json.replace(/(?<=[[:,]");\d{30}(?=")/g, (text) => readableText(text, 'duration'));
 }
 
 /**

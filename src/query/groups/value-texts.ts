@@ -3,7 +3,7 @@ import { nullText, textAt, timeMarkAt } from '../../formats/documents/value-text
 import { type Document, firstItem, missing, nextItem, openBrace } from '../../formats/json/bytes.ts';
 import { plainNumber } from '../../formats/numbers.ts';
 import { numberText, tags } from '../../formats/sort-text.ts';
-import { comparableText, readableText, timeForms } from '../../formats/times/time.ts';
+import { comparableText, readableText, timeForms, withReadableDurations } from '../../formats/times/time.ts';
 import { groupLimits } from './limits.ts';
 
 // Groups keep values as *value texts*: the value's sortable encoding, plus a character that says which form of time it
@@ -53,7 +53,7 @@ export function wholeValue(path: Path, reached: Reached): string | undefined {
 export function jsonOfValue(text: string): string {
   const json = new SortTextReader(text).value();
   const form = timeForms[text.charCodeAt(text.length - 1) - 1];
-  return form === undefined ? json : `"${readableText(json.slice(1, -1), form)}"`;
+  return form === undefined ? withReadableDurations(json) : `"${readableText(json.slice(1, -1), form)}"`;
 }
 
 /**

@@ -5,7 +5,7 @@ import { epochDigits, type FieldType, isTimeText, plausibleSeconds } from '../..
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, missing, quote } from '../../formats/json/bytes.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
-import { hasNoFixedOrder, noFixedOrder } from '../../formats/times/spellings.ts';
+import { countryAdvice, dependsOnCountry } from '../../formats/times/spellings.ts';
 import { type FieldFilter, operatorsIn } from '../filter.ts';
 import type { Hint } from './field-check.ts';
 
@@ -71,8 +71,10 @@ export function spellingCheck({ name: field }: Path): TypeCheck {
     if (/^\d{4}-\d\d-\d\d/.test(value)) return true;
     const type = isTimeText(value) ? 'time' : parseDuration(value) !== undefined && !value.includes(':') && 'duration';
     // A short text may stand for a missing value, as `NA` does.
-    if (!type && !hasNoFixedOrder(value)) return value.length > 4;
-    const remedy = type ? `Give the field the type ${type} in the table's setting "types".` : `${noFixedOrder} in SQL.`;
+    if (!type && !dependsOnCountry(value)) return value.length > 4;
+    const remedy = type
+      ? `Give the field the type ${type} in the table's setting "types".`
+      : `${countryAdvice} in SQL.`;
     const message = `${shown(field)} holds text such as ${shown(value)}, which compares and sorts as text. ${remedy}`;
     return { code: 'time_as_text', field, message };
   };

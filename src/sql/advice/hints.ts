@@ -2,7 +2,7 @@
 
 import { shown } from '../../formats/documents/path.ts';
 import type { TypeName } from '../../formats/documents/types/field-type.ts';
-import { noFixedOrder } from '../../formats/times/spellings.ts';
+import { countryAdvice } from '../../formats/times/spellings.ts';
 import type { Contents, TableShape, WidenedColumn } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import type { Route } from '../routing/route.ts';
@@ -39,7 +39,7 @@ export function withHint(error: unknown, route: Route, shapes: readonly TableSha
     fixedHint(fault, route, shapes) ??
     nameHint(fault, route, shapes) ??
     typeHint(fault, route, shapes) ??
-    otherHint(fault, shapes);
+    otherHint(fault, route, shapes);
   return new SqlError({ ...fault, hint: hint ?? fault.hint });
 }
 
@@ -53,7 +53,11 @@ function fixedHint({ message }: SqlFault, { words }: Route, shapes: readonly Tab
 }
 
 /** Returns the right spelling of a field that the statement names in a way that SQL does not find. */
-function nameHint({ state, position }: SqlFault, { text }: Route, shapes: readonly TableShape[]): string | undefined {
+function nameHint(
+  { state, position, hint }: SqlFault,
+  { text }: Route,
+  shapes: readonly TableShape[],
+): string | undefined {
   if ((state !== '42703' && state !== '42P01') || position === undefined) return undefined;
   const rest = [...text].slice(position - 1, position + 500).join('');
   const [written = ''] = /^(?:"[^"]*"|[\p{L}\p{N}_$.])+/u.exec(rest) ?? [];
@@ -65,9 +69,11 @@ function nameHint({ state, position }: SqlFault, { text }: Route, shapes: readon
     for (const { columns, contents } of shapes) {
       const column = columns.find(({ name }) => name.toLowerCase() === sought);
       const right = column && qualifier + quoted(column.name);
-      if (right === written || (column !== undefined && parts.at(-1) === column.name && state === '42P01')) {
-        return undefined;
-      }
+      // If the name is spelled rightly, the column is merely out of reach there, and PostgreSQL's hint is better.
+      const folded = written.endsWith('"')
+        ? written.slice(written.lastIndexOf('"', written.length - 2) + 1, -1)
+        : parts.at(-1)!.toLowerCase();
+      if (folded === column?.name) return undefined;
       if (right !== undefined) return `A name with capitals or dots needs double quotes. Write ${right}.`;
       const paths = (contents?.looks.paths ?? []).map((path) => [path, path.toLowerCase()] as const);
       const [path] =
@@ -78,7 +84,7 @@ function nameHint({ state, position }: SqlFault, { text }: Route, shapes: readon
       return `The field ${shown(path!)} is inside a JSON column. Write ${member}, or take the items of an array with json_array_elements.`;
     }
   }
-  const isQuoted = state === '42703' && /^"[^"]*"$/.test(written);
+  const isQuoted = state === '42703' && hint === undefined && /^"[^"]*"$/.test(written);
   return isQuoted
     ? `Double quotes enclose a name. For a text, write '${written.slice(1, -1).replaceAll("'", "''")}'.`
     : undefined;
@@ -102,8 +108,8 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
         field !== undefined && odd?.usual !== 'time' && /^(number|epoch)/.test(contents!.looks.of(field) ?? '');
       if (odd !== undefined) sentences.push(aboutWidened(table, hasNumerals ? { ...odd, usual: 'numeral' } : odd));
       if (contents === undefined || field === undefined) continue;
-      if (contents.looks.of(field) === 'dayAndMonth') {
-        sentences.push(`${quoted(name)} holds dates as text. ${noFixedOrder}.`);
+      if (contents.looks.of(field) === 'localSpelling') {
+        sentences.push(`${quoted(name)} holds a time as text. ${countryAdvice}.`);
       }
       const members = isOfCast ? contents.looks.paths.filter((path) => isNamedMember(path, field, route)) : [];
       const isScalar = type === 'text' || odd !== undefined || (type !== 'json' && wantsTime);
@@ -126,12 +132,12 @@ function neededType(contents: Contents, path: string, wantsTime: boolean): TypeN
   const declared = typeOf(contents, path);
   if (declared !== undefined) return contents.hasStrictColumns ? undefined : declared;
   const look = contents.looks.of(path);
-  return look === 'dayAndMonth' ? undefined : look?.startsWith('epoch') && !wantsTime ? 'number' : look;
+  return look === 'localSpelling' ? undefined : look?.startsWith('epoch') && !wantsTime ? 'number' : look;
 }
 
 /** Whether the statement gives the column to a function or an operator of texts, which would fail on another type. */
 function isUsedAsText(name: string, { text }: Route): boolean {
-  const column = `"?${name.replace(/[^\p{L}\p{N}_]/gu, '.')}\\b"?`;
+  const column = `"?${patternOf(name)}\\b"?`;
   const functions = 'substr\\w*|left|right|length|lower|upper|[lr]pad|split_part|replace|\\w*trim|to_date';
   return new RegExp(`\\b${column}\\s*(not\\s+)?(i?like\\b|!?~)|\\b(${functions})\\(\\s*(\\w+\\.)?${column}`, 'iu').test(
     text,
@@ -167,7 +173,7 @@ function usualValues({ name, type, usual }: WidenedColumn): string {
   return `case when ${test} then ${text}::${target} end`;
 }
 
-function otherHint({ state, message }: SqlFault, shapes: readonly TableShape[]): string | undefined {
+function otherHint({ state, message }: SqlFault, { text }: Route, shapes: readonly TableShape[]): string | undefined {
   if (state === '42883' && /^operator .*\bjson\b|operator for type json$/.test(message)) return jsonHint;
   const isStrict = shapes.some(({ contents }) => contents?.hasStrictColumns);
   if (isStrict && castStates.has(state) && /^invalid input syntax .*: "\D*"$/.test(message)) {
@@ -180,5 +186,15 @@ function otherHint({ state, message }: SqlFault, shapes: readonly TableShape[]):
   if (alias === undefined || !shapes.some(({ columns }) => columns.some(({ name }) => name === column))) {
     return undefined;
   }
-  return `The primary key of each table is _key. If each group has one row of the table, add ${quoted(alias)}._key to GROUP BY. Otherwise write any_value(${quoted(alias)}.${quoted(column!)}).`;
+  const anyValue = `write any_value(${quoted(alias)}.${quoted(column!)}).`;
+  // A subquery has no primary key.
+  if (new RegExp(`\\)\\s*(as\\s+)?"?${patternOf(alias)}\\b|\\bwith\\b`, 'iu').test(text)) {
+    return `Add the column to GROUP BY, or ${anyValue}`;
+  }
+  return `The primary key of each table is _key. If each group has one row of the table, add ${quoted(alias)}._key to GROUP BY. Otherwise ${anyValue}`;
+}
+
+/** Returns a pattern that matches the name. Its special characters match any character. */
+function patternOf(name: string): string {
+  return name.replace(/[^\p{L}\p{N}_]/gu, '.');
 }

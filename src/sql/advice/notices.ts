@@ -3,7 +3,7 @@
 
 import { shown } from '../../formats/documents/path.ts';
 import type { TypeName } from '../../formats/documents/types/field-type.ts';
-import { noFixedOrder } from '../../formats/times/spellings.ts';
+import { countryAdvice } from '../../formats/times/spellings.ts';
 import { unfilledAdvice } from '../../query/hints/unfilled.ts';
 import type { ColumnType, Contents, FieldFacts, TableShape } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
@@ -45,6 +45,8 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] 
     if (table === undefined) continue;
     const message = `Without quotes, ${word} is a function, and not the column of "${table.name}".`;
     const hint = `Write "${word}" in double quotes for the column`;
+    // A statement that also names the column knows the difference.
+    if (ofColumns.some((use) => use.kind !== 'read' && columnOf(use, run)?.name === word)) continue;
     if (word === 'user') {
       throw new SqlError({ state: '42702', message, hint: `${hint}, or current_user for the login.` });
     }
@@ -84,6 +86,11 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
         `Records of an older schema lack ${shown(unfilled)}, so ${title} is NULL or incomplete in them. ${unfilledAdvice}`,
       ];
     }
+    if (facts.isRounded) {
+      return [
+        `The numbers of ${title} differ so much in size that they are rounded to ${column.type}. Correct the largest.`,
+      ];
+    }
     if (!facts.hasUnfit) return undefined;
     const arrays = facts.hasUnfitArrays ? ' Some are arrays, whose items a filter would test.' : '';
     return [
@@ -103,7 +110,8 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, facts
   const field = [facts.field, ...(steps ?? [])].join('.');
   const declared = typeOf(contents, field);
   const look = contents.looks.of(field);
-  if (look === 'dayAndMonth') return [`${title} holds dates as text, which do not sort as dates. ${noFixedOrder}.`];
+  if (look === 'localSpelling')
+    return [`${title} holds text that does not sort as the time that it means. ${countryAdvice}.`];
   if (kind === 'sorted' && look === 'time' && contents.looks.sortsAsText(field)) return undefined;
   // A number in a field without a type may be an id, although it is as large as a count of seconds since 1970.
   const seeming: TypeName | undefined = look?.startsWith('epoch') ? 'number' : look;

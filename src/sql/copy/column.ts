@@ -150,6 +150,7 @@ export class Column {
     return {
       field: this.#path,
       isInferredInteger: isInteger && !this.#wasDeclaredInteger,
+      isRounded: this.type.startsWith('numeric') && !this.#numbers.fits,
       hasUnfit: has(kinds.unfit) || has(kinds.unfitArray),
       hasUnfitArrays: has(kinds.unfitArray),
     };

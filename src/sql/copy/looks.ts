@@ -4,15 +4,15 @@ import { visitLeaves } from '../../formats/documents/types/leaves.ts';
 import { timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, quote, skipValue } from '../../formats/json/bytes.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
-import { hasNoFixedOrder } from '../../formats/times/spellings.ts';
+import { dependsOnCountry } from '../../formats/times/spellings.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import { addToCount, getOrAdd } from '../../runtime/maps.ts';
 
 /**
- * The type that a field's values seem to have. `dayAndMonth` stands for dates such as `03/01/2026`, which no type
+ * The type that a field's values seem to have. `localSpelling` stands for dates such as `03/01/2026`, which no type
  * reads.
  */
-export type Look = TypeName | 'dayAndMonth';
+export type Look = TypeName | 'localSpelling';
 
 interface Seen {
   readonly counts: Map<Look | undefined, number>;
@@ -87,6 +87,6 @@ function textAt(document: Document, at: number): string {
 function lookOf(text: string): Look | undefined {
   if (numberText.test(text)) return epochUnitOf(text) ?? 'number';
   if (isTimeText(text)) return 'time';
-  if (hasNoFixedOrder(text)) return 'dayAndMonth';
+  if (dependsOnCountry(text)) return 'localSpelling';
   return text.includes(':') || parseDuration(text) === undefined ? undefined : 'duration';
 }

@@ -34,10 +34,15 @@ export class Numbers {
     return this.#areDoubles;
   }
 
+  /** Whether a decimal of DuckDB can hold all numbers seen so far exactly. */
+  get fits(): boolean {
+    return this.#wholeDigits + this.#neededScale <= digitsMax;
+  }
+
   get type(): ColumnType {
     const whole = this.#wholeDigits;
     if (this.#scale === 0 && this.#integerBits < 128) return this.#integerBits === 32 ? 'integer' : 'bigint';
-    const fits = whole + this.#neededScale <= digitsMax;
+    const { fits } = this;
     const areFloats = this.#areDoubles && (!fits || (this.#neededScale > amountScaleMax && !this.#areDecimals));
     if (areFloats && !this.#isAlwaysNumeric) return 'double precision';
     if (!fits && !this.mayRound) return 'json';

@@ -44,6 +44,8 @@ export interface FieldFacts {
   readonly field: string;
   /** Whether the column has a type of integers only because no row has a fraction. */
   readonly isInferredInteger: boolean;
+  /** Whether the column has dropped digits after the point, because a `numeric` has at most 38 digits. */
+  readonly isRounded: boolean;
   /** Whether some values in or below the field are NULL because they do not fit their type. */
   readonly hasUnfit: boolean;
   /** Whether some of the values that do not fit are arrays. */

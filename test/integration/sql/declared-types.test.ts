@@ -191,6 +191,9 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         const mended = await run(sql.replace('$', form.exec(advice)![1]!));
         expect(mended, `${wrong}: ${advice}`).to.deep.equal({ rows: [[right]], advice: '' });
       }
+      expect((await run('select "faire" from flights')).advice).to.include('Perhaps you meant');
+      expect((await run('select fare from (select id from flights) f')).advice).not.to.include('quotes');
+      expect((await run('select count(*) from flights where "user" = user')).rows).to.deep.equal([[0]]);
       expect((await run('select max(day) from flights')).advice).to.include('to_timestamp');
       expect(await run('select max(departed) from flights')).to.deep.equal({
         rows: [['2026-03-01T12:00:00Z']],

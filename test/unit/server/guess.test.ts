@@ -460,7 +460,7 @@ describe('the suggested configuration file', () => {
   });
 
   it('has the settings of each table, and leaves out those that a node would refuse', () => {
-    const settings = { keyFormat: 'long', valueFormat: 'json', rows: 'records', since: 5_400_000 } as const;
+    const settings = { keyFormat: 'long', valueFormat: 'connect', rows: 'records', since: 5_400_000 } as const;
     const flags = { newestSchema: true, strictColumns: true };
     const types = { ts: 'time', '@a.b c': 'epoch_ms' } as const;
     const yaml = suggestedYaml(configOf({}), [

@@ -21,7 +21,9 @@ describe('the type of a field', () => {
     const property = fc.property(dates, lengths, zones, damages, (date, length, zone, [at, character]) => {
       const text = `${date.toISOString().slice(0, -1)}4567891`.slice(0, length) + zone;
       const json = J(at < text.length ? text.slice(0, at) + character + text.slice(at + 1) : text);
-      expect(converted('time', json) ?? json).to.equal(timeTextJson(json, 'queried'));
+      // Unlike a schema, the type cuts what is finer than a nanosecond.
+      const [cut, whole] = [json.replace(/(\.\d{9})\d+/, '$1'), json].map((each) => timeTextJson(each, 'queried'));
+      expect(converted('time', json) ?? json).to.be.oneOf(json.includes('.') ? [cut, whole] : [whole]);
     });
     fc.assert(property, { numRuns: 3_000 });
     const leapDays = ['1900', '2000', '2024', '2026'].map((year) => converted('time', `"${year}-02-29"`) !== undefined);
@@ -54,7 +56,7 @@ describe('the type of a field', () => {
     const unfit: Partial<Record<TypeName, string[]>> = {
       number: ['"0x10"', '" 5"', '"NaN"'],
       time: ['1772359200', '"2026-02-30"', '"\\"2026-03-01"'],
-      epoch_s: ['1772359200000', '1.0000000001', '1e9999', '"2026-03-01"'],
+      epoch_s: ['1772359200000', '1e9999', '"2026-03-01"'],
     };
     for (const [type, values] of Object.entries(unfit)) {
       for (const json of [...never, ...values]) expect(converted(type as TypeName, json), json).to.equal(undefined);

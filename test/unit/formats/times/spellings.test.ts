@@ -1,8 +1,11 @@
 import { expect } from 'chai';
 import { FieldType, type TypeName } from '../../../../src/formats/documents/types/field-type.ts';
+import { textAt } from '../../../../src/formats/documents/value-text.ts';
 import { documentOf } from '../../../../src/formats/json/bytes.ts';
+import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { readableText, timeForms } from '../../../../src/formats/times/time.ts';
 import { Filter } from '../../../../src/query/filter.ts';
+import { jsonOfValue } from '../../../../src/query/groups/value-texts.ts';
 
 function read(type: TypeName, json: string): string | undefined {
   const converted = new FieldType(type).convert(documentOf(json), 0);
@@ -19,6 +22,7 @@ describe('the spellings that a type reads', () => {
       '2026-03-01 11:00:00 +0100 CET m=+0.000012',
       '2026/3/1 10:00:00 UTC',
       '20260301T100000Z',
+      'Mar 1, 2026 12:00:00 PM +0200',
       'Sun, 01 Mar 2026 10:00:00 GMT',
       'Sun Mar 01 2026 05:00:00 GMT-0500 (Eastern Standard Time)',
       'Sun Mar  1 10:00:00 UTC 2026',
@@ -28,6 +32,7 @@ describe('the spellings that a type reads', () => {
       expect(read('time', JSON.stringify(text)), text).to.equal('2026-03-01T10:00:00.000Z');
     }
     expect(read('time', '"2026\\/03\\/01"')).to.equal('2026-03-01');
+    expect(read('time', '"0044-03-15 10:00:00+00:00 BC"')).to.equal('-000043-03-15T10:00:00.000Z');
     expect(read('epoch_ms', '1772359200000.1234567')).to.equal('2026-03-01T10:00:00.000123456Z');
   });
 
@@ -59,6 +64,21 @@ describe('the spellings that a type reads', () => {
     ]) {
       expect(read('duration', JSON.stringify(text)), text).to.equal(seconds);
     }
+  });
+
+  it('leave the durations inside an array or object as they are written', () => {
+    const schema =
+      'syntax = "proto3"; import "google/protobuf/duration.proto"; message M { repeated google.protobuf.Duration ds = 1; }';
+    const codec = protobufCodec(schema, []);
+    const row = documentOf(codec.queried!(codec.write('{"ds":["9s","-1.500s"]}')), true);
+    const finds = (ds: unknown) => Filter.parse(JSON.stringify({ ds })).matches(row);
+    expect([['9s', '-1.500s'], { $in: [['9s', '-1.500s'], 1] }, { $gt: '10s' }, ['9s']].map(finds)).to.deep.equal([
+      true,
+      true,
+      false,
+      false,
+    ]);
+    expect(jsonOfValue(`${textAt(row, 0)}\0`)).to.equal('{"ds":["9s","-1.500s"]}');
   });
 
   it('are still found by their own text', () => {
