@@ -203,12 +203,16 @@ export class SqlService {
     const rights = client.rights();
     checkSize(call);
     if (this.#isStopped) throw shuttingDown();
+    // A process that was started without getting a job would never go idle, so this check comes first.
+    options.pins?.check();
     const process = this.#processes.get(rights) ?? this.#start(rights);
     this.#processes.delete(rights);
     this.#processes.set(rights, process);
     const { timeoutMs, idleMs, clock } = this.#options;
     const common = { process, client, rights, timeoutMs, idleMs, clock };
-    const transaction = options.pins?.use(() => new Job({ ...common, signal: new AbortController().signal }));
+    const transaction = options.pins?.use(
+      () => new Job({ ...common, isTransaction: true, signal: new AbortController().signal }),
+    );
     return new Job({ ...options, ...common, transaction });
   }
 

@@ -499,7 +499,12 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     await write('{"n":"many"}');
     expect(await client.query(copy)).to.deep.equal(['E ERROR 0A000', 'Z I']);
     expect(client.fault.H).to.include('pg_clear_cache');
-    // The client has asked for the columns of `text` itself, as ADBC does before each COPY.
+    await client.query("select atttypid from pg_attribute where attrelid = 'orders'::regclass");
+    for (const stale of [copy, 'copy loose to stdout binary', `copy (${text}) to stdout binary`]) {
+      expect(await client.query(stale), stale).to.deep.equal(['E ERROR 0A000', 'Z I']);
+    }
+    // ADBC asks for the columns of its query before each COPY.
+    await client.ask(parse(text), ask('S'), sync);
     for (const harmless of [
       'copy loose (_key) to stdout binary',
       'copy loose (n) to stdout',

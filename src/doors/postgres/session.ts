@@ -87,8 +87,8 @@ export class Session {
   readonly #portals = new Map<string, Portal>();
   /** The types of columns that the catalogue has last shown to the client, by table. */
   readonly #listedTypes = new Map<string, ReadonlyMap<string, string>>();
-  /** The text of the last query whose columns the client has asked for. */
-  #lastDescribed: string | undefined;
+  /** The last query whose columns the client has asked for. */
+  #lastDescribed: { readonly text: string; readonly columns: readonly ResultColumn[] } | undefined;
   #listedCount = 0;
   #areSettingsChecked = false;
 
@@ -98,7 +98,8 @@ export class Session {
   }
 
   get heldBytes(): number {
-    let sum = this.transaction.heldBytes + (this.#lastDescribed?.length ?? 0) + this.#listedCount * columnBytes;
+    const { text = '', columns = [] } = this.#lastDescribed ?? {};
+    let sum = this.transaction.heldBytes + text.length + (this.#listedCount + columns.length) * columnBytes;
     for (const { bytes, told = [] } of this.#statements.values()) sum += bytes + told.length * columnBytes;
     for (const { bytes, rows } of this.#portals.values()) {
       sum += bytes + (rows === undefined ? 0 : rows.heldBytes + rows.columns.length * columnBytes);
@@ -201,7 +202,7 @@ export class Session {
     const statement = { text, parameterTypes: prepared.parameterTypes, settings: await this.#settings(signal) };
     const options = this.#runOptions(this.#pinsFor(parsed), signal);
     const { parameterTypes, columns } = await sql.describe(client, statement, options).catch(failAt(offset));
-    if (parsed.kind === 'query') this.#lastDescribed = text.trim();
+    if (parsed.kind === 'query') this.#lastDescribed = { text: text.trim(), columns };
     prepared.parameterTypes = parameterTypes;
     return parsed.kind === 'declare' ? undefined : columns;
   }
@@ -229,10 +230,16 @@ export class Session {
   async openCopy(copy: Copy, portal: Portal, signal: AbortSignal): Promise<Rows> {
     const { query, form } = copy;
     const isBinary = form.format === 'binary';
-    // A client that has not just asked for the query's columns decodes binary rows by the catalogue's types.
-    const isDescribed = this.#lastDescribed !== undefined && query.text.includes(this.#lastDescribed);
-    const listedTypes = isBinary && !isDescribed ? this.#listedTypes : undefined;
+    // Binary rows do not name their types. A client takes those from the query's description, or else from the catalogue.
+    const last = this.#lastDescribed;
+    const described = isBinary && last !== undefined && query.text.includes(last.text) ? last.columns : undefined;
+    const listedTypes = isBinary && described === undefined ? this.#listedTypes : undefined;
     portal.rows = await this.#run(query, { binary: [isBinary], listedTypes }, signal, this.#pinsFor(copy));
+    const { columns } = portal.rows;
+    if (described?.some(({ name, typeOid }, i) => columns[i]?.name === name && columns[i].typeOid !== typeOid)) {
+      portal.rows.close();
+      throw failure('0A000', 'cached plan must not change result type', 'A column has widened. Run the query again.');
+    }
     return portal.rows;
   }
 

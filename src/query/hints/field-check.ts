@@ -3,7 +3,7 @@ import { Constant } from '../../formats/documents/constant.ts';
 import { hexIdOf } from '../../formats/documents/hex-id.ts';
 import { type Path, shown, type Visitor } from '../../formats/documents/path.ts';
 import { momentAt } from '../../formats/documents/time-value.ts';
-import { epochDigits, plausibleSeconds } from '../../formats/documents/types/field-type.ts';
+import { epochUnitOf } from '../../formats/documents/types/field-type.ts';
 import { type Kind, kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import { itemsOf } from '../../formats/json/text.ts';
@@ -283,10 +283,7 @@ function adviceOn(held: string, kind: Kind, constant: string, needsText: boolean
 
 /** Names the type that makes a time of a number such as `example`. Any other unit would give a wrong result. */
 function epochAdvice(example: string): string {
-  const number = Number(example.replaceAll('"', ''));
-  const { from, to } = plausibleSeconds;
-  const [type] =
-    [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits) ?? [];
+  const type = epochUnitOf(example);
   const which = type === undefined ? 'a type such as epoch_s or epoch_ms' : `the type ${type}`;
   return `If the field counts from 1970, give it ${which} in the table's setting "types".`;
 }

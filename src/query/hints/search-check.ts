@@ -110,11 +110,13 @@ function conditionsIn(text: string): Condition[] {
   const inner = text.trim().replace(/^\{|,$/g, '');
   const object = [`{${inner}`, `{${inner}}`].find(isJson);
   if (object !== undefined) return membersOf(object);
-  const [, field, , sign = '=', given = ''] = comparison.exec(inner.replace(/\}$/, '')) ?? [];
+  const [, field, , sign = '=', given = ''] =
+    comparison.exec(inner.includes('{') ? inner : inner.replace(/\}$/, '')) ?? [];
   if (field === undefined) return [];
   // A search box takes the quotes off the first of the pasted words, and a selection may end before a closing quote.
   const quoted = /^["'](.*?)["']?$/s.exec(given)?.[1];
   const value = literal.test(given) || isJson(given) ? given : JSON.stringify(quoted ?? given);
+  if (value.startsWith('{')) return sign === '=' ? [[field, value]] : [];
   const isOfList = value.startsWith('[') && sign !== '=';
   return isOfList ? [] : [[field, membersOf(filterOf([`x${sign}${value}`], () => new Error()))[0]![1]]];
 }

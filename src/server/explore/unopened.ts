@@ -1,3 +1,4 @@
+import type { ListedTopic } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import type { Unopened } from '../../node/tables.ts';
 import { pause } from '../../runtime/clock.ts';
@@ -22,6 +23,7 @@ const lookEveryMs = 20;
 export function unopenedTopics(parts: UnopenedParts): Unopened {
   const { topics, open, kafka, clock } = parts;
   let listed = { names: [] as readonly string[], untilMs: 0 };
+  let counted = { all: [] as readonly ListedTopic[], untilMs: 0 };
   return {
     async names() {
       if (clock.monotonicMs() < listed.untilMs) return listed.names;
@@ -35,8 +37,10 @@ export function unopenedTopics(parts: UnopenedParts): Unopened {
     openLog: (name, signal) => topics.openLog(name, signal),
     samples: (names, signal) => sampleTopics(parts, names, signal),
     async recordCounts() {
-      const all = await kafka.listTopics();
-      return new Map(all.flatMap(({ name, records }) => (records === undefined ? [] : [[name, records]])));
+      if (clock.monotonicMs() >= counted.untilMs) {
+        counted = { all: await kafka.listTopics(), untilMs: clock.monotonicMs() + namesLastMs };
+      }
+      return new Map(counted.all.flatMap(({ name, records }) => (records === undefined ? [] : [[name, records]])));
     },
     doubtsOf: (name) => open.about(name)?.notes ?? [],
     async open(name, signal) {

@@ -21,6 +21,8 @@ const estimateColumns = /^(reltuples|n_live_tup|pg_stat_get_live_tuples)$/;
 const estimateRelations = /^pg_(class|stat_(all|user)_tables)$/;
 /** Tools write these constants for schemas and for kinds of relations, whatever topics have such names. */
 const commonConstants = /^(.|public|pg_catalog|information_schema)$/;
+/** Matches a text with which a statement may select other tables than the one of that name, as in `<> 'orders'`. */
+const widerThanName = /(?:<>|!=|~\*?|\bnot\s+(?:in\s*\(|i?like))\s*'([^^'][^']*)'/gi;
 /**
  * The number of a file that does not exist. Stand-in tables point to it, so a statement that reads one fails instead of
  * finding no rows. PostgreSQL opens a table's file when it plans the statement.
@@ -31,6 +33,8 @@ const tablesAtOnce = 50;
 
 /** Names the tables whose columns a statement on the catalogue needs, by the way in which they are found. */
 export interface Concerned {
+  /** The tables whose columns the statement may show. */
+  readonly asked: readonly string[];
   readonly read: readonly string[];
   readonly sampled: readonly string[];
 }
@@ -126,9 +130,8 @@ export class Catalogue {
    * table is read if its name or OID appears in the statement's constants or parameters. If the statement names no
    * table, or has a pattern, the others are sampled.
    */
-  concerned(tables: readonly ListedTable[], { constants }: Route, { parameters = [] }: Statement): Concerned {
-    if (tables.every(({ isOpen }) => isOpen)) return { read: tables.map(({ name }) => name), sampled: [] };
-    const texts = [...constants, ...parameters.flatMap(readingsOf)];
+  concerned(tables: readonly ListedTable[], route: Route, { parameters = [] }: Statement): Concerned {
+    const texts = [...route.constants, ...parameters.flatMap(readingsOf)];
     const words = new Set(texts.flatMap((text) => text.replaceAll('\\', '').split(/[^\w.~-]+/)));
     const text = "select relname, oid from pg_class where relnamespace = 'public'::regnamespace";
     for (const [name, oid] of this.#postgres.rows({ text }) as string[][]) {
@@ -136,19 +139,23 @@ export class Catalogue {
     }
     const isNamed = ({ name }: ListedTable): boolean => words.has(name) || words.has(shortName(name));
     const isRead = (table: ListedTable): boolean => table.isOpen || isNamed(table);
+    const excluded = [...route.text.matchAll(widerThanName)].flatMap(([, name]) => name!.split(/[^\w.~-]+/));
     const isSpecific =
       tables.some((table) => isNamed(table) && !commonConstants.test(table.name)) &&
-      !texts.some((each) => /[\w.-]%/.test(each));
-    const sampled = isSpecific ? [] : tables.filter((table) => !isRead(table));
-    return { read: tables.filter(isRead).map(({ name }) => name), sampled: sampled.map(({ name }) => name) };
+      !tables.some(({ name }) => excluded.includes(name)) &&
+      !texts.some((each) => /[\w.-]%|%[\w.-]/.test(each));
+    const namesOf = (test: (table: ListedTable) => boolean): string[] => tables.filter(test).map(({ name }) => name);
+    return {
+      read: namesOf(isRead),
+      sampled: namesOf((table) => !isSpecific && !isRead(table)),
+      asked: namesOf((table) => !isSpecific || isNamed(table)),
+    };
   }
 
   /** Runs a statement that names none of our tables. */
-  answer(statement: Statement, { words }: Route): Answer {
-    // Passing the door's settings costs PGlite two statements, so only the functions that need them get them.
-    const isAboutSettings = words.has('set_config') || words.has('current_setting');
+  answer(statement: Statement): Answer {
     try {
-      return this.#postgres.answer(isAboutSettings ? statement : { ...statement, ownSettings: undefined });
+      return this.#postgres.answer(statement);
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       const { state, message } = error.fault;

@@ -173,8 +173,8 @@ export class Postgres {
    * Runs a client's statement under the read-only database role `reader`, and returns its columns and rows. The result
    * is limited in size. Throws a `SqlError`.
    */
-  answer({ text, parameterTypes = [], parameters = [], binary = [], settings, ownSettings }: Statement): Answer {
-    this.#use('reader', ownSettings ? { ...settings, [ownSettingsName]: JSON.stringify(ownSettings) } : settings);
+  answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Answer {
+    this.#use('reader', settings);
     const rest = [serialize.describe({ type: 'P' }), serialize.execute({ rows: rowsMax + 1 })];
     return this.#run(text, parameterTypes, parameters, binary, rest);
   }
@@ -273,6 +273,15 @@ export class Postgres {
     }
     return reply;
   }
+}
+
+/**
+ * Returns the settings with which PGlite runs a statement that has these words. Passing the door's own settings costs
+ * PGlite two statements, so only the functions that need them get them.
+ */
+export function settingsFor({ settings, ownSettings }: Statement, words: ReadonlySet<string>): Settings | undefined {
+  const needsOwn = ownSettings !== undefined && (words.has('set_config') || words.has('current_setting'));
+  return needsOwn ? { ...settings, [ownSettingsName]: JSON.stringify(ownSettings) } : settings;
 }
 
 function broken(): SqlError {

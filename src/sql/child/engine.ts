@@ -5,7 +5,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { withHint } from '../advice/hints.ts';
 import { binaryForms } from '../binary-forms.ts';
 import { Catalogue, type Concerned } from '../catalogue/catalogue.ts';
-import { Postgres } from '../catalogue/postgres.ts';
+import { Postgres, settingsFor } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { firstNotices } from '../limits.ts';
@@ -91,7 +91,7 @@ export class Engine {
       if (call.kind === 'split') return cached(this.#splits, text, () => treesOf(text).map(parsedOf));
       for (const [name, value] of Object.entries(call.statement.settings ?? {})) checkSetting(name, value);
       const route = cached(this.#routes, text, () => routeOf(text));
-      const statement = { ...call.statement, text: route.text };
+      const statement = { ...call.statement, text: route.text, settings: settingsFor(call.statement, route.words) };
       return await this.#withTables<Replies['run' | 'describe']>(route, task, (tables) =>
         call.kind === 'run'
           ? this.#run(statement, route, { tables, pinned }, task)
@@ -212,10 +212,8 @@ export class Engine {
     const needs = catalogue.needsOf(route);
     const tables = needs === 'nothing' ? undefined : await tablesFor(task);
     if (tables !== undefined) catalogue.list(tables);
-    const { shapes, notices } =
-      needs === 'columns'
-        ? await this.#columns(catalogue.concerned(tables!, route, statement), pinned, task)
-        : { shapes: [], notices: [] };
+    const concerned = needs === 'columns' ? catalogue.concerned(tables!, route, statement) : undefined;
+    const { shapes, notices } = concerned ? await this.#columns(concerned, pinned, task) : { shapes: [], notices: [] };
     const estimates = catalogue.needsEstimates(route)
       ? await task.ask<Map<string, number> | undefined>({ kind: 'estimates' })
       : undefined;
@@ -224,10 +222,11 @@ export class Engine {
     // Nothing is awaited from here to the answer, because another statement could define other columns meanwhile.
     for (const shape of shapes) catalogue.define(shape);
     if (estimates !== undefined) catalogue.estimate(estimates);
-    const { columns, rows, changes } = catalogue.answer(statement, route);
+    const { columns, rows, changes } = catalogue.answer(statement);
     const chunks = [rows];
     const batches = new Batches(async () => chunks.pop());
-    const listedTypes = statement.ownSettings && listedTypesOf(shapes);
+    const listedTypes =
+      statement.ownSettings && listedTypesOf(shapes.filter(({ name }) => concerned!.asked.includes(name)));
     return this.#begin(task, () => batches.next(), {
       columns: catalogue.named(columns),
       positions: {},

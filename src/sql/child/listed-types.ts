@@ -10,12 +10,12 @@ export function listedTypesOf(shapes: readonly TableShape[]): ListedTypes {
   return new Map(shapes.map(({ name, columns }) => [name, new Map(columns.map((each) => [each.name, each.type]))]));
 }
 
-/** Throws if a column whose name is among `words` has another type than the catalogue has listed. */
+/** Throws if a column that the statement's `words` may mean has another type than the catalogue has listed. */
 export function checkListedTypes(listed: ListedTypes | undefined, table: TableShape, words: ReadonlySet<string>): void {
   const types = listed?.get(table.name);
   for (const { name, type } of types === undefined ? [] : table.columns) {
     const former = types!.get(name) ?? type;
-    if (former === type || type.startsWith(`${former}(`) || !words.has(name)) continue;
+    if (former === type || type.startsWith(`${former}(`) || !(words.has(name) || words.has('*'))) continue;
     throw new SqlError({
       state: '0A000',
       message: `The column ${quoted(name)} of "${table.name}" has the type ${type}, but had ${former} when this connection listed it.`,

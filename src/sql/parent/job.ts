@@ -74,6 +74,7 @@ interface JobOptions extends StatementOptions {
   readonly process: SqlProcess;
   /** The job that keeps the pinned tables of the statement's transaction. */
   readonly transaction?: Job | undefined;
+  readonly isTransaction?: boolean;
   readonly client: SqlClient;
   /** The `SqlClient.rights` for which the process was started. */
   readonly rights: string;
@@ -149,6 +150,10 @@ export class Job implements JobEvents {
       this.onEnd(error as Error);
       throw error;
     }
+  }
+
+  get isTransaction(): boolean {
+    return this.#options.isTransaction ?? false;
   }
 
   get unreadMs(): number {
@@ -232,6 +237,8 @@ export class Job implements JobEvents {
       this.#topics ??= Promise.all(tables.map(async (each) => (await find(each)).topic));
       const topics = await this.#topics;
       const found = await find(name);
+      // A statement on the catalogue pins nothing, so its transaction must not remember the table.
+      if (tables.length === 0 && this.#options.transaction !== undefined) return found;
       if (!this.#definitions.has(name)) this.#definitions.set(name, definitionOf(found));
       this.tables.set(name, {
         name,

@@ -13,19 +13,23 @@ export class Pins {
   readonly id = randomUUID();
   #job: Job | undefined;
 
-  /** Returns the job that keeps the tables, for another statement. `open` makes that job if there is none. */
-  use(open: () => Job): Job {
+  /** Throws if the transaction has pinned tables, and has lost them. */
+  check(): void {
     const job = this.#job;
     try {
       job?.checkRights();
     } catch {
       // The check has ended the job, which is handled below.
     }
-    if (job?.ended.aborted === false) return job;
-    if (job !== undefined && job.tables.size > 0) {
+    if (job?.ended.aborted && job.tables.size > 0) {
       const cause = job.ended.reason as Error;
       throw lostPins(cause instanceof BitacoraError ? cause.detail : cause.message);
     }
+  }
+
+  /** Returns the job that keeps the tables, for another statement. `open` makes that job if there is none. */
+  use(open: () => Job): Job {
+    if (this.#job?.ended.aborted === false) return this.#job;
     this.#job = open();
     // A failure ends the job. The statement's own call follows this one, and then fails too.
     this.#job.call({ kind: 'begin', transaction: this.id }).catch(() => {});

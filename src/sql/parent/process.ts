@@ -20,6 +20,8 @@ export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
 /** A job as a `SqlProcess` sees it, with the callbacks by which the process reports events. */
 export interface JobEvents {
+  /** Whether the job keeps the pinned tables of a transaction. Otherwise it is a statement. */
+  readonly isTransaction: boolean;
   /** How long ago the job's client last asked for rows or got some. It is 0 while a call is under way. */
   readonly unreadMs: number;
   /**
@@ -47,6 +49,7 @@ export interface SqlProcessOptions {
  * must stay free for short calls.
  */
 const runningMax = 3;
+/** The limit holds for statements and for transactions apart, so that the statement which ends a transaction has room. */
 const jobsMax = 100;
 /**
  * The SQL process is killed if a cancelled call is still running after this long. That happens if the call is in
@@ -114,9 +117,13 @@ export class SqlProcess {
 
   /** Returns the id of a new job. */
   open(events: JobEvents): number {
-    if (this.#jobs.size >= jobsMax) {
-      const message = `Clients with these rights have ${jobsMax} statements that run, wait, or have rows left to read. A transaction with REPEATABLE READ counts as one.`;
-      throw new SqlError({ state: '53300', message, hint: 'Close cursors, end transactions, or try again later.' });
+    const { isTransaction } = events;
+    if ([...this.#jobs.values()].filter((job) => job.isTransaction === isTransaction).length >= jobsMax) {
+      const what = isTransaction
+        ? 'transactions with REPEATABLE READ'
+        : 'statements that run, wait, or have rows left to read';
+      const hint = `${isTransaction ? 'End transactions' : 'Close cursors'}, or try again later.`;
+      throw new SqlError({ state: '53300', message: `Clients with these rights have ${jobsMax} ${what}.`, hint });
     }
     this.#cancelIdle();
     this.#jobs.set(++this.#lastJob, events);

@@ -133,6 +133,14 @@ describe('an open SQL result', function () {
     await until(async () => (await node.metric('bitacora_sql_open_statements')) === 0);
   });
 
+  it('leaves room for statements beside the most transactions, whose settings a statement on tables sees', async () => {
+    const open = await Promise.all(Array.from({ length: 100 }, () => inTransaction('ana', repeatable)));
+    for (const client of open) await client.query('select 1');
+    const setting = "select current_setting('transaction_isolation') from staff limit 1";
+    expect(await open[0]!.query(setting)).to.include('D repeatable read');
+    for (const client of open) expect(await client.query('COMMIT TRANSACTION')).to.include('C COMMIT');
+  });
+
   it('ends when one of its views changes, and only then', async () => {
     const endless = 'select pay from narrowed, generate_series(1, 1000000000)';
     const ending = {

@@ -4,7 +4,7 @@ import type { ReadStream } from 'node:tty';
 import { kafkaOptions } from '../../../kafka/settings/kafka-options.ts';
 import { FatalError } from '../../../runtime/errors.ts';
 import { flagOf, UsageError } from '../../../runtime/options/read-options.ts';
-import { scriptInUtf8, TextError } from '../../../runtime/text-file.ts';
+import { decodeLoosely, scriptInUtf8, TextError } from '../../../runtime/text-file.ts';
 import { registryOptions } from '../../../server/config/registry-options.ts';
 import { command } from '../../command.ts';
 import { readerOptions } from '../explore-command.ts';
@@ -65,7 +65,11 @@ function statementsIn(bytes: Buffer): Piece[] {
   try {
     script = scriptInUtf8(bytes).toString();
   } catch (error) {
-    throw error instanceof TextError ? new FatalError(`on standard input, ${error.message}`) : error;
+    if (!(error instanceof TextError)) throw error;
+    script = decodeLoosely(bytes);
+    // Bytes in another encoding do no harm inside a comment.
+    const code = script.replace(/('[^']*'|"[^"]*")|--.*|\/\*.*?\*\//g, '$1');
+    if (code.includes('\ufffd')) throw new FatalError(`on standard input, ${error.message}`);
   }
   const { whole, rest } = splitStatements(script);
   if (whole.length === 0 && rest === undefined) {
