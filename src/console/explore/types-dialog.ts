@@ -48,7 +48,7 @@ export function typesButton({ settings, preview }: Opening, choose: (change: Set
         'div.choices',
         names.map((name, at) => h('label', h('code', name), selects[at])),
       ),
-      h('p', h('label', strict, ' Strict columns: in SQL, a value that does not fit its type is NULL')),
+      h('div.choices', h('label', strict, 'Strict columns: in SQL, a value that does not fit its type is NULL')),
       h(
         'div.actions',
         button('Apply', apply, { class: 'primary' }),

@@ -19,7 +19,15 @@ export interface Origin {
 }
 
 export interface Use extends Origin {
-  readonly kind: 'read' | 'sorted' | 'compared' | 'equated' | 'divided';
+  readonly kind:
+    | 'read'
+    | 'member'
+    | 'sorted'
+    | 'sortedNullsFirst'
+    | 'compared'
+    | 'equated'
+    | 'divided'
+    | 'testedForNull';
   /** The other side of a comparison: a column, the text of a constant, or the number of a parameter. */
   readonly other?: Origin | string | number | undefined;
 }
@@ -31,7 +39,7 @@ export interface Uses {
 }
 
 /** The values of `rtekind` in parsenodes.h. */
-const entryKinds = { table: 0, subquery: 1, join: 2, commonTable: 6, group: 9 } as const;
+const entryKinds = { table: 0, subquery: 1, join: 2, function: 3, commonTable: 6, group: 9 } as const;
 /** The words for the values of `SQLValueFunctionOp` in primnodes.h. Those with a precision have parentheses. */
 const keywords = `current_date current_time - current_timestamp - localtime - localtimestamp - current_role current_user
   user session_user current_catalog current_schema`.split(/\s+/);
@@ -63,12 +71,23 @@ class UseFinder implements Uses {
     const queries = node.kind === 'QUERY' ? [...outer, node] : outer;
     const add = (kind: Use['kind'], used: Node, other?: Use['other']): void => {
       const origin = this.#originOf(used, queries);
+      // A statement that calls NULLIF or COALESCE has dealt with missing values.
+      if (/Null/.test(kind) && /^(NULLIF|COALESCE)EXPR$/.test(used.kind)) return;
       if (origin !== undefined) this.ofColumns.push({ ...origin, kind, other });
     };
     for (const sorted of this.#sortedBy(node)) add('sorted', sorted);
+    const targets = node.list('targetList');
+    for (const clause of node.list('sortClause').filter((each) => each.has('nulls_first'))) {
+      add('sortedNullsFirst', targets[targetIndex(targets, clause)]!.child('expr'));
+    }
     if (node.kind === 'VAR') add('read', node);
+    if (node.kind === 'NULLTEST') add('testedForNull', node.child('arg'));
+    if (node.kind === 'AGGREF' && this.#aggregateOf(node) === 'count') {
+      for (const counted of argumentsOf(node)) add('testedForNull', counted);
+    }
     if (node.kind === 'SQLVALUEFUNCTION') this.keywords.add(keywords[node.number('op')]!);
     const operator = this.#operatorOf(node);
+    if (operator === '->' || operator === '->>') add('member', node);
     const [left, right] = operator === undefined ? [] : node.list('args');
     if (right !== undefined && /^([<>]=?|=)$/.test(operator!)) {
       add(operator === '=' ? 'equated' : 'compared', left!, this.#sideOf(right, queries));
@@ -120,6 +139,11 @@ class UseFinder implements Uses {
     const isJsonCast =
       node.kind === 'COERCEVIAIO' && /^jsonb?$/.test(this.#definitions.type(node.number('resulttype')));
     if (isJsonCast || node.kind === 'RELABELTYPE') return this.#originOf(node.child('arg'), queries);
+    // The items of an array have the path of the array.
+    const items = node.has('funcretset') ? this.#definitions.function(node.number('funcid')).name : '';
+    if (/^(NULLIF|COALESCE)EXPR$/.test(node.kind) || /^jsonb?_array_elements$/.test(items)) {
+      return this.#originOf(node.list('args')[0]!, queries);
+    }
     const operator = this.#operatorOf(node) ?? '';
     if (!/^[-#]>>?$/.test(operator)) return undefined;
     const [json, name] = node.list('args') as [Node, Node];
@@ -179,6 +203,8 @@ function sourceOf(variable: Node, around: readonly Node[]): Origin | [Node, read
       return inQuery(entry.child('subquery'), queries);
     case entryKinds.join:
       return [entry.list('joinaliasvars')[column]!, queries];
+    case entryKinds.function:
+      return column === 0 ? [entry.list('functions')[0]!.child('funcexpr'), queries] : undefined;
     case entryKinds.group:
       return [entry.list('groupexprs')[column]!, queries];
     case entryKinds.commonTable: {

@@ -1,13 +1,12 @@
 // Replaces PostgreSQL's hints for the errors that people make first, with forms that work on the statement's tables.
 
 import { shown } from '../../formats/documents/path.ts';
-import type { TypeName } from '../../formats/documents/types/field-type.ts';
 import { countryAdvice } from '../../formats/times/spellings.ts';
-import type { Contents, TableShape, WidenedColumn } from '../copy/shape.ts';
+import type { TableShape, WidenedColumn } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import type { Route } from '../routing/route.ts';
 import { SqlError, type SqlFault } from '../sql-error.ts';
-import { memberSql, type Need, remedyFor, typeOf, valuesOf } from './remedy.ts';
+import { memberSql, type Need, neededType, remedyFor, valuesOf } from './remedy.ts';
 
 const columnsMax = 3;
 const needsMax = 20;
@@ -94,13 +93,13 @@ function nameHint(
 function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]): string | undefined {
   const isOfCast = castStates.has(fault.state) && fault.position === undefined;
   if (!typeStates.has(fault.state) && !isOfCast) return undefined;
-  const named = new Set(isOfCast ? ['text', 'json'] : fault.message.split(/\W+/));
+  const named = new Set(isOfCast ? ['text', 'json'] : fault.message.split(/[^\w/]+/));
   const wantsTime = /\b(timestamp|date|interval|date_\w+|extract|age|to_char|timezone)\b/.test(fault.message);
   const sentences: string[] = [];
   const needs: Need[] = [];
   for (const { name: table, columns, widened = [], contents } of shapes) {
     for (const { name, type } of columns) {
-      if (!route.words.has(name) || !named.has(type.replace(/\W.*/, '')) || isUsedAsText(name, route)) continue;
+      if (!route.words.has(name) || !named.has(type.replace(/\W.*/, '')) || staysAsItIs(name, route)) continue;
       const odd = widened.find((column) => column.name === name);
       const field = contents?.fieldIn(name)?.field;
       // Numbers in quotes are numbers too, which a test of JSON's kinds would drop.
@@ -116,7 +115,7 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
       for (const path of isScalar ? [field, ...members] : members) {
         const needed = neededType(contents, path, wantsTime);
         if (needed === undefined || (type !== 'text' && type !== 'json' && !needed.startsWith('epoch'))) continue;
-        needs.push({ contents, field: path, type: needed });
+        needs.push({ contents, field: path, type: needed === 'number' && named.has('/') ? 'decimal' : needed });
         if (odd === undefined) sentences.push(`${shown(path)} of "${table}" seems to hold ${valuesOf(needed)}.`);
       }
     }
@@ -126,22 +125,16 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
 }
 
 /**
- * Returns the type that the field needs, or undefined if it has no look, or has its type in a strict column already.
+ * Whether the column should keep its type: the statement only lists it, or gives it to a function or an operator of
+ * texts, which would fail on another type.
  */
-function neededType(contents: Contents, path: string, wantsTime: boolean): TypeName | undefined {
-  const declared = typeOf(contents, path);
-  if (declared !== undefined) return contents.hasStrictColumns ? undefined : declared;
-  const look = contents.looks.of(path);
-  return look === 'localSpelling' ? undefined : look?.startsWith('epoch') && !wantsTime ? 'number' : look;
-}
-
-/** Whether the statement gives the column to a function or an operator of texts, which would fail on another type. */
-function isUsedAsText(name: string, { text }: Route): boolean {
-  const column = `"?${patternOf(name)}\\b"?`;
+function staysAsItIs(name: string, { text }: Route): boolean {
+  const column = `"?\\b${patternOf(name)}\\b"?`;
   const functions = 'substr\\w*|left|right|length|lower|upper|[lr]pad|split_part|replace|\\w*trim|to_date';
-  return new RegExp(`\\b${column}\\s*(not\\s+)?(i?like\\b|!?~)|\\b(${functions})\\(\\s*(\\w+\\.)?${column}`, 'iu').test(
-    text,
-  );
+  const asText = `${column}\\s*(not\\s+)?(i?like\\b|!?~)|\\b(${functions})\\(\\s*(\\w+\\.)?${column}`;
+  const listed = new RegExp(`(\\bselect|\\bby|,)\\s*(\\w+\\.)?${column}\\s*(?=,|;|$|(from|order|limit)\\b)`, 'giu');
+  const isOnlyListed = listed.test(text) && !new RegExp(column, 'iu').test(text.replace(listed, ' '));
+  return isOnlyListed || new RegExp(asText, 'iu').test(text);
 }
 
 function isNamedMember(path: string, field: string, { constants }: Route): boolean {
@@ -174,6 +167,9 @@ function usualValues({ name, type, usual }: WidenedColumn): string {
 }
 
 function otherHint({ state, message }: SqlFault, { text }: Route, shapes: readonly TableShape[]): string | undefined {
+  if (state === '42883' && text.includes('->>') && /\btext\b|[-+*/] json$/.test(message)) {
+    return "The operator ->> gives text, and binds weakly. Put it into parentheses, and cast it: (x->>'name')::numeric.";
+  }
   if (state === '42883' && /^operator .*\bjson\b|operator for type json$/.test(message)) return jsonHint;
   const isStrict = shapes.some(({ contents }) => contents?.hasStrictColumns);
   if (isStrict && castStates.has(state) && /^invalid input syntax .*: "\D*"$/.test(message)) {

@@ -1,6 +1,7 @@
 // Warns where a statement runs without an error, but the types of its columns make it mean something else than it
 // seems.
 
+import { hexIdOf } from '../../formats/documents/hex-id.ts';
 import { shown } from '../../formats/documents/path.ts';
 import type { TypeName } from '../../formats/documents/types/field-type.ts';
 import { countryAdvice } from '../../formats/times/spellings.ts';
@@ -9,7 +10,7 @@ import type { ColumnType, Contents, FieldFacts, TableShape } from '../copy/shape
 import { quoted } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Origin, Use, Uses } from './column-uses.ts';
-import { memberSql, type Need, remedyFor, typeOf, valuesOf } from './remedy.ts';
+import { memberSql, type Need, neededType, remedyFor, typeOf, valuesOf } from './remedy.ts';
 
 /** A statement's tables and parameters in one run. */
 export interface Run {
@@ -75,10 +76,17 @@ function columnOf({ tableOid, column }: Origin, { tables, tableNames }: Run): Us
 
 function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined {
   const { title, contents, facts } = column;
-  if (use.kind === 'equated') {
-    return column.name === '_key' && facts === undefined ? aboutKey(use, column, run) : undefined;
+  if (facts === undefined)
+    return use.kind === 'equated' && column.name === '_key' ? aboutKey(use, column, run) : undefined;
+  const field = [facts.field, ...(use.steps ?? [])].join('.');
+  if (use.kind === 'equated') return aboutHex(otherTextOf(use, run), column, field);
+  if (use.kind === 'member') return aboutMember(contents, field);
+  if (use.kind === 'testedForNull') return aboutPlaceholders(use, column, field);
+  if (use.kind === 'sortedNullsFirst') {
+    return facts.hasUnfit
+      ? [`The NULLs of ${title} come first in this order. Add NULLS LAST to put them last.`]
+      : undefined;
   }
-  if (facts === undefined) return undefined;
   if (use.kind === 'read') {
     const unfilled = contents.unfilledFields.find((path) => `${path}.`.startsWith(`${facts.field}.`));
     if (unfilled !== undefined) {
@@ -97,17 +105,16 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
       `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`,
     ];
   }
-  if (use.kind !== 'divided') return aboutText(use, column, facts);
+  if (use.kind !== 'divided') return aboutText(use, column, field);
   if (!facts.isInferredInteger) return undefined;
   const sentence = `${title} is an integer only while no row has a fraction, so a division drops its remainder until then. Write ${quoted(column.name)}::numeric, or give it the type decimal.`;
-  return [sentence, { contents, field: facts.field, type: 'decimal' }];
+  return [sentence, { contents, field: facts.field, type: 'decimal', isClean: true }];
 }
 
 /** Warns if numbers, times or durations are sorted or compared as text. */
-function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, facts: FieldFacts): Finding | undefined {
+function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, field: string): Finding | undefined {
   const { name, title, contents } = column;
   if (steps === undefined ? column.type !== 'text' : !isMemberText) return undefined;
-  const field = [facts.field, ...(steps ?? [])].join('.');
   const declared = typeOf(contents, field);
   const look = contents.looks.of(field);
   if (look === 'localSpelling')
@@ -126,17 +133,57 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, facts
 }
 
 /** Warns if keys that are JSON objects are compared with something that is no such object. */
-function aboutKey({ other, steps }: Use, { title, contents }: UsedColumn, run: Run): Finding | undefined {
+function aboutKey(use: Use, { title, contents }: UsedColumn, run: Run): Finding | undefined {
+  const { other, steps } = use;
   const { objectKey } = contents.looks;
   if (objectKey === undefined || other === undefined || steps !== undefined) return undefined;
   const side = typeof other === 'object' ? columnOf(other, run) : undefined;
-  const text = typeof other === 'number' ? run.parameters[other - 1] : other;
   const mayBeObject = side
     ? side.type === 'json' || (side.contents.looks.objectKey !== undefined && side.name === '_key')
-    : `${text}`.startsWith('{');
+    : otherTextOf(use, run).startsWith('{');
   if (mayBeObject) return undefined;
   const [, name = ''] = /^\{"([^"\\]*)"/.exec(objectKey) ?? [];
   return [
     `${title} holds keys such as ${objectKey.slice(0, 100)}, and equals only such a text. To compare the key's field ${shown(name)}, write _key::json->>'${name.replaceAll("'", "''")}', or use its own column.`,
   ];
+}
+
+/** Returns the text of the constant or parameter with which a column is compared. It is empty for anything else. */
+function otherTextOf({ other }: Use, { parameters }: Run): string {
+  return (typeof other === 'number' ? parameters[other - 1] : typeof other === 'string' ? other : '') ?? '';
+}
+
+/** Warns if a field of bytes is compared with an id in hex, as logs write it. */
+function aboutHex(text: string, { type, contents }: UsedColumn, field: string): Finding | undefined {
+  // PostgreSQL has taken the digits themselves for the bytes, and prints those in hex.
+  const id = hexIdOf(type === 'bytea' ? Buffer.from(text.slice(2, 300), 'hex').toString('latin1') : text);
+  const example = contents.looks.textsOf(field)?.example ?? '';
+  const held = Buffer.from(example, 'base64');
+  if (held.length !== id?.length || held.toString('base64') !== example || hexIdOf(example)) return undefined;
+  const right = type === 'bytea' ? `\\x${id.toString('hex')}` : id.toString('base64');
+  return [`${shown(field)} holds bytes, which do not equal their text in hex. Write '${right}'.`];
+}
+
+/** Warns if no sampled row has a member, but some have it with other capitals or without underscores. */
+function aboutMember({ looks }: Contents, field: string): Finding | undefined {
+  if (looks.textsOf(field) !== undefined) return undefined;
+  const plain = (path: string): string => `${path}.`.toLowerCase().replaceAll('_', '');
+  const similar = looks.paths.filter((path) => plain(path).startsWith(plain(field)));
+  if (similar.length === 0 || similar.some((path) => path.startsWith(`${field}.`))) return undefined;
+  const name = similar[0]!.split('.')[field.split('.').length - 1]!;
+  return [`No sampled row has ${shown(field)}. Perhaps you meant '${name}'.`];
+}
+
+/** Warns if a test for NULL, or a count, meets a text that stands for a missing value. */
+function aboutPlaceholders(
+  { steps }: Use,
+  { name, type, title, contents }: UsedColumn,
+  field: string,
+): Finding | undefined {
+  const placeholder = contents.looks.textsOf(field)?.placeholder;
+  if (placeholder === undefined || steps !== undefined || (type !== 'text' && type !== 'json')) return undefined;
+  const sentence = `${title} has the text ${shown(placeholder)}, which is not NULL.`;
+  const needed = neededType(contents, field, false);
+  if (needed !== undefined) return [sentence, { contents, field, type: needed }];
+  return [`${sentence} Write nullif(${type === 'json' ? memberSql(name, []) : quoted(name)}, '${placeholder}').`];
 }

@@ -4,11 +4,13 @@ import { flagsOf, flagsOpening } from '../../query/hints/type-remedy.ts';
 import type { Contents, TableShape } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 
-/** A field that needs a type, and with most types also strict columns. */
+/** A field that needs a type. */
 export interface Need {
   readonly contents: Contents;
   readonly field: string;
   readonly type: TypeName;
+  /** Whether all values of the field fit the type, so that it needs no strict column. */
+  readonly isClean?: boolean;
 }
 
 /**
@@ -17,7 +19,7 @@ export interface Need {
  */
 export function remedyFor(needs: readonly Need[], shapes: readonly TableShape[]): string {
   const untyped = needs.filter(({ contents, field, type }) => typeOf(contents, field) !== type);
-  const isStrict = needs.some(({ type, contents }) => type !== 'decimal' || contents.hasStrictColumns);
+  const isStrict = needs.some(({ isClean, contents }) => !isClean || contents.hasStrictColumns);
   const added = [
     ...new Set(untyped.map(({ field, type }) => `${/^[\w.]+$/.test(field) ? field : shown(field)}: ${type}`)),
   ];
@@ -51,4 +53,14 @@ export function valuesOf(type: TypeName): string {
 export function memberSql(column: string, steps: readonly string[]): string {
   const texts = steps.map((step, i) => `${i === steps.length - 1 ? '->>' : '->'}'${step.replaceAll("'", "''")}'`);
   return quoted(column) + (texts.join('') || ` #>> '{}'`);
+}
+
+/**
+ * Returns the type that the field needs, or undefined if its values suggest none, or has its type in a strict column already.
+ */
+export function neededType(contents: Contents, path: string, wantsTime: boolean): TypeName | undefined {
+  const declared = typeOf(contents, path);
+  if (declared !== undefined) return contents.hasStrictColumns ? undefined : declared;
+  const look = contents.looks.of(path);
+  return look === 'localSpelling' ? undefined : look?.startsWith('epoch') && !wantsTime ? 'number' : look;
 }

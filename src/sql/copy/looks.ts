@@ -18,12 +18,17 @@ interface Seen {
   readonly counts: Map<Look | undefined, number>;
   /** The layout of the field's times, such as `0000-00-00T00:00:00Z`. It is empty if they differ in that. */
   layout: string | undefined;
+  /** The last value, and the last text other than the empty one that stands for a missing value, such as `NA`. */
+  example?: string;
+  placeholder?: string;
 }
 
 /** The sample has the first rows of a table, and then one row of every `sampleStep`. */
 const firstRows = 64;
 const sampleStep = 509;
 const fieldsMax = 2_000;
+/** Objects and arrays each count as a level. The attributes of OpenTelemetry's spans are at the level 10. */
+const depthMax = 12;
 const valueBytesMax = 100;
 /** A field has a look if at least this share of its values has it, apart from those that stand for a missing value. */
 const lookShare = 0.8;
@@ -50,17 +55,23 @@ export class Looks {
 
   add(key: string, row: Document): void {
     this.objectKey = key.startsWith('{"') ? key : undefined;
-    visitLeaves(row, (field, document, at) => {
-      if (this.#fields.size === fieldsMax && !this.#fields.has(field)) return;
-      const seen = getOrAdd(this.#fields, field, () => ({ counts: new Map(), layout: undefined }));
-      const text = textAt(document, at);
-      if (missingValue.test(text)) return;
-      const form = timeForms[timeMarkAt(document, at) - 1];
-      const look = form === undefined ? lookOf(text) : form === 'duration' ? form : isClock(form) ? undefined : 'time';
-      addToCount(seen.counts, look, 1);
-      const layout = /^\d{4}[-/]\d\d[-/]\d\d/.test(text) ? text.replace(/(?<![T ].*[-+].*)\d/g, '0') : '';
-      if (look === 'time') seen.layout = layout === (seen.layout ?? layout) ? layout : '';
-    });
+    visitLeaves(row, (field, document, at) => this.#see(field, document, at), depthMax);
+  }
+
+  #see(field: string, document: Document, at: number): void {
+    if (this.#fields.size === fieldsMax && !this.#fields.has(field)) return;
+    const seen = getOrAdd(this.#fields, field, () => ({ counts: new Map(), layout: undefined }));
+    const text = textAt(document, at);
+    if (missingValue.test(text)) {
+      if (text !== '' && document.bytes[at] === quote) seen.placeholder = text;
+      return;
+    }
+    seen.example = text;
+    const form = timeForms[timeMarkAt(document, at) - 1];
+    const look = form === undefined ? lookOf(text) : form === 'duration' ? form : isClock(form) ? undefined : 'time';
+    addToCount(seen.counts, look, 1);
+    const layout = /^\d{4}[-/]\d\d[-/]\d\d/.test(text) ? text.replace(/(?<![T ].*[-+].*)\d/g, '0') : '';
+    if (look === 'time') seen.layout = layout === (seen.layout ?? layout) ? layout : '';
   }
 
   of(path: string): Look | undefined {
@@ -70,6 +81,11 @@ export class Looks {
     if (counts.length === 0) return undefined;
     const [only] = counts.find(([look]) => hasLook((each) => each === look)) ?? [];
     return only ?? (hasLook((look) => /^(number|epoch)/.test(look ?? '')) ? 'number' : undefined);
+  }
+
+  /** Returns what the sample shows of the field, or undefined if no sampled row has it. */
+  textsOf(path: string): Readonly<Pick<Seen, 'example' | 'placeholder'>> | undefined {
+    return this.#fields.get(path);
   }
 
   /** Whether the field's times all have one layout and zone, so that they sort as text as they do as times. */

@@ -115,6 +115,8 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       end: i,
       'log.level': 'warn',
       tags: ['a', `t${i}`],
+      plane: ['N1', 'NA', 'N2'][i],
+      spans: [{ traceId: Buffer.alloc(16, 0xf0 + i).toString('base64') }],
       ship: { city: 'Vigo', kg: `${9 + i}`, at: `2026-03-01T1${i}:00:00Z`, tax: ['1', 'NA', '3'][i] },
     }));
     const settings = { valueFormat: 'json', keyFormat: 'json', types: { id: 'number' } };
@@ -134,6 +136,9 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         ['select avg(distance + delay) from flights', 1002],
         ['select sum(distance::int) from flights', 5980],
         ['select avg(delay) from flights', 12.5],
+        ["select max(nullif(distance, '0')) from flights", 4983],
+        ['select count(*) from flights where distance is null', 1],
+        ['select min(distance / fare) from flights where id = 1', 1245.75],
         ['select max(took) from flights', '00:02:00'],
         ['select sum(fare) / count(*) / 2 from flights', 4.5],
         ["select count(*) from flights where departed >= '2026-03-01 11:00'", 2],
@@ -153,6 +158,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         expect(remedyIn(mended.advice), sql).to.equal(undefined);
       }
       expect((await run("select ship->>'tax' from flights")).advice).to.include('The column _unfit has them');
+      expect((await run("select ship->>'tax' from flights order by 1 desc")).advice).to.include('NULLS LAST');
       expect(await run('select max(id) from flights')).to.deep.equal({ rows: [[2]], advice: '' });
     });
 
@@ -165,6 +171,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
 
     it('if it shows a form of SQL', async () => {
       await explored.read('flights', settings);
+      const spans = 'flights, json_array_elements(spans) s';
       for (const [sql, wrong, form, right] of [
         ['select max($) from flights', 'userId', /Write (.*)\.$/, 2],
         ['select max($) from flights f', 'f.userId', /Write (.*)\.$/, 2],
@@ -181,6 +188,9 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         ['select max($) from flights', "ship->>'kg'", /Write (.*)\.$/, 11],
         ["select count(*) from flights where $ >= '2026-03-01 11:00'", "ship->>'at'", /Write (.*)\.$/, 2],
         ['select $ / 4 from flights where id = 0', 'fare', /Write (.*), or give/, 3.75],
+        ['select count($) from flights', 'plane', /Write (.*)\.$/, 2],
+        [`select count(*) from ${spans} where s->>'traceId' = $`, `'${'f1'.repeat(16)}'`, /Write (.*)\.$/, 1],
+        [`select count(s->>$) from ${spans}`, "'trace_id'", /meant (.*)\.$/, 3],
         ['select avg($) from flights', 'delay', /write (\(.*\))\./, 12.5],
         ["select count(*) from flights where $ = '2'", '_key', /write (.*), or use/, 1],
         ['select count(*) from (select fare from flights group by $) g', 'id', /add (.*) to GROUP/, 3],

@@ -11,7 +11,6 @@ import {
   valueAfter,
 } from '../../json/bytes.ts';
 
-const depthMax = 6;
 const itemsMax = 4;
 const valuesMax = 1_000;
 const nameLengthMax = 200;
@@ -20,7 +19,11 @@ const nameLengthMax = 200;
  * Visits the scalar values of a valid document in their order, each with its path. It skips some values of a large or
  * deeply nested document.
  */
-export function visitLeaves(row: Document, visit: (field: string, document: Document, at: number) => void): void {
+export function visitLeaves(
+  row: Document,
+  visit: (field: string, document: Document, at: number) => void,
+  depthMax = 6,
+): void {
   let left = valuesMax;
   const enter = (field: string, document: Document, at: number, depth: number): void => {
     const { bytes, end } = document;
