@@ -71,8 +71,11 @@ export interface Codec {
   fieldsOf?(bytes: Buffer, hasEvents: boolean): DeclaredFields | undefined;
   /** Returns the records, messages or objects that a whole value may be. Each call returns the same objects. */
   rowTypes?(): readonly RowType[];
-  /** Whether a value may have a field of Protobuf's type `Any`, whose payload may be of any type. */
-  readonly hasAny?: boolean;
+  /**
+   * The text to add to the names of saved indexes and kept rows, so that those of releases that decoded the schema
+   * otherwise are not used. Nodes must not compare it, because both releases serve a cluster during an upgrade.
+   */
+  readonly savedMarker?: string;
   /**
    * If the schema's default record or message has exactly one field, this is that field's name. It lets a client write
    * the key `{"id":42}` as `42`.

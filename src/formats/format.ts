@@ -53,12 +53,16 @@ export interface Format {
    * but may be able to later.
    */
   lacksSchema?(latin1: string, contentType?: string): boolean;
+  /** Says why a value that `lacksSchema` does so, if it only lacks what the setting `newestSchema` needs. */
+  newestProblem?(latin1: string, contentType?: string): string | undefined;
   /** Returns the columns that hold JSON as text, according to the value's schema. */
   jsonColumns?(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined;
   /** The schemas with which this format has read bytes. It is absent if there is no registry. */
   readonly schemas?: UsedSchemas | undefined;
   /** Identifies the schema file of this format, so that data that was derived with another file is not reused. */
   readonly fingerprint?: string;
+  /** The `Codec.savedMarker` of the schema file. */
+  readonly savedMarker?: string | undefined;
   /** Encodes the text of a request. Throws or rejects with a `BitacoraError` if the text cannot be encoded. */
   bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
   /**
@@ -213,8 +217,8 @@ export interface Deletions {
    * first.
    */
   kindOf(value: Buffer, contentType: string | undefined): RecordKind;
-  /** Whether a value is a change event without Debezium's `op`. Earlier releases took such an event for a row. */
-  isBareEvent?(value: Buffer, contentType: string | undefined): boolean;
+  /** Whether a value may be a change event without Debezium's `op`. Earlier releases took such an event for a row. */
+  mayBeBareEvent?(value: Buffer, contentType: string | undefined): boolean;
 }
 
 /** The data that a table with `keep: rows` stores for a record. */
@@ -268,8 +272,7 @@ export interface Versions {
   readonly seen: SeenSchemas;
   /** With `fills`, this format shows values as they were written. It is absent with `keep: rows`. */
   readonly asWritten?: Format | undefined;
-  /** Without `fills`, this tells what the setting would fill. */
-  readonly unfilled?: UnfilledFields | undefined;
+  readonly unfilled: UnfilledFields;
 }
 
 export interface TableFormat {

@@ -260,8 +260,8 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
   const fills = seen !== undefined && options.newestSchema === true;
   const valueFormat = formatOf('value', value, fills);
   const isDebezium = value === 'debezium';
+  const unfilled = seen && new UnfilledFields({ seen, fills, hasEvents: isDebezium, registry, framed: framedValues });
   const asWritten = fills && keep === undefined ? formatOf('value', value) : undefined;
-  const unfilled = seen && !fills ? new UnfilledFields(seen, isDebezium, registry, framedValues) : undefined;
   // Deletions do not depend on the newest schema, so a newer one must not make the table read its topic again.
   const events = asWritten ?? valueFormat;
   const keyValues = keyFormat.spellings && new KeyValues(keyFormat, keyFormat.spellings, isDebezium);
@@ -272,9 +272,9 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     counts,
     deletions:
       events instanceof ConnectFormat && isDebezium
-        ? { format: events, kindOf: events.kindOf.bind(events), isBareEvent: events.isBareEvent.bind(events) }
+        ? { format: events, kindOf: events.kindOf.bind(events), mayBeBareEvent: events.mayBeBareEvent.bind(events) }
         : undefined,
-    versions: seen && { fills, seen, asWritten, unfilled },
+    versions: seen && { fills, seen, asWritten, unfilled: unfilled! },
     value: valueFormat,
     isPlain: keyFormat === plain.key && valueFormat === plain.value,
   };

@@ -1,7 +1,7 @@
 import { BitacoraError } from '../runtime/errors.ts';
 import { type ApicurioManner, apicurioCodec, apicurioFramingBytes } from './apicurio.ts';
 import { attempt, type Codec, jsonLengthMaxOf, MismatchError, type Part } from './codec.ts';
-import { NoRowError, rowOf } from './connect/change-events.ts';
+import { declaresEvents, type EventJson, NoRowError, rowOf } from './connect/change-events.ts';
 import { rowReader } from './connect/event-fields.ts';
 import type { DeclaredFields } from './declared.ts';
 import { type Change, editJson, editWith, notJson } from './edit.ts';
@@ -30,7 +30,8 @@ import { firstMessage, UnframedKeys } from './unframed-keys.ts';
 import { UsedSchemas } from './used-schemas.ts';
 import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from './verbatim.ts';
 import { Fill } from './versions/fill.ts';
-import { isUnknown, NewestTypes, type Unknown, type Version } from './versions/newest-types.ts';
+import { isUnknown, NewestTypes, type Unknown, type Version, versionAmong } from './versions/newest-types.ts';
+import type { RowType } from './versions/shape.ts';
 
 /** The size limit for decoding. A larger value would block other requests for too long. */
 export const decodedBytesMax = 1024 * 1024;
@@ -105,9 +106,11 @@ export class RegistryFormat implements Format {
       return typeof found === 'object' ? found.json : undefined;
     },
     fieldReader: (root) => {
-      const readerOf = (field: Field): FieldReader =>
-        this.#framedReader(({ codec, candidate }, fill) =>
-          fill?.changes(field) ? undefined : codec.fieldReader?.(field, candidate.data),
+      const readerOf = (field: Field, isForRows = false): FieldReader =>
+        this.#framedReader((example, fill) =>
+          fill?.changes(field) || (isForRows && isOfEvents(example))
+            ? undefined
+            : example.codec.fieldReader?.(field, example.candidate.data),
         );
       return this.#options.dialect === 'debezium' ? rowReader(root, readerOf) : readerOf(root);
     },
@@ -127,7 +130,7 @@ export class RegistryFormat implements Format {
     this.#unframed = hasKeys && !isAuto ? new UnframedKeys(subject, registry, this.schemas, codecOf) : undefined;
     this.spellings = part === 'key' ? new RegistrySpellings(options, this.schemas, this.#unframed) : undefined;
     this.#latest = latestOf(subject);
-    this.#newest = new NewestTypes({ subject, registry, schemas: options.fills ? this.schemas : undefined, codecOf });
+    this.#newest = new NewestTypes({ subject, registry, schemas: this.schemas, codecOf });
   }
 
   prepare(latin1: string, contentType?: string): Promise<unknown> | undefined {
@@ -154,27 +157,40 @@ export class RegistryFormat implements Format {
     return isUnknown(this.#fillOf(candidates[answers.indexOf(deciding)]!, deciding));
   }
 
+  newestProblem(latin1: string, contentType?: string): string | undefined {
+    const version = this.#options.fills ? this.#versionAmong(this.#candidates(latin1, contentType)) : undefined;
+    const fill = version && this.#newest.fillOf(version);
+    return isUnknown(fill) ? fill.problem : undefined;
+  }
+
   /**
-   * Returns what the setting `newestSchema` would give the values that begin with these framings, whichever type of
-   * their schema they have. It fetches the schemas that it needs. Never rejects.
+   * Compares the schemas that these framings name, and returns the fills from the earlier ones to the last, as far as
+   * rows lack them. A format that does not fill asks for no subject, which a registry may refuse. Never rejects.
    */
-  async fillsOf(framings: readonly Bytes[]): Promise<Fill[]> {
-    const fills: Fill[] = [];
+  async lackingFills(framings: readonly Bytes[]): Promise<Fill[]> {
+    const { registry, fills } = this.#options;
+    const seen: Pick<Version, 'schema' | 'id'>[] = [];
     for (const { latin1, contentType } of framings) {
       const [candidate] = this.#candidates(latin1, contentType);
-      const schema =
-        candidate?.path === this.#latest ? undefined : candidate && (await this.#options.registry.find(candidate.path));
-      if (schema === undefined || 'problem' in schema) continue;
-      for (const { name, isInner } of this.#newest.typesOf(schema)) {
-        if (isInner) continue;
-        const version: Version = { schema, id: candidate!.name.id, name: () => name };
-        await this.#newest.renew(version);
-        await this.#newest.prepare(version);
-        const fill = this.#newest.fillOf(version);
-        if (fill instanceof Fill) fills.push(fill);
-      }
+      if (candidate === undefined || candidate.path === this.#latest) continue;
+      const schema = await registry.find(candidate.path);
+      if ('codec' in schema) seen.push({ schema, id: candidate.name.id });
     }
-    return fills;
+    // Ids grow. Schemas that are named by GUIDs stay in the order in which they were seen.
+    seen.sort((a, b) => (a.id ?? 0) - (b.id ?? 0)).reverse();
+    const later: Record<string, RowType[]> = {};
+    const lacking: Fill[] = [];
+    for (const { schema, id } of seen) {
+      const types = this.#newest.typesOf(schema);
+      for (const type of types) {
+        const newest = type.isInner ? undefined : versionAmong(later[schema.type] ?? [], type);
+        const fill = newest && Fill.between(type, newest);
+        if (fill === undefined) continue;
+        if (!fills || (await this.#newest.isWithheld({ schema, id, name: () => type.name }))) lacking.push(fill);
+      }
+      later[schema.type] = [...(later[schema.type] ?? []), ...types];
+    }
+    return lacking;
   }
 
   /** Returns the version of a value, or undefined if its schema is the latest one or has not been fetched. */
@@ -321,9 +337,9 @@ export class RegistryFormat implements Format {
    * Decodes the bytes to JSON, without extracting the row from a change event. Returns undefined if they cannot be
    * decoded.
    */
-  eventOf(latin1: string, contentType: string | undefined): string | undefined {
+  eventOf(latin1: string, contentType: string | undefined): EventJson | undefined {
     const found = this.#decode(latin1, contentType);
-    return typeof found === 'object' ? found.json.trim() : undefined;
+    return typeof found === 'object' ? eventIn(found) : undefined;
   }
 
   bytesOf(text: Buffer, form: Form): Buffer | Promise<Buffer>;
@@ -546,7 +562,7 @@ export class RegistryFormat implements Format {
     if (isUnknown(fill)) return fill.problem;
     try {
       if (fill !== undefined) found.json = fill.apply(found.json, view);
-      if (this.#options.dialect === 'debezium') found.json = rowOf(found.json.trim(), view);
+      if (this.#options.dialect === 'debezium') found.json = rowOf(eventIn(found), view);
       return found;
     } catch (error) {
       return error instanceof NoRowError ? error.message : unfit(error);
@@ -664,6 +680,14 @@ export class RegistryFormat implements Format {
     const bare = { path: this.#latest, name: {}, data: bytes };
     return [...candidates, version ? { ...bare, path: version.path, data: version.data, isUnframedKey: true } : bare];
   }
+}
+
+function eventIn(found: Decoded): EventJson {
+  return { json: found.json.trim(), isDeclared: isOfEvents(found) };
+}
+
+function isOfEvents({ codec, candidate }: Pick<Decoded, 'codec' | 'candidate'>): boolean | undefined {
+  return declaresEvents((hasEvents) => codec.fieldsOf?.(candidate.data, hasEvents));
 }
 
 function unfit(error: unknown): string {

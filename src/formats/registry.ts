@@ -4,14 +4,13 @@ import { rootMessage } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Codec } from './codec.ts';
 import type { ApicurioId } from './id-headers.ts';
-import { durationMarker } from './protobuf/declared.ts';
 import { fetchApicurioBundle } from './registry/apicurio-fetch.ts';
 import { type Bundle, codecOf } from './registry/bundle.ts';
 import { isApicurio, type RegistryConnection, urlsOf } from './registry/connection.ts';
 import { AbsentError, BadResponseError, ForbiddenError, fetchBundle, NoSchemaError } from './registry/fetch.ts';
 import { apicurioApi, pathOf, subjectOfLatest } from './registry/paths.ts';
 import { SchemaFolder } from './registry/schema-folder.ts';
-import { RegistryServers } from './registry/servers.ts';
+import { RegistryServers, StatusError } from './registry/servers.ts';
 
 export { faultOf, type RegistryConnection, urlsOf } from './registry/connection.ts';
 
@@ -52,8 +51,8 @@ export interface NoSchema {
   readonly isFinal: boolean;
   /** Whether the registry has answered that it has nothing at this path. */
   readonly isAbsent?: boolean;
-  /** Whether the registry is up, but has responded with an error, such as 403. */
-  readonly isRefused?: boolean;
+  /** Whether the login has no right to read the schema. */
+  readonly isForbidden?: boolean;
 }
 
 export type Answer = Schema | NoSchema;
@@ -139,6 +138,14 @@ export class SchemaRegistry {
     return isUp && isAbsent(known.answer) && subjectOfLatest(path) !== undefined ? pending : known.answer;
   }
 
+  /**
+   * Works as `find` does, for a schema that the caller can do without. A status such as 401 or 429 does not make the
+   * registry count as down, because it may refuse subjects and still return the schemas that values name.
+   */
+  async tryFind(path: string): Promise<Answer> {
+    return this.stateOf(path) === 'unasked' && !this.#pending.has(path) ? this.#load(path, true) : this.find(path);
+  }
+
   /** Returns the cached schema for a URL path of the registry, or the reason why there is none. It sends no request. */
   known(path: string): Answer {
     return this.#known.get(path)?.answer ?? unasked;
@@ -185,7 +192,7 @@ export class SchemaRegistry {
     return pending;
   }
 
-  async #load(path: string): Promise<Answer> {
+  async #load(path: string, isOptional = false): Promise<Answer> {
     const isLatest = subjectOfLatest(path) !== undefined;
     let outage = this.#down;
     if (outage === undefined) {
@@ -210,8 +217,9 @@ export class SchemaRegistry {
           // alone. Without access to the subject, the node cannot tell to which context (namespace of ids) the id
           // belongs, so such a copy could be a different schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
-          return this.#remember(path, last ?? { ...failure(error), isRefused: true }, latestMs);
+          return this.#remember(path, last ?? { ...failure(error), ...(isForbidden && { isForbidden }) }, latestMs);
         }
+        if (isOptional && error instanceof StatusError) return failure(error);
         outage = this.#goDown(error);
       }
     }
@@ -315,7 +323,7 @@ async function compile(bundle: Bundle): Promise<Answer> {
       type: bundle.type,
       codec: await codecOf(bundle),
       digest: digestOf(bundle),
-      fingerprint: digestOf(content) + durationMarker(JSON.stringify(content)),
+      fingerprint: digestOf(content),
       text: bundle.schema,
       references: bundle.references.map(({ schema }) => schema),
     };

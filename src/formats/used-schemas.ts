@@ -64,13 +64,13 @@ export class UsedSchemas {
   }
 
   /**
-   * Works as `known` does, for a schema without which decoding can go on. If the registry has failed to return it, it
-   * is tracked as missing, so that its arrival is a change.
+   * Works as `known` does, for a subject without which decoding can go on. If the login may not read it, it is tracked
+   * as missing, so that its arrival is a change.
    */
   optional(path: string): Answer {
     const answer = this.#registry.known(path);
-    const isNew = !this.#uses.has(path) && this.#registry.stateOf(path) !== 'unasked';
-    if (isNew) this.#note(path, fingerprintOf(path, answer) ?? none);
+    if (this.#uses.has(path) || this.#registry.stateOf(path) === 'unasked') return answer;
+    this.#note(path, 'problem' in answer && answer.isForbidden ? none : fingerprintOf(path, answer));
     return answer;
   }
 
@@ -100,7 +100,7 @@ export class UsedSchemas {
       for (const [path, use] of due.sort((a, b) => rank(a) - rank(b)).slice(0, askedAtOnceMax)) {
         if (signal.aborted) return;
         use.askedAtMs = clock.monotonicMs();
-        use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path));
+        use.waitMs = Math.min(2 * use.waitMs, waitMsMax(path, use.fingerprint));
         await registry.refresh(path);
         // Tell the table if the registry now has a different schema at this path than the one with which its rows were
         // decoded. The cache's listener usually does that. But it misses a schema that was replaced in the cache before
@@ -140,7 +140,7 @@ export class UsedSchemas {
     const isSure = fingerprint !== none && 'codec' in this.#registry.known(path);
     const askedAtMs = this.#registry.clock.monotonicMs();
     this.#registry.markUsed(path);
-    this.#uses.set(path, { fingerprint, waitMs: isSure ? waitMsMax(path) : retryMs, askedAtMs });
+    this.#uses.set(path, { fingerprint, waitMs: isSure ? waitMsMax(path, fingerprint) : retryMs, askedAtMs });
   }
 
   #compare(path: string): void {
@@ -166,15 +166,17 @@ function fingerprintOf(path: string, answer: Answer): string | undefined {
   if (!('codec' in answer)) return answer.isFinal ? none : undefined;
   // Snapshots store these fingerprints, and data whose fingerprint differs is derived again. Earlier releases could not
   // read Protobuf values that name no schema id, and left them out of rows and indexes. Appending " unframed" changes
-  // the fingerprint, so that data saved by those releases is not reused. They also could not read each `Any`.
+  // the fingerprint, so that data saved by those releases is not reused.
   const isForUnframed = answer.type === 'PROTOBUF' && subjectOfLatest(path) !== undefined;
-  return answer.fingerprint + (isForUnframed ? ' unframed' : '') + (answer.codec.hasAny ? ' any' : '');
+  return answer.fingerprint + (isForUnframed ? ' unframed' : '') + (answer.codec.savedMarker ?? '');
 }
 
 /**
  * Returns the longest wait between two checks of a schema. A subject's latest schema is checked often. A schema id is
- * checked rarely, because it gets another schema only if the registry is set up again.
+ * checked rarely, because it gets another schema only if the registry is set up again. A missing subject that is named
+ * after a type is checked rarely too, because most such subjects never exist, and a topic may have many types.
  */
-function waitMsMax(path: string): number {
-  return subjectOfLatest(path) === undefined ? missingMs : latestMs;
+function waitMsMax(path: string, fingerprint: string): number {
+  const subject = subjectOfLatest(path);
+  return subject === undefined || (fingerprint === none && !/-(key|value)$/.test(subject)) ? missingMs : latestMs;
 }

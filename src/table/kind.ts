@@ -135,12 +135,13 @@ function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableK
   // "(columns 2)" is added below to the settings that a snapshot must match. The marker is not added to `kept`, the
   // settings that peers compare.
   const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
+  const marker = hasColumns ? ' (columns 2)' : (keep.source.savedMarker ?? '');
   return {
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,
     ...(kind.whyReadOnly === undefined && { refusesRequests: true }),
     ...kind,
     kept: keep.settings,
-    settings: [...kind.settings, snapshotSettings(keep) + (hasColumns ? ' (columns 2)' : '')],
+    settings: [...kind.settings, snapshotSettings(keep) + marker],
     decoding: {
       ...kind.decoding,
       format: keep.source,

@@ -1,3 +1,4 @@
+import { embedsSchemas } from '../formats/formats.ts';
 import type { NamedView } from '../query/named-view.ts';
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
@@ -80,6 +81,15 @@ export class Rights {
     const readable = this.view('read').granted;
     const writable = this.view('write').granted;
     return readable === undefined && writable === undefined ? undefined : { readable, writable };
+  }
+
+  /**
+   * The `rowRights` of a client that must not bring a new schema, because that would fill the rows of other clients.
+   * They are undefined if the client may write all keys, or if no value's schema fills other rows.
+   */
+  get schemaTerms(): RowTerms | undefined {
+    const { versions, names } = this.table.format;
+    return versions?.fills && embedsSchemas(names.value) && !this.allow('write') ? this.rowRights : undefined;
   }
 
   /** Reloads the client's rights, which may have changed. */

@@ -49,7 +49,7 @@ export function schemalessNotes(values: readonly Bytes[]): string[] {
   for (const { latin1 } of values) {
     const opened = attempt(() => envelopes.open(Buffer.from(latin1, 'latin1')));
     if (opened === undefined || opened.envelope !== undefined || !isChangeEvent(opened.payload)) continue;
-    const row = attempt(() => rowOf(opened.payload));
+    const row = attempt(() => rowOf({ json: opened.payload }));
     for (const [name, json] of row?.startsWith('{') ? membersOf(row) : []) {
       if (json !== 'null') getOrAdd(columns, name, () => []).push(json);
     }

@@ -1,10 +1,19 @@
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { JsonForm } from '../codec.ts';
+import type { DeclaredFields } from '../declared.ts';
 import { withoutPlaceholders } from '../documents/placeholders.ts';
 import { membersOf } from '../json/text.ts';
 import { documentIn, queriedDocument } from './mongodb.ts';
 
 /** The kind of a record in a topic of change events. `other` is a record such as a heartbeat or a schema change. */
 export type RecordKind = 'row' | 'deletion' | 'other';
+
+/** A decoded value of a topic of change events. */
+export interface EventJson {
+  readonly json: string;
+  /** The verdict of `declaresEvents` on the value's own schema. Without one, the members of the value decide. */
+  readonly isDeclared?: boolean | undefined;
+}
 
 type Members = ReadonlyMap<string, string>;
 
@@ -18,10 +27,10 @@ const eventEnd = /"op":"([a-z])"(?:,"ts_[mun]s":(?:\d+|null)|,"transaction":null
 const eventEndBytesMax = 160;
 /**
  * A quick test for records that are not rows, such as deletions and heartbeats. It matches all of those, but also some
- * rows.
+ * rows. An embedded schema with the field `after` is a sign too, if the payload leaves that member out.
  */
 const signsOfNoRow =
-  /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|"after"\s*:\s*null|"op"\s*:\s*"[dD]|null[\s}]{0,28}$/;
+  /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|"after"\s*:\s*null|"field"\s*:\s*"after"(?![\s\S]*?"after"\s*:)|"op"\s*:\s*"[dD]|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 /**
  * The members of events that do not have Debezium's `op`, such as those of CockroachDB and Materialize, with the JSON
@@ -30,11 +39,13 @@ const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 const bareEventMembers: ReadonlyMap<string, RegExp> = new Map([
   ...['before', 'after', 'source', 'transaction'].map((name) => [name, /^(\{|null)/] as const),
   ...['ts_ms', 'ts_us', 'ts_ns'].map((name) => [name, /^(\d|null)/] as const),
-  ...['updated', 'mvcc_timestamp'].map((name) => [name, /^"\d+\.\d+"$/] as const),
+  ...['updated', 'mvcc_timestamp'].map((name) => [name, /^("\d+\.\d+"|null)$/] as const),
   ['key', /^\[/],
   ['topic', /^"/],
   ['op', /^"([cudri]|create|insert|update|upsert|delete|read)"$/i],
 ]);
+const nestedMembers = ['before', 'after', 'source', 'transaction', 'key'];
+const verdicts = new WeakMap<DeclaredFields, boolean>();
 
 /**
  * The member names that may mark a special record, such as a change event or a heartbeat. An object with none of these
@@ -75,16 +86,16 @@ const foreignEnvelopes: Readonly<Record<string, (members: Members) => boolean>> 
  * Extracts the row from a change event, as JSON. Returns `null` for a deletion or a record such as a heartbeat. Any
  * other JSON is returned as the row. Throws a `NoRowError`.
  */
-export function rowOf(json: string, view: JsonForm = 'shown'): string {
-  const row = rowIn(json, view);
+export function rowOf(event: EventJson, view: JsonForm = 'shown'): string {
+  const row = rowIn(event, view);
   return view === 'queried' ? withoutPlaceholders(row) : row;
 }
 
-function rowIn(json: string, view: JsonForm): string {
+function rowIn({ json, isDeclared }: EventJson, view: JsonForm): string {
   if (!json.startsWith('{')) return json;
   const members = membersIn(json);
-  if (!signNames.some((name) => members.has(name))) return json;
-  const eventKind = kindOfEvent(members);
+  if (!isDeclared && !signNames.some((name) => members.has(name))) return json;
+  const eventKind = kindOfEvent(members, isDeclared);
   if ((eventKind ?? kindOfOther(members)) !== 'row') return 'null';
   if (eventKind !== undefined) return rowAfter(members, view);
   for (const name in foreignEnvelopes) {
@@ -97,20 +108,41 @@ function rowIn(json: string, view: JsonForm): string {
   return json;
 }
 
-export function recordKindOf(json: string): RecordKind {
+export function recordKindOf({ json, isDeclared }: EventJson): RecordKind {
+  if (!json.startsWith('{')) return json === 'null' ? 'deletion' : 'row';
   const members = membersIn(json);
-  return json === 'null' ? 'deletion' : (kindOfEvent(members) ?? kindOfOther(members));
+  return kindOfEvent(members, isDeclared) ?? kindOfOther(members);
 }
 
-/** Whether the JSON is a change event without Debezium's `op`. */
-export function isBareEvent(json: string): boolean {
+/**
+ * Whether the value may be a change event without Debezium's `op`. The names of its members are enough for that,
+ * because a kept row has lost its schema.
+ */
+export function mayBeBareEvent({ json, isDeclared }: EventJson): boolean {
   const members = membersIn(json);
-  return !isEvent(members) && hasBareMembers(members);
+  const hasNames = (members.has('after') || members.has('before')) && areEventFields([...members.keys(), 'after']);
+  return !isEvent(members) && (isDeclared ?? hasNames);
 }
 
-/** Whether a schema with these fields can only be that of a change event. */
+/** Whether these are the names of an event's fields. A plain row may well have just `topic` and a cursor `after`. */
 export function areEventFields(names: readonly string[]): boolean {
-  return names.includes('after') && names.every((name) => bareEventMembers.has(name));
+  const has = (name: string): boolean => names.includes(name);
+  const isCursor = has('topic') && !['key', 'before', 'updated'].some(has);
+  return has('after') && !isCursor && names.every((name) => bareEventMembers.has(name));
+}
+
+/**
+ * Whether a schema has only the fields of a change event, with a record in `after`. Returns undefined if the schema
+ * does not tell. `fieldsOf` returns the schema's fields, or with `hasEvents` those of an event's row.
+ */
+export function declaresEvents(fieldsOf: (hasEvents: boolean) => DeclaredFields | undefined): boolean | undefined {
+  const own = fieldsOf(false);
+  if (!own?.size || (own.has('after') && own.get('after') === undefined)) return undefined;
+  return getOrAdd(verdicts, own, () => {
+    const names = [...own.keys()];
+    const areNested = nestedMembers.every((name) => (own.get(name) ?? 'nested') === 'nested');
+    return areEventFields(names) && areNested && String([...fieldsOf(true)!.keys()]) !== String(names);
+  });
 }
 
 /** Whether the JSON is a change event with Debezium's `op`. One without it is too like a row to rest a guess on. */
@@ -135,14 +167,17 @@ export function kindOfOp(op: string): RecordKind {
 }
 
 /** Returns the kind of a change event, or undefined if the members are not those of one. */
-function kindOfEvent(members: Members): RecordKind | undefined {
+function kindOfEvent(members: Members, isDeclared: boolean | undefined): RecordKind | undefined {
   if (isEvent(members)) return kindOfOp(members.get('op')![1]!);
-  if (!hasBareMembers(members)) return undefined;
-  return members.get('after') === 'null' || /^"d/i.test(members.get('op') ?? '') ? 'deletion' : 'row';
+  if (!(isDeclared ?? hasBareMembers(members))) return undefined;
+  // Protobuf leaves out a null.
+  return (members.get('after') ?? 'null') === 'null' || /^"d/i.test(members.get('op') ?? '') ? 'deletion' : 'row';
 }
 
 function hasBareMembers(members: Members): boolean {
-  return members.has('after') && [...members].every(([name, json]) => bareEventMembers.get(name)?.test(json));
+  const hasValues =
+    members.has('after') && [...members].every(([name, json]) => bareEventMembers.get(name)?.test(json));
+  return hasValues && areEventFields([...members.keys()]);
 }
 
 /** Returns the kind of a value that is no change event. */

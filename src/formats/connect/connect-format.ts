@@ -25,7 +25,7 @@ import type { Spellings } from '../spelling.ts';
 import type { UsedSchemas } from '../used-schemas.ts';
 import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from '../verbatim.ts';
 import type { SeenSchemas } from '../versions/seen-schemas.ts';
-import { isBareEvent, isSurelyRow, recordKindOf, rowOf } from './change-events.ts';
+import { type EventJson, isSurelyRow, mayBeBareEvent, recordKindOf, rowOf } from './change-events.ts';
 import { converterReader } from './converter-fields.ts';
 import { type Envelope, Envelopes } from './envelopes.ts';
 import { rowReader } from './event-fields.ts';
@@ -100,6 +100,10 @@ export class ConnectFormat implements Format {
     return this.#options.framed?.lacksSchema(latin1, contentType) ?? false;
   }
 
+  newestProblem(latin1: string, contentType?: string): string | undefined {
+    return this.#options.framed?.newestProblem(latin1, contentType);
+  }
+
   typeOf(value: Buffer, contentType: string | undefined): string | undefined {
     return isFramed(value[0], contentType) ? this.#options.framed?.typeOf(value, contentType) : undefined;
   }
@@ -141,17 +145,20 @@ export class ConnectFormat implements Format {
 
   /** Returns the kind of a record. If the value names a schema, `prepare` must have fetched it. */
   kindOf(bytes: Buffer, contentType: string | undefined): RecordKind {
-    const json = !isFramed(bytes[0], contentType) && isSurelyRow(bytes) ? undefined : this.#eventOf(bytes, contentType);
-    return json === undefined ? 'row' : recordKindOf(json);
+    const event =
+      !isFramed(bytes[0], contentType) && isSurelyRow(bytes) ? undefined : this.#eventOf(bytes, contentType);
+    return event === undefined ? 'row' : recordKindOf(event);
   }
 
-  isBareEvent(bytes: Buffer, contentType: string | undefined): boolean {
-    return isBareEvent(this.#eventOf(bytes, contentType) ?? '');
+  mayBeBareEvent(bytes: Buffer, contentType: string | undefined): boolean {
+    const event = this.#eventOf(bytes, contentType);
+    return event === undefined ? this.lacksSchema(bytes.toString('latin1'), contentType) : mayBeBareEvent(event);
   }
 
-  #eventOf(bytes: Buffer, contentType: string | undefined): string | undefined {
+  #eventOf(bytes: Buffer, contentType: string | undefined): EventJson | undefined {
     if (isFramed(bytes[0], contentType)) return this.#options.framed?.eventOf(bytes.toString('latin1'), contentType);
-    return attempt(() => this.#envelopes.open(bytes).payload);
+    const opened = attempt(() => this.#envelopes.open(bytes));
+    return opened && { json: opened.payload, isDeclared: opened.envelope?.isOfEvents };
   }
 
   jsonColumns(value: Buffer, contentType: string | undefined): ReadonlySet<string> | undefined {
@@ -241,7 +248,8 @@ export class ConnectFormat implements Format {
   }
 
   #fieldReader(root: Field): FieldReader {
-    const readerOf = (field: Field): FieldReader => converterReader(field, this.#envelopes, this.#options.newest);
+    const readerOf = (field: Field, isForRows = false): FieldReader =>
+      converterReader(field, this.#envelopes, this.#options.newest, isForRows);
     const readUnframed = this.#options.isDebezium ? rowReader(root, readerOf) : readerOf(root);
     return byFraming(this.#options.framed?.documents.fieldReader?.(root), readUnframed);
   }
@@ -252,7 +260,7 @@ export class ConnectFormat implements Format {
     const { isDebezium, newest } = this.#options;
     const own = envelope?.type.show(payload, view) ?? payload;
     const json = (envelope && newest?.fillOf(envelope)?.apply(own, view)) ?? own;
-    return isDebezium ? rowOf(json, view) : json;
+    return isDebezium ? rowOf({ json, isDeclared: envelope?.isOfEvents }, view) : json;
   }
 
   #envelopeOf(bytes: Buffer): Envelope | undefined {

@@ -7,8 +7,14 @@ import { conversionOf, isNoText } from './typed-fields.ts';
 /**
  * Returns a field reader for the output of Connect's `JsonConverter`. A row whose schema is not cached is left to the
  * slower plain decoder, which caches the schema for later rows. So is a row whose wanted fields `newest` would fill.
+ * With `isForRows`, so is a value whose schema is that of change events.
  */
-export function converterReader(root: Field, envelopes: Envelopes, newest?: SeenSchemas): FieldReader {
+export function converterReader(
+  root: Field,
+  envelopes: Envelopes,
+  newest?: SeenSchemas,
+  isForRows = false,
+): FieldReader {
   const readPayload = jsonReader(root);
   const readBare = bareReader(root);
   const conversions = new WeakMap<Envelope, (() => boolean) | undefined>();
@@ -16,10 +22,8 @@ export function converterReader(root: Field, envelopes: Envelopes, newest?: Seen
     const envelope = envelopes.recognize(bytes, start, end);
     if (envelope === undefined) return readBare(bytes, start, end, contentType);
     if (!conversions.has(envelope)) {
-      conversions.set(
-        envelope,
-        newest?.fillOf(envelope)?.changes(root) ? undefined : conversionOf(root, envelope.type),
-      );
+      const declines = newest?.fillOf(envelope)?.changes(root) || (isForRows && envelope.isOfEvents);
+      conversions.set(envelope, declines ? undefined : conversionOf(root, envelope.type));
     }
     const convert = conversions.get(envelope);
     return (

@@ -5,6 +5,7 @@ import { membersOf, parseNumbersAsText } from '../json/text.ts';
 import { declaring } from '../schema-fields.ts';
 import type { Spelling } from '../spelling.ts';
 import type { RowType } from '../versions/shape.ts';
+import { declaresEvents } from './change-events.ts';
 import { connectShape } from './shape.ts';
 import { type ConnectType, connectType } from './types.ts';
 
@@ -58,6 +59,11 @@ export class Envelope implements Spelling {
     this.#openingText = this.opening.toString('latin1');
     this.#envelopes = envelopes;
     this.#hasDecimals = schema.includes('.Decimal');
+  }
+
+  /** Whether the schema is that of change events, or undefined if it does not tell. */
+  get isOfEvents(): boolean | undefined {
+    return declaresEvents(this.fields);
   }
 
   keeps(json: string): boolean {

@@ -5,9 +5,10 @@ import { kindOfOp, signNames } from './change-events.ts';
 
 /**
  * Creates a reader that fills the fields under `root` from a stored value. If the reader fills an object's children, it
- * must set that object's `holds` to `holds.members`.
+ * must set that object's `holds` to `holds.members`. With `isForRows`, it should decline a value whose schema is that
+ * of change events, because such an event may lack every member that would mark it.
  */
-export type ReaderOf = (root: Field) => FieldReader | undefined;
+export type ReaderOf = (root: Field, isForRows?: boolean) => FieldReader | undefined;
 
 const nullJson = Buffer.from('null');
 
@@ -60,7 +61,7 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
   const signs = signNames.map((name) => root.child(name) ?? new Field(name, []));
   const members = [...new Set([...root.children!, ...signs])];
   const row = root.alias(members);
-  const read = readerOf(row);
+  const read = readerOf(row, true);
   if (read === undefined) return undefined;
   /**
    * Some member names, such as `ts_ms`, `data` and `__deleted`, can mark a value as a change event, a deletion or a

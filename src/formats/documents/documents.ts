@@ -123,7 +123,8 @@ export async function awaitSchema(format: Format, { latin1, contentType }: Bytes
   if (format.lacksSchema?.(latin1, contentType)) {
     throw new BitacoraError(
       'schema_unavailable',
-      'The registry has not returned the schema of a value that may match.',
+      format.newestProblem?.(latin1, contentType) ??
+        'The registry has not returned the schema of a value that may match.',
     );
   }
 }

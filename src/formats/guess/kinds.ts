@@ -105,7 +105,7 @@ async function schemaFindings(
     }
     const kind = /"connect\.(name|index|type)"/.test(schema.text) ? 'Connect' : schemaKinds[schema.type]!;
     if ((part === 'key' && isNamedInHeader) || latin1.length > decodedBytesMax) return { kind, isNamedInHeader };
-    const json = format.eventOf(latin1, part === 'value' ? contentType : undefined);
+    const json = format.eventOf(latin1, part === 'value' ? contentType : undefined)?.json;
     if (json === undefined) {
       return unknown('They do not fit it. Check that SCHEMA_REGISTRY_URL is that of the producers.');
     }

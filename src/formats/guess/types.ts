@@ -88,8 +88,8 @@ export async function withTypes(
 async function subjectReading({ topic, part, registry }: Source): Promise<{ reading?: Reading; failure?: string }> {
   if (registry === undefined) return {};
   const subject = `${topic}-${part}`;
-  await withDeadline(Promise.resolve(registry.find(latestOf(subject))), registryWithinMs, registry.clock);
-  const schema = registry.known(latestOf(subject));
+  const path = latestOf(subject);
+  const schema = (await withDeadline(registry.tryFind(path), registryWithinMs, registry.clock)) ?? registry.known(path);
   if ('problem' in schema) {
     return isAbsent(schema) ? {} : { failure: `The subject "${subject}" could not be tried. ${schema.problem}` };
   }

@@ -99,7 +99,9 @@ export class ConnectRows {
    */
   #readWhole(bytes: Buffer): KeptRow | undefined {
     const { envelope, payload } = attempt(() => this.#envelopes.open(bytes)) ?? {};
-    if (!payload?.startsWith('{') || (this.#isDebezium && attempt(() => rowOf(payload)) !== payload)) return undefined;
+    if (!payload?.startsWith('{')) return undefined;
+    const event = this.#isDebezium && { json: payload, isDeclared: envelope?.isOfEvents };
+    if (event && attempt(() => rowOf(event)) !== payload) return undefined;
     return this.#rowOf(withoutSpace(payload), envelope, 'whole');
   }
 

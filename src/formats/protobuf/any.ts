@@ -1,5 +1,5 @@
-import { attempt } from '../codec.ts';
-import { type Protobuf, protobuf } from './library.ts';
+import { attempt, parseJson } from '../codec.ts';
+import { type Protobuf, protobuf, protojson } from './library.ts';
 
 /** Returns a message that a schema neither has nor imports, by its full name. */
 export type FindMessage = (name: string) => Protobuf.Type | undefined;
@@ -8,13 +8,6 @@ export type FindMessage = (name: string) => Protobuf.Type | undefined;
 const bytesName = '@bytes';
 let keepsAllBytes = false;
 let opaque: Protobuf.Type | undefined;
-
-/** Whether a message of the namespace has a field of the type `Any`. */
-export function hasAny(object: Protobuf.ReflectionObject): boolean {
-  const isAny = ({ resolvedType }: Protobuf.Field): boolean => resolvedType?.fullName === '.google.protobuf.Any';
-  if (object instanceof protobuf().Type && object.fieldsArray.some(isAny)) return true;
-  return object instanceof protobuf().Namespace && object.nestedArray.some(hasAny);
-}
 
 /**
  * Lets each `Any` of the root hold any type. ProtoJSON asks the root for the type of a payload, and would fail the
@@ -36,6 +29,32 @@ export function withPayloads(toJson: () => unknown): unknown {
   } finally {
     keepsAllBytes = false;
   }
+}
+
+/** Whether each `Any` in a decoded message keeps its payload on the way to JSON and back. */
+export function keepsPayloads(type: Protobuf.Type, message: Protobuf.Message): boolean {
+  if (type.fullName === '.google.protobuf.Any') return keepsPayload(type, message);
+  return type.fieldsArray.every(({ name, resolvedType: inner, repeated, map }) => {
+    if (!(inner instanceof protobuf().Type) || !Object.hasOwn(message, name)) return true;
+    const value = Reflect.get(message, name) as Protobuf.Message;
+    return (repeated || map ? Object.values(value) : [value]).every((each) => keepsPayloads(inner, each));
+  });
+}
+
+function keepsPayload(any: Protobuf.Type, message: Protobuf.Message): boolean {
+  const payloadOf = (each: object): Buffer => Buffer.from((each as { value?: Uint8Array }).value ?? []);
+  const json = protojson().toJson(any, message) as { '@type'?: string };
+  const written = payloadOf(protojson().fromJson(any, parseJson(JSON.stringify(json))));
+  if (written.equals(payloadOf(message))) return true;
+  if (json['@type'] === undefined) return false;
+  // The producer may have written the same fields in another order.
+  const type = payloadType(any, json['@type']);
+  const reader = Object.assign(protobuf().Reader.create(payloadOf(message)), { discardUnknown: false });
+  return written.equals(type.encode(type.decode(reader)).finish());
+}
+
+export function payloadType(any: Protobuf.Type, url: string): Protobuf.Type {
+  return any.root.lookupType(url.slice(url.lastIndexOf('/') + 1));
 }
 
 /** Returns a message whose only field is all of its bytes. */

@@ -14,7 +14,7 @@ import { replaceTokens } from '../json/text.ts';
 import { fitsFloat, isSameNumber, shortFloat } from '../numbers.ts';
 import { zonedKeyJson } from '../times/time.ts';
 import { protobufMayMakeUp } from '../verbatim.ts';
-import { type FindMessage, hasAny, openAny, withPayloads } from './any.ts';
+import { type FindMessage, keepsPayloads, openAny, payloadType, withPayloads } from './any.ts';
 import { comparableJson } from './comparable.ts';
 import { comparableConnectType, showConnectType, storeConnectType, useDeclaredNames } from './connect-types.ts';
 import { declaredFields } from './declared.ts';
@@ -52,6 +52,8 @@ interface File {
  * Confluent's framing.
  */
 export interface ProtobufCodec extends Codec {
+  /** Whether a message has a field of the type `Any`, whose payload may be of any type. */
+  readonly hasAny: boolean;
   /**
    * Returns a codec for just the message with this name. It takes bytes without the leading indexes by which
    * Confluent's framing names a message.
@@ -117,7 +119,10 @@ export function protobufCodec(
     const type = typeAt(messageIndexes(walk));
     return messageJson(type, bytes.subarray(walk.at), text);
   };
-  const hasInherited = hasInheritedName(root);
+  // Every object inherits a property such as `constructor`, which the library's encoder would take for a field's value.
+  const hasInherited = hasField(root, ({ name }) => name in {});
+  const uses = (name: string): boolean => hasField(root, ({ resolvedType }) => resolvedType?.fullName === name);
+  const hasAny = uses('.google.protobuf.Any');
   const comparable = (view: 'comparable' | 'queried'): Text => {
     const manner = { view, rewrite: isConnect ? comparableConnectType(view) : undefined };
     return (type, value) => comparableJson(type, value, manner);
@@ -128,7 +133,9 @@ export function protobufCodec(
   const codec: ProtobufCodec = {
     only: (name) => withoutIndexes(codec, codec.message(name), indexBytes(places.get(name)!)),
     message: (name) => typeAt(places.get(name)!),
-    hasAny: hasAny(root),
+    hasAny,
+    // Releases without these markers compare durations as text, and cannot read each `Any`.
+    savedMarker: (uses('.google.protobuf.Duration') ? ' (durations)' : '') + (hasAny ? ' any' : ''),
     rowTypes: onDemand(() => {
       // A descriptor lists a helper message for each map field, which is no type.
       const messages = [...places.values()].flatMap((indexes) => attempt(() => typeAt(indexes)) ?? []);
@@ -145,11 +152,7 @@ export function protobufCodec(
       ),
     comparable: (bytes) => decoded(bytes, comparableText),
     queried: (bytes) => decoded(bytes, queriedText),
-    headLength: (bytes) => {
-      const walk = new Walk(bytes, 0);
-      messageIndexes(walk);
-      return walk.at;
-    },
+    headLength: (bytes) => bytes.length - withoutHead(bytes).length,
     fieldReader: (field, bytes) =>
       protobufReader(typeAt(messageIndexes(new Walk(bytes, 0))), field, {
         isConnect,
@@ -165,6 +168,9 @@ export function protobufCodec(
       const value = parseJson(prepared(type, json, isConnect, key));
       try {
         const message = protojson().fromJson(type, value);
+        if (isEdit && hasAny && !keepsPayloads(type, type.decode(withoutHead(like!.bytes)))) {
+          throw new Error('the payload of an Any has data that its JSON lacks, which a patch would lose');
+        }
         checkNumbers(type, value, '');
         if (json.includes('-0')) keepNegativeZeros(type, value, message as unknown as Fields);
         if (hasInherited) dropPrototypes(message);
@@ -201,7 +207,6 @@ function withoutIndexes(codec: Codec, type: Protobuf.Type, indexes: Uint8Array):
   };
   return {
     names: [name],
-    hasAny: codec.hasAny!,
     onlyField: onlyFieldOf(type),
     fieldsOf: () => declaredFields(type, false, false),
     fieldReader: (root) => codec.fieldReader!(root, Buffer.from(indexes)),
@@ -336,7 +341,7 @@ function checkNumbers(type: Protobuf.Type, value: unknown, path: string): void {
 function checkAny(any: Protobuf.Type, members: Members, path: string): void {
   const url = members['@type'];
   if (typeof url !== 'string') return;
-  const type = any.root.lookupType(url.slice(url.lastIndexOf('/') + 1));
+  const type = payloadType(any, url);
   checkNumbers(type, type === any || wrapperName.test(type.fullName) ? members.value : members, path);
 }
 
@@ -371,13 +376,18 @@ function checkNumber(type: string, value: unknown, path: string): void {
 }
 
 function hasUnknownFields(type: Protobuf.Type, bytes: Buffer): boolean {
-  const walk = new Walk(bytes, 0);
-  messageIndexes(walk);
   const lengthWith = (discardUnknown: boolean): number => {
-    const reader = Object.assign(protobuf().Reader.create(bytes.subarray(walk.at)), { discardUnknown });
+    const reader = Object.assign(protobuf().Reader.create(withoutHead(bytes)), { discardUnknown });
     return type.encode(type.decode(reader)).finish().length;
   };
   return lengthWith(false) !== lengthWith(true);
+}
+
+/** Returns the bytes that follow the indexes of a value's message. */
+function withoutHead(bytes: Buffer): Buffer {
+  const walk = new Walk(bytes, 0);
+  messageIndexes(walk);
+  return bytes.subarray(walk.at);
 }
 
 /**
@@ -460,13 +470,9 @@ function messagesOf(objects: readonly Protobuf.ReflectionObject[]): Message[] {
     .map(({ name, nestedArray }) => ({ name, nestedType: messagesOf(nestedArray) }));
 }
 
-/**
- * Whether any field has a name such as `constructor`. Every object inherits such a property, which the library's
- * encoder would take for the field's value.
- */
-function hasInheritedName(object: Protobuf.ReflectionObject): boolean {
-  if (object instanceof protobuf().Type && object.fieldsArray.some(({ name }) => name in {})) return true;
-  return object instanceof protobuf().Namespace && object.nestedArray.some(hasInheritedName);
+function hasField(object: Protobuf.ReflectionObject, test: (field: Protobuf.Field) => boolean): boolean {
+  if (object instanceof protobuf().Type && object.fieldsArray.some(test)) return true;
+  return object instanceof protobuf().Namespace && object.nestedArray.some((each) => hasField(each, test));
 }
 
 function dropPrototypes(value: unknown): void {

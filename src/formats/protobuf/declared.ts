@@ -1,4 +1,5 @@
 import { getOrAdd } from '../../runtime/maps.ts';
+import { areEventFields } from '../connect/change-events.ts';
 import { anyDecimal, type DeclaredFields, type DeclaredType } from '../declared.ts';
 import { type Protobuf, protobuf } from './library.ts';
 
@@ -31,7 +32,9 @@ const known = new WeakMap<Protobuf.Type, DeclaredFields>();
  */
 export function declaredFields(message: Protobuf.Type, isConnect: boolean, hasEvents: boolean): DeclaredFields {
   const { after, op, source } = message.fields;
-  const row = hasEvents && op && source?.resolvedType ? after?.resolvedType : undefined;
+  const isBare = (): boolean =>
+    areEventFields(message.fieldsArray.map(({ protoName }) => protoName!)) && !after!.repeated && !after!.map;
+  const row = hasEvents && ((op && source?.resolvedType) || isBare()) ? after?.resolvedType : undefined;
   const type = row instanceof protobuf().Type ? row : message;
   const rules = isConnect ? connectScalars : scalars;
   return getOrAdd(
@@ -45,12 +48,4 @@ function typeOf({ resolvedType, type, repeated, map }: Protobuf.Field, rules: Ru
   if (repeated || map) return 'nested';
   if (resolvedType instanceof protobuf().Enum) return 'text';
   return rules.find(([name]) => name.test(resolvedType?.fullName ?? type))?.[1] ?? 'nested';
-}
-
-/**
- * Returns what to add to the fingerprint of a schema with this text. Releases without the marker compare durations as
- * text, so the indexes and rows that they saved must not be used.
- */
-export function durationMarker(schemaText: string): string {
-  return /\b(duration|datetime)\.proto|protobuf\.Duration/.test(schemaText) ? ' (durations)' : '';
 }

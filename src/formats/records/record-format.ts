@@ -141,6 +141,10 @@ class RecordFormat implements Format {
     return Boolean(this.#keys.value.lacksSchema?.(key) || this.#values.value.lacksSchema?.(value, contentType));
   }
 
+  newestProblem(latin1: string, contentType?: string): string | undefined {
+    return this.#values.value.newestProblem?.(textsOf(latin1)[1], contentType);
+  }
+
   fieldsOf(stored: Buffer, contentType: string | undefined): DeclaredFields | undefined {
     return this.#values.value.fieldsOf?.(this.rawOf(stored), contentType);
   }

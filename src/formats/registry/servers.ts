@@ -152,8 +152,10 @@ export class RegistryServers {
       throw new LoginError('it returned status 401; check the login');
     }
     const pauseMs = pauseOf(retryAfter, this.#clock.nowMs());
-    if (pauseMs === undefined) throw new Error(`it returned status ${status}`);
-    const error = new Error(`it returned status ${status}, and wants no request for ${Math.ceil(pauseMs / 1_000)} s`);
+    if (pauseMs === undefined) throw new StatusError(`it returned status ${status}`);
+    const error = new StatusError(
+      `it returned status ${status}, and wants no request for ${Math.ceil(pauseMs / 1_000)} s`,
+    );
     server.pause = { untilMs: this.#clock.monotonicMs() + pauseMs, error };
     throw error;
   }
@@ -197,8 +199,11 @@ export class RegistryServers {
   }
 }
 
+/** The server has responded with one of `downStatuses`. */
+export class StatusError extends Error {}
+
 /** The registry does not accept the login. */
-class LoginError extends Error {}
+class LoginError extends StatusError {}
 
 /** Converts `Retry-After`, which has seconds or a date (RFC 9110, section 10.2.3), to a pause in ms. */
 function pauseOf(retryAfter: string | undefined, nowMs: number): number | undefined {

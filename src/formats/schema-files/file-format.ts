@@ -66,6 +66,7 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
   };
   return {
     fingerprint,
+    savedMarker: codec.savedMarker,
     followsStored: part === 'value' && type.name.startsWith('avro/'),
     members: (latin1) => {
       try {

@@ -68,7 +68,8 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
     const texts = new Set([...definers.values()].flat().map(({ text }) => text));
     return createHash('sha256')
       .update([...texts].join().replaceAll('\r\n', '\n'))
-      .digest('hex');
+      .digest('hex')
+      .slice(0, 16);
   });
   const declarationsOf = (file: string, source: Source): Declaration[] => {
     const compiled = onDemand(() => compile(source, findPayload));
@@ -76,7 +77,8 @@ export function protoDeclarations(root: string, files: readonly SchemaFile[], on
       getOrAdd(definers, name, () => []).push({ text: source.text, compiled });
       const compileOne = () => {
         const { codec, texts } = compiled();
-        return { codec: codec.only(name), texts: codec.hasAny ? [...texts, folderDigest()] : texts };
+        const savedMarker = codec.savedMarker + (codec.hasAny ? ` of ${folderDigest()}` : '');
+        return { codec: { ...codec.only(name), savedMarker }, texts };
       };
       return { language: 'protobuf', file, name, compile: compileOne };
     });

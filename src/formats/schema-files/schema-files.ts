@@ -8,7 +8,6 @@ import { mayHaveSecret, shownValue } from '../../runtime/options/as-typed.ts';
 import { editsBetween } from '../../runtime/options/read-options.ts';
 import { paced } from '../../runtime/turns.ts';
 import { attempt, type Codec } from '../codec.ts';
-import { durationMarker } from '../protobuf/declared.ts';
 import { avroDeclarations } from './avro-files.ts';
 import type { Declaration, OnBroken, SchemaFile } from './declaration.ts';
 import { framedCodec, splitFraming } from './framings.ts';
@@ -164,14 +163,7 @@ function compile(name: FileFormatName, declaration: Declaration): FileType {
     const { codec, texts } = declaration.compile();
     // Line endings are normalized, because Git may check out the same file with CRLF on another machine.
     const content = JSON.stringify([declaration.name, texts.map((text) => text.replaceAll('\r\n', '\n'))]);
-    return {
-      name,
-      codec,
-      fingerprint: createHash('sha256')
-        .update(content + durationMarker(content))
-        .digest('hex')
-        .slice(0, 16),
-    };
+    return { name, codec, fingerprint: createHash('sha256').update(content).digest('hex').slice(0, 16) };
   } catch (error) {
     throw new FatalError(`the format ${name} cannot use its schema ${declaration.file}: ${(error as Error).message}`, {
       cause: error,

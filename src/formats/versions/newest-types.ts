@@ -1,7 +1,7 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 import { attempt, type Codec } from '../codec.ts';
 import { latestOf, subjectsOfType } from '../registry/paths.ts';
-import type { Answer, Schema, SchemaRegistry } from '../registry.ts';
+import type { Schema, SchemaRegistry } from '../registry.ts';
 import type { UsedSchemas } from '../used-schemas.ts';
 import { Fill } from './fill.ts';
 import type { RowType } from './shape.ts';
@@ -26,11 +26,18 @@ interface OwnType {
   readonly paths: readonly string[];
 }
 
+/** The newest version of a type, with the latest schema that has it and that schema's path. */
+interface Found {
+  readonly newest: RowType;
+  readonly latest: Schema;
+  readonly path: string;
+}
+
 export interface NewestTypesOptions {
   readonly subject: string;
   readonly registry: SchemaRegistry;
-  /** Tracks the latest schemas, so that derived data follows them. Without it, they are only looked up. */
-  readonly schemas: UsedSchemas | undefined;
+  /** Tracks the latest schemas, so that derived data follows them. */
+  readonly schemas: UsedSchemas;
   codecOf(schema: Schema): Codec;
 }
 
@@ -56,32 +63,25 @@ export class NewestTypes {
 
   /** A quick test that spares most rows `fillOf`: whether the schema is the latest one of the table's own subject. */
   isLatest({ fingerprint }: Schema): boolean {
-    const latest = this.#known(this.#latest);
+    const latest = this.#options.schemas.optional(this.#latest);
     return 'codec' in latest && latest.fingerprint === fingerprint;
   }
 
   /** Returns what rows of this version gain, or undefined if they gain nothing. It sends no request. */
   fillOf(version: Version): Fill | Unknown | undefined {
-    const { registry } = this.#options;
-    const { schema } = version;
-    const { type, paths } = this.#ownType(schema, version.name() ?? '');
-    let outage: string | undefined;
-    for (const path of type === undefined ? [] : paths) {
-      const answer = this.#known(path);
-      if ('problem' in answer) {
-        if (registry.stateOf(path) === 'unasked') return { problem: unasked, ask: async () => registry.find(path) };
-        if (!answer.isFinal && !answer.isRefused) outage ??= answer.problem;
-        continue;
-      }
-      if (answer.fingerprint === schema.fingerprint) return undefined;
-      const types = answer.type === schema.type ? this.typesOf(answer) : [];
-      const newest =
-        types.find(({ name }) => name === type!.name) ?? types.find((each) => each.answersTo?.(type!.name));
-      if (newest !== undefined) return this.#doubt(version, answer, path) ?? Fill.between(type!, newest);
-    }
-    if (outage === undefined) return undefined;
-    const ask = () => Promise.all(paths.map((path) => registry.find(path)));
-    return { problem: `The setting "newestSchema" needs the newest schema of the value's type. ${outage}`, ask };
+    const own = this.#ownType(version);
+    const found = this.#find(own, version.schema);
+    if (found === undefined || 'problem' in found) return found;
+    if (found.latest.fingerprint === version.schema.fingerprint) return undefined;
+    return this.#doubt(version, found) ?? Fill.between(own.type!, found.newest);
+  }
+
+  /** Whether rows of this version stay as they are only because the login may not read a subject. Never rejects. */
+  async isWithheld(version: Version): Promise<boolean> {
+    await this.prepare(version);
+    const own = this.#ownType(version);
+    const answers = own.paths.map((path) => this.#options.registry.known(path));
+    return answers.some((each) => 'problem' in each && each.isForbidden) && !this.#find(own, version.schema);
   }
 
   /** Fetches what `fillOf` needs. Returns undefined if there is nothing to wait for. Never rejects. */
@@ -95,27 +95,33 @@ export class NewestTypes {
     })();
   }
 
-  /** Asks again for those latest schemas of the version's type whose copies have expired. Never rejects. */
-  async renew({ schema, name }: Version): Promise<void> {
-    const { registry } = this.#options;
-    const expired = this.#ownType(schema, name() ?? '').paths.filter((path) => registry.stateOf(path) === 'expired');
-    await Promise.all(expired.map((path) => registry.refresh(path)));
-  }
-
   typesOf(schema: Schema): readonly RowType[] {
     return attempt(() => this.#options.codecOf(schema).rowTypes?.()) ?? [];
   }
 
-  #known(path: string): Answer {
-    const { schemas, registry } = this.#options;
-    return schemas?.optional(path) ?? registry.known(path);
+  /** A type of the same full name wins over one in an earlier subject that only answers to that name. */
+  #find({ type, paths }: OwnType, schema: Schema): Found | Unknown | undefined {
+    const { registry, schemas } = this.#options;
+    let akin: Found | undefined;
+    for (const path of paths) {
+      const latest = schemas.optional(path);
+      if ('problem' in latest) {
+        if (latest.isAbsent || latest.isForbidden) continue;
+        const problem = registry.stateOf(path) === 'unasked' ? unasked : needed(latest.problem);
+        return { problem, ask: async () => registry.find(path) };
+      }
+      const newest = latest.type === schema.type ? versionAmong(this.typesOf(latest), type!) : undefined;
+      if (newest?.name === type!.name) return { newest, latest, path };
+      akin ??= newest && { newest, latest, path };
+    }
+    return akin;
   }
 
   /**
    * Has the registry asked once more at the first record of a schema that may be newer than the cached latest one. Ids
    * grow, so a lower id than that of a fresh copy leaves no doubt.
    */
-  #doubt({ schema: { fingerprint }, id }: Version, latest: Schema, path: string): Unknown | undefined {
+  #doubt({ schema: { fingerprint }, id }: Version, { latest, path }: Found): Unknown | undefined {
     const { registry } = this.#options;
     if (this.#confirmed.has(fingerprint)) return undefined;
     const confirm = (): undefined => void this.#confirmed.add(fingerprint);
@@ -123,8 +129,10 @@ export class NewestTypes {
     return { problem: unasked, ask: () => registry.refresh(path).then(confirm) };
   }
 
-  #ownType(schema: Schema, name: string): OwnType {
+  #ownType(version: Version): OwnType {
     const { subject } = this.#options;
+    const { schema } = version;
+    const name = version.name() ?? '';
     const byName = getOrAdd(this.#types, schema, () => new Map<string, OwnType>());
     if (byName.has(name)) return byName.get(name)!;
     const type = this.typesOf(schema).find((each) => each.name === name);
@@ -132,6 +140,15 @@ export class NewestTypes {
     if (type === undefined) return { type, paths: [] };
     return getOrAdd(byName, name, () => ({ type, paths: subjectsOfType(subject, name).map(latestOf) }));
   }
+}
+
+/** Returns the first of the types that has the name of `type`, or else the first that answers to that name. */
+export function versionAmong(types: readonly RowType[], { name }: RowType): RowType | undefined {
+  return types.find((each) => each.name === name) ?? types.find((each) => each.answersTo?.(name));
+}
+
+function needed(problem: string): string {
+  return `The setting "newestSchema" needs the newest schema of the value's type. ${problem} To read values as they were written, turn the setting off (--newest-schema false).`;
 }
 
 export function isUnknown(found: Fill | Unknown | undefined): found is Unknown {

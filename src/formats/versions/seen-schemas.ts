@@ -109,6 +109,13 @@ export class SeenSchemas {
     }
   }
 
+  /** Whether the value carries a schema that no noted value has, and that could so become the newest. */
+  isNew(value: Buffer): boolean {
+    if (this.#envelopes === undefined || this.#embedded === undefined) return false;
+    const envelope = this.#envelopes.recognize(value) ?? this.#parse(value, 0, value.length);
+    return envelope?.rowType() !== undefined && !this.#embedded.has(envelope.text);
+  }
+
   /** Notes the records of a sample, which stand in for those that a table would have applied. */
   noteSample(records: readonly (Stamp & { readonly value: Buffer | null })[]): void {
     for (const { value, ...stamp } of records) if (value !== null) this.note(value, 0, value.length, undefined, stamp);

@@ -3,7 +3,7 @@ import type { Query } from '../query.ts';
 import type { Hint } from './field-check.ts';
 
 export const unfilledAdvice =
-  'To give them its default, or its value under an earlier name, set "newestSchema: true" for the table (--newest-schema true).';
+  'To give them its default, or its value under an earlier name, set "newestSchema: true" for the table (--newest-schema true). If it has that setting, give the login for the schema registry the right to read the subject.';
 
 /** Whether the query filters, sorts or groups by any field. */
 export function namesFields({ filter, grouping, order }: Query): boolean {

@@ -14,6 +14,7 @@ import { type Choice, chooseFormat } from '../../formats/guess/choose.ts';
 import { type GuessedTypes, TypeGuess } from '../../formats/guess/field-types.ts';
 import type { Finding } from '../../formats/guess/findings.ts';
 import { findKinds } from '../../formats/guess/kinds.ts';
+import { guessNewestSchema } from '../../formats/guess/newest-schema.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { policiesOf, retentionNotice } from '../../kafka/follow/retention.ts';
@@ -40,7 +41,7 @@ export interface GuessedSettings {
   readonly types?: TypeList;
   /** Set only if the user has chosen it, because it changes the types of columns that statements may rely on. */
   readonly strictColumns?: boolean;
-  /** Set if values name their schemas, which may then differ, unless the user has chosen otherwise. */
+  /** The guess sets it if values name their schemas, unless the registry does not answer for the topic's subject. */
   readonly newestSchema?: boolean;
 }
 
@@ -120,8 +121,10 @@ export async function guessTopic({
   const valueFormat = given.valueFormat ?? (isDebezium && rows === 'records' ? 'connect' : value.format);
   const retention = rows === 'keys' ? retentionNotice(description) : undefined;
 
-  const namesSchemas = namingSchemas.includes(valueFormat) || (valueFormat === 'auto' && registry !== undefined);
-  const newestSchema = given.newestSchema ?? (namesSchemas || undefined);
+  const { newestSchema = given.newestSchema, note: noSubject } =
+    given.newestSchema === undefined
+      ? await guessNewestSchema({ topic, registry }, valueFormat, bytesOf(records, 'value'))
+      : {};
   const formats = { topic, key: keyFormat, value: valueFormat, registry, schemaFiles, newestSchema };
   const preview = await previewOf(records, formats, rows);
   const format = tableFormat(formats);
@@ -134,6 +137,7 @@ export async function guessTopic({
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
     ...notesOn(key, ofKeys, given.keyFormat),
     ...notesOn(value, ofValues, given.valueFormat),
+    noSubject,
     await brokenFilesNote(schemaFiles, unchosen),
     ...(isDebezium || value.format === 'debezium' ? schemalessNotes(measured) : []),
     ...(guessed?.notes ?? []),

@@ -44,7 +44,8 @@ export interface FeedFacts {
   readonly keylessCount: number;
   /**
    * Lists the paths, such as `cancelled` or `address.zip`, that records of an older schema lack, and that the setting
-   * `newestSchema` would fill. It is empty with that setting, and for a client that may see only some rows or fields.
+   * `newestSchema` would fill. With that setting, it has only those whose subject the login may not read. It is empty
+   * for a client that may see only some rows or fields.
    */
   readonly unfilledFields: readonly string[];
 }

@@ -24,7 +24,7 @@ export class PeerApi extends ApiGroup {
   async writeAsOwner(request: OwnerCall): Promise<readonly CallOutcome[]> {
     const { table, client, author } = this.rights;
     // The rights of a client with prefixes replace any row terms that it has sent.
-    const own = client && table.keys.finder && this.rights.rowRights;
+    const own = client && (table.keys.finder ? this.rights.rowRights : this.rights.schemaTerms);
     const calls = client?.isNode
       ? request.calls
       : request.calls.map((call) => ({ ...call, author, rows: own ?? call.rows }));

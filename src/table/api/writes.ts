@@ -12,7 +12,7 @@ import { errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
-import { checkHash, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
+import { checkHash, checkSchema, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
 import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
 
@@ -164,8 +164,8 @@ export class WriteApi extends ApiGroup {
 
   /** Changes fields of a value, or when it expires. Rejects with `key_not_found` if the key has no value. */
   async amend({ key, patch, ttlMs, onlyIf }: Amendment, wait: Wait): Promise<Written> {
-    const { table, author } = this.rights;
-    const { format, writes } = table;
+    const { table } = this;
+    const { format } = table;
     const expiresAtMs = expiryOf(this.rights, ttlMs);
     // Checks the patch here, so that an invalid one is not sent to the owner.
     if (patch !== undefined) patchText(patch);
@@ -174,11 +174,8 @@ export class WriteApi extends ApiGroup {
       if (patch !== undefined) format.value.checkWritable?.();
       const args = { key: plan!.key, expiresAtMs, onlyIf: plan!.onlyIf, beatsMs: plan!.beatsMs };
       const executed = await (patch === undefined
-        ? writes.execute(expireOperation, args, wait, { author, rows })
-        : writes.execute(patchOperation(format), { ...args, patch, format: valueReading(format) }, wait, {
-            author,
-            rows,
-          }));
+        ? this.#execute(expireOperation, args, wait, rows)
+        : this.#execute(patchOperation(format), { ...args, patch, format: valueReading(format) }, wait, rows));
       return writtenOf(executed.records[0]!, executed);
     };
     // A patch also needs the right to read: if the patched value does not fit its schema, the error may quote part of
@@ -194,10 +191,10 @@ export class WriteApi extends ApiGroup {
    */
   execute<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced = noKeys): Promise<Executed<Result>> {
     try {
-      const { table, client, author } = this.rights;
+      const { table, client } = this.rights;
       if (client !== undefined) this.rights.checkKeys(operation.keys(args));
       const executed = table.keys.areBytes
-        ? table.writes.execute(operation, args, 'applied', { author })
+        ? this.#execute(operation, args, 'applied')
         : this.#executeOnRows(operation, args, replaced);
       return this.#onWritten === undefined
         ? executed
@@ -293,8 +290,15 @@ export class WriteApi extends ApiGroup {
     return this.table.keys.rowsToWrite(writes.map(changeOf), this.rights.view('write'));
   }
 
+  /** Only the owner knows the values that an operation writes, so it gets the terms by which to check their schemas. */
+  #execute<Args, Result>(operation: Operation<Args, Result>, args: Args, wait: Wait, terms?: RowTerms) {
+    const { author, schemaTerms } = this.rights;
+    const rows = schemaTerms === undefined ? terms : { ...terms, ...schemaTerms };
+    return this.table.writes.execute(operation, args, wait, { author, rows });
+  }
+
   #executeOnRows<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced: readonly Buffer[]) {
-    const { table, author } = this.rights;
+    const { table } = this;
     const names = new Set(replaced.map((key) => key.toString('latin1')));
     const { reads, writes } = operation.keys(args);
     const written = new Set(writes.map((key) => key.toString('latin1')));
@@ -317,7 +321,7 @@ export class WriteApi extends ApiGroup {
     const make = (plans: readonly WritePlan[], rows?: RowTerms): Promise<Executed<Result>> => {
       const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);
       const all = times.length === 0 ? args : { ...args, beatsMs: Math.max(...times) };
-      return table.writes.execute(operation, all, 'applied', { author, rows });
+      return this.#execute(operation, all, 'applied', rows);
     };
     return table.keys.write(
       this.#withRights({ changes, wait: 'applied', check, make, recordsOf: (each) => each.records }),
@@ -375,6 +379,7 @@ export class WriteApi extends ApiGroup {
     const { author } = this.rights;
     const record = { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs, author, rows };
     checkHash(record);
+    checkSchema(record, this.rights.schemaTerms, this.table.format);
     return record;
   }
 

@@ -31,7 +31,7 @@ export class IndexKeeper implements PartKeeper {
     this.#indexes = indexes;
     this.#types = value.types;
     this.#schemas = value.prepare && value.schemas;
-    this.#reading = value.documents === undefined ? 'as stored' : `as ${rowReading(format)}`;
+    this.#reading = value.documents === undefined ? 'as stored' : `as ${rowReading(format)}${value.savedMarker ?? ''}`;
   }
 
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void } {

@@ -11,6 +11,7 @@ import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { Share } from '../../store/share.ts';
 import type { ExpiredValues } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
@@ -105,8 +106,7 @@ const waitsForSchema = 'the node reads no further until the schema registry retu
 const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
 const newerSchema = 'the records have a newer schema, from which the rows that the table keeps must be filled';
 const tooManySchemas = `the values carry more than ${schemasMax} schemas or 4 MiB of them, so "newestSchema" fills none of their rows; remove the setting, or write the schemas to a registry`;
-const misreadEvents = 'an earlier release has saved change events without "op" as rows, and missed their deletions';
-const sampledEvents = 64;
+const misreadEvents = 'an earlier release may have saved change events without "op" as rows, and missed deletions';
 const sweepEveryMs = 2_000;
 /**
  * The most steps that the periodic sweep for expired values and old tombstones takes before it pauses for
@@ -159,7 +159,7 @@ export class Replica implements Service {
   /** Why the table was given up, unless it was merely closed. */
   #failure: Trouble | undefined;
   #schemaDelay: string | undefined;
-  /** Says which schema that was used to decode records has changed since memory was last empty, if any has. */
+  /** Says why memory may have misread records, as when one of their schemas has changed since it was last empty. */
   #outdated: string | undefined;
   #sweeping: Promise<void> = Promise.resolve();
 
@@ -206,7 +206,7 @@ export class Replica implements Service {
         coverage: snapshotCoverage(coverage, this.kind.settings),
         schemas: decoder?.schemas,
         seen: versions?.seen,
-        readsBareEvents: options.format?.deletions?.isBareEvent && true,
+        readsBareEvents: options.format?.deletions?.mayBeBareEvent && true,
         hasEmptyKey: () => (takesEmptyKey(options.format) ? store.copies(Buffer.alloc(0), 0).length > 0 : undefined),
       });
     const caughtUp = deferred();
@@ -236,7 +236,6 @@ export class Replica implements Service {
       caughtUp: () => {
         // A schema may have changed while the snapshot or the topic was read.
         if (this.#outdated !== undefined) return this.#readAgain(this.#outdated);
-        if (this.#hasMisreadEvents()) return this.#readAgain(misreadEvents);
         // The snapshot may have been written under a higher memory limit.
         this.checkMemory();
         if (homes.objection !== undefined) logger.warn(homes.objection);
@@ -528,18 +527,25 @@ export class Replica implements Service {
   }
 
   /**
-   * Whether memory comes from a snapshot that took change events without `op` for rows. A topic has such events
-   * throughout or not at all, so a sample tells, and all other snapshots of earlier releases stay in use.
+   * Whether memory has rows that may be change events without `op`, as earlier releases saved them. Rows that
+   * `keepFields` has cut do not tell. Other snapshots of those releases stay in use.
    */
-  #hasMisreadEvents(): boolean {
+  async #mayHaveMisreadEvents(signal: AbortSignal): Promise<boolean> {
     const { store, format, clock } = this.#options;
-    const isBareEvent = format?.deletions?.isBareEvent;
-    const isDoubtful = this.#snapshots?.startedFrom?.place === 'snapshot' && !this.#snapshots.knewBareEvents;
-    if (isBareEvent === undefined || !isDoubtful) return false;
-    return store.sample(sampledEvents).some(({ key }) => {
-      const found = store.view(key, () => clock.nowMs())?.copy();
-      return found !== undefined && isBareEvent(found.value, found.contentType);
-    });
+    const mayBeBareEvent = format?.deletions?.mayBeBareEvent;
+    if (mayBeBareEvent === undefined || this.#snapshots!.knewBareEvents) return false;
+    if (format!.keep?.fields !== undefined) return true;
+    const pace = paced();
+    for (let start = 0; start < 2 ** 32; ) {
+      const { hashes, end } = store.hashesFrom(start);
+      for (const { key } of hashes.flatMap((hash) => store.keysWithHash(hash, clock.nowMs()))) {
+        const found = store.get(key, clock.nowMs());
+        if (signal.aborted || (found !== undefined && mayBeBareEvent(found.value, found.contentType))) return true;
+        await pace();
+      }
+      start = end;
+    }
+    return false;
   }
 
   /**
@@ -550,6 +556,7 @@ export class Replica implements Service {
   async #resume(opening: Opening, signal: AbortSignal): Promise<ResumePoint | undefined> {
     const resumed = await this.#snapshots?.resume(opening, signal);
     if (resumed === undefined) return undefined;
+    if (await this.#mayHaveMisreadEvents(signal)) this.#outdated = misreadEvents;
     const starts = opening.ends.map(({ earliest }) => earliest);
     const hasMoved = resumed.logStarts.some((start, partition) => start < starts[partition]!);
     if (hasMoved) this.#snapshots?.startsMoved();

@@ -9,7 +9,7 @@ import { beginsWith } from '../view.ts';
 import type { Job } from './call.ts';
 import { type Latest, PendingRows } from './pending-rows.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
-import { checkValueSize, outsidePrefixes } from './write-checks.ts';
+import { checkSchema, checkValueSize, outsidePrefixes } from './write-checks.ts';
 
 /** A write that Kafka has yet to acknowledge, as later operations see it. */
 export class PendingValue implements StoredValue {
@@ -166,6 +166,7 @@ export class PendingState implements Transaction {
     // was in the topic before.
     if (!isRestore && write.value !== null) {
       checkValueSize(write, valueBytesMax);
+      checkSchema(write, this.#job.call.rows, this.#options.format);
       const bytes = write.key.length + write.value.length;
       if (bytes > this.#roomBytes) memory?.requireRoom(bytes);
     }

@@ -1,9 +1,10 @@
+import type { TableFormat } from '../../formats/format.ts';
 import { isJson } from '../../formats/json/text.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { checkKey, type KeyRules } from '../key-limits.ts';
 import { isReserved } from '../protocol/old-records.ts';
-import type { KeyWrite, WriteGroup } from '../protocol/operation.ts';
+import type { KeyWrite, RowTerms, WriteGroup } from '../protocol/operation.ts';
 import { type Authorship, headersOf, isOwnHeader } from '../protocol/records.ts';
 
 /** The content type of a value that Redis clients see as a hash. */
@@ -39,6 +40,15 @@ export function checkHash({ value, contentType }: KeyWrite): void {
   if (json.trimStart().startsWith('{') && isJson(json)) return;
   const detail = `The value would be a hash (${hashType}), but no JSON object. Nothing was written. To replace a hash, use PUT with another Content-Type.`;
   throw new BitacoraError('value_mismatch', detail);
+}
+
+/** Throws if a client that may write only some keys brings a schema from which the table would fill all its rows. */
+export function checkSchema({ value }: KeyWrite, terms: RowTerms | undefined, format: TableFormat | undefined): void {
+  if (terms?.writable === undefined || value === null) return;
+  if (!format?.versions?.fills || !format.versions.seen.isNew(value)) return;
+  const detail =
+    'The value has a new schema, which would change all rows of a table with "newestSchema". Nothing was written. Use a schema that the table has, or a token that may write all keys.';
+  throw new BitacoraError('access_denied', detail);
 }
 
 /** Throws if no client may make these writes together. */

@@ -1,4 +1,4 @@
-import { plain, type TableFormat } from '../../formats/format.ts';
+import { plain } from '../../formats/format.ts';
 import type { Appended } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { withDeadline } from '../../runtime/clock.ts';
@@ -44,7 +44,6 @@ import { SideTopic } from './side-topic.ts';
 import { checkGroup, checkWrite, checkWrittenKey } from './write-checks.ts';
 
 export interface WritesOptions extends WriteParts {
-  readonly format?: TableFormat;
   /** If true, all writes are refused. */
   readonly readOnly?: boolean;
   /**

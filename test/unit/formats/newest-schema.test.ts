@@ -1,12 +1,15 @@
 import { expect } from 'chai';
+import { awaitSchema } from '../../../src/formats/documents/documents.ts';
 import { Path } from '../../../src/formats/documents/path.ts';
 import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
 import { codecOf } from '../../../src/formats/registry/bundle.ts';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { framingOf } from '../../../src/formats/schema-id.ts';
+import { UsedSchemas } from '../../../src/formats/used-schemas.ts';
 import { schemasMax } from '../../../src/formats/versions/seen-schemas.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 
@@ -54,6 +57,7 @@ describe('the newest schema in a registry', () => {
     return {
       format,
       latin1,
+      kind: table.deletions?.kindOf(bytes, undefined),
       shown: format.documents!.shown(latin1, undefined),
       queried: format.documents!.comparable(latin1, undefined),
       declared: Object.fromEntries(format.fieldsOf!(bytes, undefined) ?? []),
@@ -170,6 +174,74 @@ describe('the newest schema in a registry', () => {
       { id: 'int', cancelled: 'boolean' },
     ]);
     expect(['id', 'cancelled'].map(row.readsFast)).to.deep.equal([true, false]);
+  });
+
+  it('takes an event without op for one, whatever the newest schema adds to the event', async () => {
+    const after = { name: 'after', type: ['null', record('Value', id)] };
+    for (const added of [
+      { name: 'updated', type: ['null', 'string'], default: null },
+      { name: 'region', type: 'string', default: 'eu' },
+    ]) {
+      const row = await read(
+        record('E', after),
+        record('E', after, added),
+        { after: { id: 1 } },
+        { format: 'debezium' },
+      );
+      expect(row.shown).to.equal('{"id":1}');
+    }
+  });
+
+  it("tells Protobuf's events without op by their schema, because they leave out a null", async () => {
+    const event =
+      'syntax = "proto3"; message E { Row before = 1; Row after = 2; int64 ts_ms = 3; } message Row { int32 id = 1; }';
+    const plain = event.replace('int64 ts_ms', 'int32 id');
+    const declared = { id: 'int' };
+    for (const [schema, value, expected] of [
+      [event, { before: { id: 1 } }, { kind: 'deletion', shown: 'null', queried: 'null' }],
+      [event, {}, { kind: 'deletion', shown: 'null', queried: 'null' }],
+      [event, { after: { id: 1 }, ts_ms: 5 }, { kind: 'row', shown: '{"id":1}', queried: '{"id":1}', declared }],
+      [plain, { after: { id: 1 } }, { kind: 'row', shown: '{"after":{"id":1}}' }],
+    ] as const) {
+      const row = await read(schema, schema, value, { type: 'PROTOBUF', format: 'debezium' });
+      expect(row).to.deep.include(expected);
+      if (schema === event) expect(row.readsFast('ts_ms')).to.equal(false);
+    }
+  });
+
+  it("prefers the type's own subject to a type of another namespace in the topic's subject", async () => {
+    const other = record('shipping.Event', { name: 'carrier', type: 'string', default: 'DHL' });
+    server.answers['subjects/t-value/versions/latest'] = registered(other, { id: 9 });
+    const older = record('billing.Event', id);
+    const newest = record('billing.Event', id, cancelled);
+    const row = await read(older, newest, { id: 1 }, { subject: 'billing.Event' });
+    expect(row.shown).to.equal('{"id":1,"cancelled":false}');
+  });
+
+  it('counts as a missing schema if its subject fails, and the error names the setting', async () => {
+    server.answers['subjects/t-value/versions/latest'] = (response) => void response.writeHead(500).end('{}');
+    const row = await read(record('Order', id), record('Order', id, cancelled), { id: 1 }, { subject: 'Other' });
+    expect(row.queried).to.equal(undefined);
+    const error = await awaitSchema(row.format, { latin1: row.latin1, contentType: undefined }).catch(String);
+    expect(error).to.match(/newestSchema.*status 500.*--newest-schema false/);
+  });
+
+  it('is rarely sought again under the missing subjects of types', async () => {
+    const clock = new FakeClock();
+    const asked: string[] = [];
+    const known = () => ({ problem: '', isFinal: true, isAbsent: true });
+    const refresh = async (path: string) => void asked.push(path);
+    const registry = { clock, known, refresh, stateOf: () => 'fresh', markUsed() {}, listen() {} };
+    const used = new UsedSchemas(registry as unknown as SchemaRegistry);
+    const paths = ['t-value', 't-a.Order', 'a.Order'].map((subject) => `subjects/${subject}/versions/latest`);
+    for (const path of paths) used.optional(path);
+    const stopping = new AbortController();
+    void used.follow(stopping.signal);
+    await clock.pass(700_000);
+    asked.length = 0;
+    await clock.pass(600_000);
+    stopping.abort();
+    expect(paths.map((path) => asked.filter((each) => each === path).length)).to.deep.equal([20, 1, 1]);
   });
 
   for (const subject of ['t-a.Order', 'a.Order']) {

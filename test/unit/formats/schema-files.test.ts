@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -11,6 +12,7 @@ import { type FileFormatName, SchemaFiles, tableFormat } from '../../../src/form
 import { chooseFormat } from '../../../src/formats/guess/choose.ts';
 import { findKinds } from '../../../src/formats/guess/kinds.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
+import { kindOf } from '../../../src/table/kind.ts';
 import { patchOperation } from '../../../src/table/write/patch.ts';
 import { fc } from '../../support/generators/fast-check.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
@@ -38,6 +40,8 @@ const user = { id: 7, name: 'Ana', home: { city: 'Málaga' }, joined: '2026-03-0
 const samples = new SchemaFiles(sampleSchemas);
 const formatOf = (name: FileFormatName, schemaFiles = samples) =>
   tableFormat({ topic: 't', key: name, value: name, registry: undefined, schemaFiles });
+const keptAs = (value: FileFormatName, schemaFiles: SchemaFiles) =>
+  kindOf(tableFormat({ topic: 't', key: 'string', value, registry: undefined, schemaFiles, keep: {} }));
 const shown = (name: FileFormatName, bytes: Buffer, files = samples, part: 'key' | 'value' = 'value') =>
   JSON.parse(`{${formatOf(name, files)[part].members(bytes.toString('latin1'))}}`);
 const stored = (bytes: Buffer) => ({ latin1: bytes.toString('latin1'), contentType: undefined });
@@ -92,8 +96,44 @@ describe('schemas in files', () => {
       any: { '@type': 'x/O', '@bytes': 'CA==' },
     });
     expect(() => patched(format, stored(damaged), Buffer.from('{}'))).to.throw('@bytes');
-    expect(formatOf('protobuf/E', withOrder('int32 sum = 1;')).value.fingerprint).not.to.equal(format.fingerprint);
+    expect(keptAs('protobuf/E', withOrder('int32 sum = 1;')).settings).not.to.deep.equal(
+      keptAs('protobuf/E', files).settings,
+    );
   });
+
+  it('refuses a patch that would change the payload of an Any, wherever the Any is', () => {
+    const files = folderWith({
+      'e.proto': `syntax = "proto3"; import "google/protobuf/any.proto";
+        message E { string id = 1; google.protobuf.Any any = 2; repeated E more = 3; }`,
+      'o.proto': 'syntax = "proto3"; message O { int32 total = 1; double d = 3; int32 n = 4; }',
+    });
+    const field = (number: number, bytes: readonly number[]) => [8 * number + 2, bytes.length, ...bytes];
+    const holding = (name: string, payload: readonly number[]) =>
+      field(2, [...field(1, [...Buffer.from(name)]), ...field(2, payload)]);
+    const patch = (bytes: readonly number[]) => () =>
+      patched(formatOf('protobuf/E', files).value, stored(Buffer.from(bytes)), Buffer.from('{"id":"f"}'));
+    const unknownField = holding('x/O', [8, 5, 18, 1, 69]);
+    const negativeZero = holding('x/O', [25, 0, 0, 0, 0, 0, 0, 0, 128]);
+    const nested = [field(3, unknownField), holding('x/E', unknownField)];
+    for (const bytes of [unknownField, negativeZero, holding('', [8, 5]), ...nested]) {
+      expect(patch(bytes), String(bytes)).to.throw('a patch would lose');
+    }
+    // A producer may write the fields in any order.
+    expect([...patch(holding('x/O', [32, 1, 8, 5]))()]).to.deep.equal([10, 1, 102, ...holding('x/O', [8, 5, 32, 1])]);
+  });
+
+  for (const type of ['Any', 'Duration']) {
+    it(`tells peers the fingerprint of earlier releases for a file with ${type}, but saves under another name`, () => {
+      const text = `syntax = "proto3"; import "google/protobuf/${type.toLowerCase()}.proto"; message Job { google.protobuf.${type} a = 1; }`;
+      const files = folderWith({ 'job.proto': text });
+      const digest = createHash('sha256').update(JSON.stringify(['Job', [`${text}\n`]]));
+      const reading = `protobuf/Job ${digest.digest('hex').slice(0, 16)}`;
+      expect(valueReading(formatOf('protobuf/Job', files))).to.equal(reading);
+      const { kept, settings } = keptAs('protobuf/Job', files);
+      expect(kept).to.equal(`KEEP=rows (of ${reading}, rules 1)`);
+      expect(settings).not.to.include(kept);
+    });
+  }
 
   const confluent = Buffer.of(0, 0, 0, 0, 7);
   for (const [name, framing, head, data, value] of [

@@ -277,6 +277,23 @@ describe('the guess of formats', () => {
     expect((await guess(messagesOf('avro'), 'compact', chosen)).settings).to.include(chosen);
   });
 
+  for (const status of [401, 403, 429, 500]) {
+    it(`does not choose the newest schema if the subject gets ${status}, and goes on using the registry`, async () => {
+      server.answers['subjects/t-value/versions/latest'] = (response) => void response.writeHead(status).end('{}');
+      connect();
+      // The second guess needs a schema that the first one has not fetched.
+      for (const [format, valueFormat, valueKind] of [
+        ['avro', 'connect', 'Avro'],
+        ['protobuf', undefined, 'Protobuf'],
+      ] as const) {
+        const { settings, doubts, ...found } = await guess(messagesOf(format), 'compact', { valueFormat });
+        expect([found.valueKind, settings.newestSchema]).to.deep.equal([valueKind, undefined]);
+        expect(doubts.join()).to.match(new RegExp(`newestSchema.*status ${status}`));
+      }
+      expect((await guess(messagesOf('debezium'))).settings).to.include({ newestSchema: true });
+    });
+  }
+
   it('counts the records that a table of keys leaves out, but not truncations, and not for the log', async () => {
     const event = (op: string) =>
       JSON.stringify({ after: op === 't' ? null : { id: 1 }, source: { connector: 'x' }, op });

@@ -4,14 +4,17 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import avsc from 'avsc';
 import { expect } from 'chai';
+import { swapOperation } from '../../../../../src/doors/redis/operations.ts';
 import { type TableFormatOptions, tableFormat } from '../../../../../src/formats/formats.ts';
 import { recordsFormat } from '../../../../../src/formats/records/record-format.ts';
 import { SchemaRegistry } from '../../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../../src/formats/schema-id.ts';
 import type { TopicDescription } from '../../../../../src/kafka/log.ts';
 import { parseQuery } from '../../../../../src/query/query.ts';
+import { entryLine, parseAccessFile } from '../../../../../src/runtime/access.ts';
 import { systemClock } from '../../../../../src/runtime/clock.ts';
 import { TableApi } from '../../../../../src/table/api/table-api.ts';
+import { topicName } from '../../../../../src/table/peers.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
 import { LiveStream } from '../../../../support/clients/live-stream.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../../support/fakes/scripted-registry.ts';
@@ -215,9 +218,9 @@ describe('the setting newestSchema', () => {
     });
   }
 
-  for (const value of ['registry', 'debezium'] as const) {
+  for (const value of ['registry', 'auto', 'debezium'] as const) {
     it(`is named by a hint without it, only for fields that it fills and to clients with all rows (${value})`, async () => {
-      write(encoders[value], 0, 1);
+      write(value === 'debezium' ? inEvent : inAvro, 0, 1);
       const file = new AccessFile({ all: ['read'], part: ['read:test/k1'] });
       ends.push(() => file.remove());
       const node = await start({ value, newestSchema: false }, { accessFile: file.path, indexes: [] });
@@ -228,6 +231,50 @@ describe('the setting newestSchema', () => {
         expect(await hintsOf(body, 'part')).to.equal('[]');
       }
       expect(await hintsOf({ where: { id: 0 } })).to.equal('[]');
+      // A registry that refuses such a request would count as down for all tables. Only the format `registry` needs
+      // the subject anyway, for values without framing.
+      if (value !== 'registry') expect(server.asked.filter((path) => path.startsWith('subjects/'))).to.deep.equal([]);
+    });
+  }
+
+  it('gives a hint if the login may not read the subject, and only then', async () => {
+    write(inAvro, 0, 1);
+    const outcomeOf = async (node: TestNode) => {
+      const { unfilledFields } = await new TableApi(node.table).feeds.facts();
+      const { count, hints = [] } = await query(node, { where: { state: 'pending' }, count: true });
+      return [count, /field_unfilled.*right to read/.test(J(hints)), unfilledFields];
+    };
+    expect(await outcomeOf(await start({ value: 'registry' }))).to.deep.equal([1, false, []]);
+    server.answers['subjects/test-value/versions/latest'] = (response) => void response.writeHead(403).end('{}');
+    expect(await outcomeOf(await start({ value: 'registry' }))).to.deep.equal([0, true, ['state']]);
+  });
+
+  for (const key of ['string', 'json'] as const) {
+    it(`lets only a client that may write all keys bring a new embedded schema (${key} keys)`, async () => {
+      log.appendForeign(0, Buffer.from('20'), encoders.connect(0, 0), 1);
+      log.appendForeign(0, Buffer.from('10'), Buffer.from('{}'), 2);
+      const { table } = await start({ key, value: 'connect' });
+      const writerOf = (...grants: string[]) => {
+        const [entry] = parseAccessFile(entryLine('ana', 'token:of:ana', grants)).values();
+        return new TableApi(table, { entry: entry!, latestEntry: () => entry!, audit: () => {} });
+      };
+      const { writes, peers } = writerOf('read:test', 'write:test/1');
+      const own = { key: Buffer.from('10'), expiresAtMs: undefined, onlyIf: undefined };
+      const write = { ...own, value: encoders.connect(1, 1) };
+      const calls = [{ name: 'write', args: [write] }];
+      const ways = [
+        () => writes.one(write, 'applied'),
+        () => writes.one({ ...own, value: { text: write.value, form: 'json' } }, 'applied'),
+        () => writes.all([write], 'applied'),
+        () => writes.setEach([write], 'applied'),
+        () => writes.amend({ ...own, patch: write.value, ttlMs: undefined }, 'applied'),
+        () => writes.execute(swapOperation, { ...write, returnsOld: true }),
+        () => peers.writeAsOwner({ topic: topicName(table.replica.topic!), partition: 0, calls, timeoutMs: 1_000 }),
+      ];
+      for (const way of ways) expect(await way().then(String, String), String(way)).to.include('new schema');
+      await writes.one({ ...own, value: encoders.connect(0, 1) }, 'applied');
+      await writerOf('write:test').writes.one(write, 'applied');
+      await writes.execute(swapOperation, { ...write, returnsOld: true });
     });
   }
 
@@ -257,19 +304,27 @@ describe('the setting newestSchema', () => {
   });
 });
 
-describe('a snapshot that has taken change events without op for rows', () => {
-  for (const keep of [undefined, {}]) {
-    it(`makes the node read the topic again, and only once${keep ? ' (keep: rows)' : ''}`, async () => {
+describe('a snapshot of a release that took change events without op for rows', () => {
+  const events = ['{"after":{"id":1}}', '{"after":null}'];
+  const rows = Array.from({ length: 3_000 }, (_, id) => J({ id }));
+  for (const [title, keep, values, place, rowCount] of [
+    ['is replaced once', undefined, events, 'beginning', 1],
+    ['is replaced once with keep: rows', {}, events, 'beginning', 1],
+    ['is replaced once with keepFields', { fields: ['id'] }, events, 'beginning', 1],
+    ['is replaced once for one event among many rows', undefined, [...rows, events[1]!], 'beginning', rows.length],
+    ['stays in use if it has no such event', undefined, rows, 'snapshot', rows.length],
+  ] as const) {
+    it(title, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'bitacora-events-'));
       const snapshots = { path: join(folder, 'snapshot'), intervalMs: 60_000 };
       const log = new LogWithId('test');
       await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
-      log.appendForeign(0, Buffer.from('kept'), Buffer.from('{"after":{"id":1}}'), 1);
-      log.appendForeign(0, Buffer.from('gone'), Buffer.from('{"after":null}'), 2);
+      for (const [i, value] of values.entries()) log.appendForeign(0, Buffer.from(`k${i}`), Buffer.from(value), i + 1);
       const current = () => tableFormat({ topic: 'test', key: 'string', value: 'debezium', registry: undefined, keep });
       const earlier = current();
-      Object.assign(earlier.deletions!, { kindOf: () => 'row', isBareEvent: undefined });
-      Object.assign(earlier.keep ?? {}, { rowOf: (value: Buffer) => ({ value, note: undefined }) });
+      Object.assign(earlier.deletions!, { kindOf: () => 'row', mayBeBareEvent: undefined });
+      const rowOf = (value: Buffer) => ({ value: earlier.keep!.fields ? '{}' : value, note: undefined });
+      Object.assign(earlier.keep ?? {}, { rowOf });
       const starts: unknown[] = [];
       try {
         for (const format of [earlier, current(), current()]) {
@@ -282,9 +337,9 @@ describe('a snapshot that has taken change events without op for rows', () => {
         rmSync(folder, { recursive: true });
       }
       expect(starts).to.deep.equal([
-        ['beginning', 2],
-        ['beginning', 1],
-        ['snapshot', 1],
+        ['beginning', values.length],
+        [place, rowCount],
+        ['snapshot', rowCount],
       ]);
     });
   }
