@@ -230,7 +230,8 @@ export class Session {
   async openCopy(copy: Copy, portal: Portal, signal: AbortSignal): Promise<Rows> {
     const { query, form } = copy;
     const isBinary = form.format === 'binary';
-    // Binary rows do not name their types. A client takes those from the query's description, or else from the catalogue.
+    // Binary rows do not name their types. A client takes those from the query's description, or else from the
+    // catalogue.
     const last = this.#lastDescribed;
     const described = isBinary && last !== undefined && query.text.includes(last.text) ? last.columns : undefined;
     const listedTypes = isBinary && described === undefined ? this.#listedTypes : undefined;

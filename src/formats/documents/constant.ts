@@ -106,7 +106,8 @@ export class Constant {
     const kind = kindAt(document, at);
     if (!document.isTyped) return this.#compare(document, at, kind, at + 1);
     if (kind === this.typed?.kind && kind === this.kind) {
-      // The texts in an array or object may be durations or plain texts, so the value equals the constant in either way.
+      // The texts in an array or object may be durations or plain texts, so the value equals the constant in either
+      // way.
       return this.typed.#compare(document, at, kind, at + 1) === 0 ? 0 : this.#compare(document, at, kind, at + 1);
     }
     const mark = timeMarkAt(document, at);

@@ -49,8 +49,8 @@ export function isoSpelling(text: string): string | undefined {
 }
 
 /**
- * Whether the text is a time whose meaning depends on the country: by the order of day and month, as in `03/01/2026`, or
- * by a zone's short name, as in `Sun Mar 01 10:00:00 CST 2026`.
+ * Whether the text is a time whose meaning depends on the country: by the order of day and month, as in `03/01/2026`,
+ * or by a zone's short name, as in `Sun Mar 01 10:00:00 CST 2026`.
  */
 export function dependsOnCountry(text: string): boolean {
   return /^[0-3]?\d([-/.])[0-3]?\d\1(19|20)\d\d(,? \d|$)|^[\w,/ -]{8,20} \d\d?:\d\d(:[\d.]+)? [A-Z]{2,4}T( \d{4})?$/.test(

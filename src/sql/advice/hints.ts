@@ -99,14 +99,14 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
   const needs: Need[] = [];
   for (const { name: table, columns, widened = [], contents } of shapes) {
     for (const { name, type } of columns) {
-      if (!route.words.has(name) || !named.has(type.replace(/\W.*/, '')) || staysAsItIs(name, route)) continue;
+      if (!route.words.has(name) || !named.has(type.replace(/\W.*/, ''))) continue;
       const odd = widened.find((column) => column.name === name);
       const field = contents?.fieldIn(name)?.field;
       // Numbers in quotes are numbers too, which a test of JSON's kinds would drop.
       const hasNumerals =
         field !== undefined && odd?.usual !== 'time' && /^(number|epoch)/.test(contents!.looks.of(field) ?? '');
       if (odd !== undefined) sentences.push(aboutWidened(table, hasNumerals ? { ...odd, usual: 'numeral' } : odd));
-      if (contents === undefined || field === undefined) continue;
+      if (contents === undefined || field === undefined || staysAsItIs(name, route)) continue;
       if (contents.looks.of(field) === 'localSpelling') {
         sentences.push(`${quoted(name)} holds a time as text. ${countryAdvice}.`);
       }

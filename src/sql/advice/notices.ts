@@ -76,8 +76,9 @@ function columnOf({ tableOid, column }: Origin, { tables, tableNames }: Run): Us
 
 function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined {
   const { title, contents, facts } = column;
-  if (facts === undefined)
+  if (facts === undefined) {
     return use.kind === 'equated' && column.name === '_key' ? aboutKey(use, column, run) : undefined;
+  }
   const field = [facts.field, ...(use.steps ?? [])].join('.');
   if (use.kind === 'equated') return aboutHex(otherTextOf(use, run), column, field);
   if (use.kind === 'member') return aboutMember(contents, field);
@@ -117,8 +118,9 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, field
   if (steps === undefined ? column.type !== 'text' : !isMemberText) return undefined;
   const declared = typeOf(contents, field);
   const look = contents.looks.of(field);
-  if (look === 'localSpelling')
+  if (look === 'localSpelling') {
     return [`${title} holds text that does not sort as the time that it means. ${countryAdvice}.`];
+  }
   if (kind === 'sorted' && look === 'time' && contents.looks.sortsAsText(field)) return undefined;
   // A number in a field without a type may be an id, although it is as large as a count of seconds since 1970.
   const seeming: TypeName | undefined = look?.startsWith('epoch') ? 'number' : look;

@@ -56,7 +56,8 @@ export function memberSql(column: string, steps: readonly string[]): string {
 }
 
 /**
- * Returns the type that the field needs, or undefined if its values suggest none, or has its type in a strict column already.
+ * Returns the type that the field needs, or undefined if its values suggest none, or has its type in a strict column
+ * already.
  */
 export function neededType(contents: Contents, path: string, wantsTime: boolean): TypeName | undefined {
   const declared = typeOf(contents, path);

@@ -49,7 +49,9 @@ export interface SqlProcessOptions {
  * must stay free for short calls.
  */
 const runningMax = 3;
-/** The limit holds for statements and for transactions apart, so that the statement which ends a transaction has room. */
+/**
+ * The limit holds for statements and for transactions apart, so that the statement which ends a transaction has room.
+ */
 const jobsMax = 100;
 /**
  * The SQL process is killed if a cancelled call is still running after this long. That happens if the call is in
