@@ -6,6 +6,7 @@ import { elementTexts } from '../dialect/texts.ts';
 import type { Remembered } from '../dialect/translation.ts';
 import type { Node } from '../dialect/tree.ts';
 import { integerTypes } from '../dialect/value.ts';
+import { entryKinds } from '../needs/needs.ts';
 
 /** The column that an expression stands for, or the member of a JSON column. */
 export interface Origin {
@@ -38,8 +39,6 @@ export interface Uses {
   readonly keywords: ReadonlySet<string>;
 }
 
-/** The values of `rtekind` in parsenodes.h. */
-const entryKinds = { table: 0, subquery: 1, join: 2, function: 3, commonTable: 6, group: 9 } as const;
 /** The words for the values of `SQLValueFunctionOp` in primnodes.h. Those with a precision have parentheses. */
 const keywords = `current_date current_time - current_timestamp - localtime - localtimestamp - current_role current_user
   user session_user current_catalog current_schema`.split(/\s+/);
