@@ -155,6 +155,11 @@ export class Postgres {
     return new Postgres(database, onBroken);
   }
 
+  /** Frees the database. Its timers would otherwise keep the process alive. */
+  stop(): Promise<void> {
+    return this.#database.close();
+  }
+
   /** Runs our own statements, with all rights. */
   define(text: string): void {
     this.#use('none');

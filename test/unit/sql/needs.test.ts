@@ -12,6 +12,7 @@ describe('what a statement needs of a table', function () {
     postgres = await Postgres.start();
     postgres.define('create table t (a int, b text, ok bool); grant select on t to reader');
   });
+  after(() => postgres.stop());
 
   const shown = (condition: Condition): string =>
     'parts' in condition
