@@ -83,7 +83,7 @@ function encoderOf(format: OrderFormat): (json: string) => Buffer {
 }
 
 /** Returns the orders of a batch, of about 280 bytes of JSON each. Their field `at` lies in the batch's hour. */
-function ordersOf(hour: number, variant: number) {
+export function ordersOf(hour: number, variant: number) {
   const batch = hour * batchesPerHour + variant;
   const random = new Random(batch + 1);
   const below = (limit: number): number => Math.floor((random.next() / 2 ** 32) * limit);

@@ -29,6 +29,7 @@ import { asJson, type BenchReport, benchTable, summaryTable } from './report.ts'
 import { restart } from './restart.ts';
 import { rows } from './rows.ts';
 import { sql } from './sql.ts';
+import { sqlOrders } from './sql-orders.ts';
 import { stall } from './stall.ts';
 import { store } from './store.ts';
 import { comparisons, writeSummary } from './summary.ts';
@@ -66,6 +67,7 @@ const benches: readonly Bench[] = [
   explore,
   log,
   sql,
+  sqlOrders,
   nodes,
   broker,
   embed,
