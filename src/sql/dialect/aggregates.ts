@@ -1,8 +1,9 @@
+import { SqlError } from '../sql-error.ts';
 import { flatten, remote } from './fallback.ts';
 import { equalityKey, oneOf, sortKey } from './keys.ts';
 import { arithmetic, asNumeric, decimal, multiplied, typed } from './numerics.ts';
 import { orderBy, type Sort } from './scope.ts';
-import { constant, numericText, spelled } from './texts.ts';
+import { constant, elementTexts, failing, numericText, spelled } from './texts.ts';
 import {
   at,
   bind,
@@ -11,11 +12,22 @@ import {
   elementType,
   identifier,
   integerTypes,
+  mapList,
   type Part,
   type Session,
   separated,
   type Value,
 } from './value.ts';
+
+/** Describes how DuckDB collects the values that PostgreSQL aggregates. */
+export interface Delegation {
+  /** The bare call of a DuckDB aggregate that collects the values, such as `list(x)`. */
+  readonly collection: string;
+  /** The argument with which `count` counts the collected values. */
+  readonly item: string;
+  /** Takes the SQL of the collected values, and returns PostgreSQL's result for them. */
+  compute(collected: string): Value;
+}
 
 /** A call of an aggregate, for groups or over a window. */
 export interface Aggregation {
@@ -34,6 +46,8 @@ export interface Aggregation {
    * groups or window. `filter` is an extra condition on the aggregated rows.
    */
   apply(sql: string, filter?: string): string;
+  /** Returns the result that PostgreSQL computes for each of this query's groups or frames. */
+  delegate(delegation: Delegation): Value;
 }
 
 type Aggregate = (call: Aggregation, ...args: Value[]) => Value | string | undefined;
@@ -55,8 +69,7 @@ const count: Aggregate = (call, value?: Value) => {
 };
 
 /**
- * Sums numerics that are held as texts. DuckDB adds those that fit a DECIMAL, and PostgreSQL adds the others to
- * DuckDB's total.
+ * Sums numerics that are held as texts. DuckDB adds those that fit a DECIMAL, and PostgreSQL adds the others.
  */
 function sumOfTexts(call: Aggregation, { sql }: Value): Value {
   const usual = (body: (text: string) => string, not = '') =>
@@ -66,11 +79,19 @@ function sumOfTexts(call: Aggregation, { sql }: Value): Value {
     );
   const total = call.apply(`sum(${usual((text) => `${text}::decimal(38,20)`)})`);
   const scale = call.apply(`max(${usual((text) => `length(split_part(${text}, '.', 2))`)})`);
-  const others = call.apply(`string_agg(${usual((text) => text, 'not')}, ',')`);
   const text = `rtrim(left(${total}::varchar, length(${total}::varchar) - 20 + ${scale}), '.')`;
-  const all = { type: 'text', sql: `('{' || concat_ws(',', ${others}, ${text}) || '}')` };
-  const slow = remote(call.session, 'numeric', ['(select sum(item) from unnest(', all, '::numeric[]) item)']);
-  return { type: 'numeric', sql: `(case when ${others} is null then ${text} else ${slow.sql} end)` };
+  const item = usual((text) => text, 'not');
+  const compute = (collected: string): Value => {
+    const array = { type: 'text', sql: `('{' || ${collected} || '}')` };
+    const slow = remote(call.session, 'numeric', ['(select sum(item) from unnest(', array, '::numeric[]) item)']);
+    return { type: 'numeric', sql: `(case when ${collected} is not null then ${slow.sql} end)` };
+  };
+  const others = call.delegate({ collection: `string_agg(${item}, ',')`, item, compute });
+  const both = bind([others, at(others, text)], (rest, own) => {
+    const added = arithmetic(call.session, '+', rest, own).sql;
+    return `case when ${rest.sql} is null or ${own.sql} is null then coalesce(${rest.sql}, ${own.sql}) else ${added} end`;
+  });
+  return at(others, both);
 }
 
 function exactSum(call: Aggregation, value: Value): Value | undefined {
@@ -82,12 +103,16 @@ function exactSum(call: Aggregation, value: Value): Value | undefined {
 /** Adds the months, the days and the microseconds of intervals separately, as PostgreSQL does. */
 function intervalSum(call: Aggregation, { sql }: Value): Value | undefined {
   if (call.isDistinct) return undefined;
-  const total = (part: (span: string) => string) => call.apply(`sum(${bindSql(sql, part)})`);
-  const months = total((span) => `year(${span}) * 12 + month(${span})`);
-  const days = total((span) => `day(${span})`);
-  const micros = total((span) => `(hour(${span}) * 60 + minute(${span})) * 60000000 + microsecond(${span})`);
-  const parts = [`to_months(${months}::integer)`, `to_days(${days}::integer)`, `to_microseconds(${micros}::bigint)`];
-  return { type: 'interval', sql: `(${parts.join(' + ')})` };
+  const overflow = new SqlError({ state: '22008', message: 'interval out of range' });
+  const total = (type: string, part: (span: string) => string) =>
+    bindSql(call.apply(`sum(${bindSql(sql, part)})`), (sum) => {
+      const narrowed = `coalesce(try_cast(${sum} as ${duckType(type)}), ${failing(type, overflow).sql})`;
+      return `case when ${sum} is not null then ${narrowed} end`;
+    });
+  const months = total('int4', (span) => `year(${span}) * 12 + month(${span})`);
+  const days = total('int4', (span) => `day(${span})`);
+  const micros = total('int8', (span) => `(hour(${span}) * 60 + minute(${span})) * 60000000 + microsecond(${span})`);
+  return { type: 'interval', sql: `(to_months(${months}) + to_days(${days}) + to_microseconds(${micros}))` };
 }
 
 const sum: Aggregate = (call, value) => {
@@ -178,23 +203,33 @@ const arrayAgg: Aggregate = (call, value) => {
   return args && { type: call.type, sql: call.apply(`list(${args})`), fields: value.fields };
 };
 
-const percentile: Aggregate = (call, value) => {
-  const [{ type, constant: text, sql: fraction }] = call.direct as [Value];
-  const isUsual = type === 'float8' && text && Number(text) >= 0 && Number(text) <= 1;
-  const args = isUsual && ordered({ ...call, inputOrder: [] }, value);
-  if (!args || (call.name === 'percentile_cont' && value.type !== 'float8')) return undefined;
-  const list = call.apply(`list(${args})`, `${value.sql} is not null`);
+/** Returns the percentile `fraction` of `list`, which has the values in their order. */
+function percentileOf(call: Aggregation, value: Value, list: string, fraction: string): Value {
   if (call.name === 'percentile_disc') {
     return at(value, `${list}[greatest(1, ceil(${fraction} * len(${list}))::bigint)]`);
   }
   const place = `(${fraction} * (len(${list}) - 1))`;
   const ends = ['floor', 'ceil'].map((round) => at(value, `${list}[${round}(${place})::bigint + 1]`));
-  const share = at(value, `(${place} - floor(${place}))`);
-  return bind(
-    [...ends, share],
-    ({ sql: low }, { sql: high }, { sql: part }) =>
-      `case when ${part} = 0 then ${low} else ${low} + ${part} * (${high} - ${low}) end`,
-  );
+  const sql = bind([...ends, { type: 'float8', sql: `(${place} - floor(${place}))` }], (low, high, share) => {
+    const between =
+      value.type === 'interval'
+        ? remote(call.session, 'interval', [low, ' + (', high, ' - ', low, ') * ', share]).sql
+        : `${low.sql} + ${share.sql} * (${high.sql} - ${low.sql})`;
+    return `case when ${share.sql} = 0 then ${low.sql} else ${between} end`;
+  });
+  return at(value, sql);
+}
+
+const percentile: Aggregate = (call, value) => {
+  const [{ type, constant: text, sql: fractions }] = call.direct as [Value];
+  const isArray = type === '_float8' && /^\{\d/.test(text ?? '') && !elementType(value.type) && !value.fields;
+  const isUsual = (isArray ? elementTexts(text!) : [text]).every((each) => each && Number(each) >= 0 && Number(each) <= 1);
+  const args = isUsual && ordered({ ...call, inputOrder: [] }, value);
+  if (!args) return undefined;
+  const list = call.apply(`list(${args})`, `${value.sql} is not null`);
+  if (!isArray) return percentileOf(call, value, list, fractions);
+  const results = mapList(fractions, (fraction) => spelled(percentileOf(call, value, list, fraction)).sql);
+  return `(case when len(${list}) > 0 then ${results} end)`;
 };
 
 /** Lists the aggregates that DuckDB computes itself, at least for usual arguments. */
@@ -226,14 +261,15 @@ function remoteAggregate(call: Aggregation): Value {
     call.direct ? [') within group (', ...order] : [distinct(call), ...separated(call.args), ...order],
     'b',
   );
-  const rows = { type: 'json', sql: `to_json(${call.apply(`list(${inner.inputs}${orderBy(call.inputOrder)})`)})` };
   const head: Part[] = [`(select pg_catalog.${identifier(call.name)}(`, ...separated(call.direct ?? [])];
-  return remote(call.session, call.type, [
-    ...head,
-    `${inner.text}) from json_to_recordset(`,
-    rows,
-    `) items(${inner.columns}))`,
-  ]);
+  const compute = (list: string) =>
+    remote(call.session, call.type, [
+      ...head,
+      `${inner.text}) from json_to_recordset(`,
+      { type: 'json', sql: `to_json(${list})` },
+      `) items(${inner.columns}))`,
+    ]);
+  return call.delegate({ collection: `list(${inner.inputs}${orderBy(call.inputOrder)})`, item: '*', compute });
 }
 
 export function aggregate(call: Aggregation): Value {

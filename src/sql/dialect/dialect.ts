@@ -6,6 +6,7 @@ import type { Postgres } from '../catalogue/postgres.ts';
 import type { CopiedTable } from '../copy/shape.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import type { Description, ResultColumn, Settings, Statement } from '../statement.ts';
+import { joinedTexts } from './chunks.ts';
 import { Definitions } from './definitions.ts';
 import { sqlErrorOf } from './errors.ts';
 import { fallbackFunctions } from './fallback.ts';
@@ -122,7 +123,7 @@ export class Dialect {
       notices,
       async next() {
         const chunk = await result.fetchChunk().catch(fail);
-        return chunk?.rowCount ? JSON.parse(`[${chunk.getColumnValues(0).join()}]`) : undefined;
+        return chunk?.rowCount ? JSON.parse(`[${joinedTexts(chunk).slice(0, -1)}]`) : undefined;
       },
       close: () => result.closeSync(),
     };
@@ -130,7 +131,7 @@ export class Dialect {
 
   /**
    * Translates a statement to DuckDB's SQL. The generated `sql` selects a single column, in which each result row is
-   * packed as a JSON array of strings. The returned `columns` are those of the original statement, and describe the
+   * packed as a JSON array of strings, followed by a comma. The returned `columns` are those of the original statement, and describe the
    * items of that array.
    */
   translate(
@@ -164,7 +165,7 @@ export class Dialect {
     try {
       const source = translate(translation, analysed.tree);
       const texts = source.columns.map((value) => printed(session, value));
-      const sql = `select to_json([${texts.join(', ')}])::varchar from ${source.sql}`;
+      const sql = `select to_json([${texts.join(', ')}])::varchar || ',' from ${source.sql}`;
       analysed.size = Math.max(analysed.size, sql.length);
       if (!translation.varies) analysed.kept = { sql, relations };
       return sql;

@@ -2,6 +2,7 @@ import { SqlError, unsupported } from '../sql-error.ts';
 import { aggregate } from './aggregates.ts';
 import { asciiCollations, callFunction, cast, comparisonKeys, operate, relabelled } from './calls.ts';
 import { remote } from './fallback.ts';
+import { overFrames } from './frames.ts';
 import { oneOf, sortKey } from './keys.ts';
 import { levelsUp, orderBy, type Scope, sortOf, targetIndex } from './scope.ts';
 import { constant, elementTexts, spelled } from './texts.ts';
@@ -9,13 +10,14 @@ import type { Node } from './tree.ts';
 import {
   at,
   bind,
-  bindSql,
   elementAt,
   elementType,
   type Field,
   freshName,
+  hasVolatile,
   isSimple,
   mapList,
+  quantified,
   struct,
   textTypes,
   typeName,
@@ -152,18 +154,6 @@ const sqlJson: Translator = (scope, node, type) => {
   return remote(scope.translation.session, type, parts);
 };
 
-/**
- * Returns SQL that reduces a list of booleans to the result of ANY or ALL. The result is NULL if no item decides it and
- * an item is NULL.
- */
-function quantified(list: string, isAny: boolean): string {
-  return bindSql(
-    list,
-    (tests) =>
-      `case when list_contains(${tests}, ${isAny}) then ${isAny} when list_count(${tests}) = len(${tests}) then ${!isAny} end`,
-  );
-}
-
 const arrayComparison: Translator = (scope, node) => {
   const { translation } = scope;
   const [left, right] = node.list('args') as [Node, Node];
@@ -205,10 +195,6 @@ const rowComparison: Translator = (scope, node) => {
     `case ${tests.map(({ differs, result }) => `when ${differs} then ${result}`).join(' ')} else ${tests.at(-1)!.result} end`,
   );
 };
-
-export function hasVolatile({ sql }: Value): boolean {
-  return /random\(|volatile\(/.test(sql);
-}
 
 const coalesce: Translator = (scope, node) => {
   const args = expressions(scope, node);
@@ -342,6 +328,7 @@ const groupAggregate: Translator = (scope, node, type) => {
       targets.map((target) => target.child('expr')),
     ),
   );
+  const apply = (sql: string, filter?: string) => level.groups!.aggregate(sql + suffix(filter));
   return aggregate({
     session: scope.translation.session,
     name: scope.translation.definitions.function(node.number('aggfnoid')).name,
@@ -351,7 +338,8 @@ const groupAggregate: Translator = (scope, node, type) => {
     isDistinct: node.has('aggdistinct'),
     order: node.list('aggorder').map((clause) => sortOf(scope, clause, values[targetIndex(targets, clause)]!)),
     inputOrder: level.order,
-    apply: (sql, filter) => level.groups!.aggregate(sql + suffix(filter)),
+    apply,
+    delegate: ({ collection, compute }) => compute(apply(collection)),
   });
 };
 
@@ -373,6 +361,7 @@ const windowCall: Translator = (scope, node, type) => {
     order: [],
     inputOrder: [],
     apply,
+    delegate: (delegation) => overFrames(scope, window, suffix, delegation),
   });
 };
 

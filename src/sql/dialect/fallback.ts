@@ -187,8 +187,15 @@ export function fallbackFunctions(postgres: Postgres): DuckDBScalarFunction[] {
   );
 }
 
+/** PostgreSQL gets longer inputs in several calls, because it never gives back the memory that a call has taken. */
+const inputsLengthMax = 2 ** 20;
+
 function perform(postgres: Postgres, task: Task, inputs: readonly string[]): (string | null)[] {
   const { text, settings, types, isSet, operator } = task;
+  if (inputs.length > 1 && inputs.reduce((sum, input) => sum + input.length, 0) > inputsLengthMax) {
+    const half = inputs.length >> 1;
+    return [inputs.slice(0, half), inputs.slice(half)].flatMap((some) => perform(postgres, task, some));
+  }
   const json = `[${inputs.join()}]`;
   if (operator) {
     const pairs: { a0: string | null; a1?: string | null }[] = JSON.parse(json);

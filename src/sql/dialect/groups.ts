@@ -1,10 +1,10 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 import { unsupported } from '../sql-error.ts';
-import { expression, hasVolatile, within } from './expressions.ts';
+import { expression, within } from './expressions.ts';
 import { equalityKey, requiredKey } from './keys.ts';
 import type { Groups, Scope } from './scope.ts';
 import type { Node } from './tree.ts';
-import { at, freshName } from './value.ts';
+import { at, freshName, hasVolatile } from './value.ts';
 
 type Sets = number[][];
 

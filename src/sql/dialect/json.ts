@@ -14,8 +14,13 @@ function isRespelledAlike(json: string): string {
  * Returns SQL that tests that the JSON text has no `\u` escape. Such escapes are unsafe in DuckDB: it refuses some that
  * PostgreSQL accepts, and an escape can disguise a member name that occurs twice.
  */
-function hasNoEscapedCodes(json: string): string {
+export function hasNoEscapedCodes(json: string): string {
   return `not contains(${json}, '\\u')`;
+}
+
+/** Returns the SQL for DuckDB's path to an object's member, or undefined if the name has special characters. */
+export function memberPath(name: string): string | undefined {
+  return /^[\p{L}\p{N}_$@. -]+$/u.test(name) ? quoted(`$."${name}"`) : undefined;
 }
 
 /**
@@ -23,11 +28,12 @@ function hasNoEscapedCodes(json: string): string {
  * repeats the name, the last member counts, as in PostgreSQL.
  */
 function member(session: Session, object: Value, name: string): Value | undefined {
-  if (!/^[\p{L}\p{N}_$@. -]+$/u.test(name)) return undefined;
+  const path = memberPath(name);
+  if (path === undefined) return undefined;
   const sql = bind([object], (bound) => {
     const json = bound.sql;
     const slow = remote(session, 'json', [bound, '->', constant('text', name)]).sql;
-    const found = { type: 'json', sql: `json_extract(${json}, ${quoted(`$."${name}"`)})::varchar` };
+    const found = { type: 'json', sql: `json_extract(${json}, ${path})::varchar` };
     const pieces = { type: '_text', sql: `string_split(${json}, ${quoted(`"${name}"`)})` };
     const fast = bind([found, pieces, bound], ({ sql: value }, { sql: around }, whole) => {
       const isSingle = `len(list_filter(json_keys(${whole.sql}), lambda name: name = ${quoted(name)})) = 1`;
@@ -45,7 +51,7 @@ function member(session: Session, object: Value, name: string): Value | undefine
 }
 
 /** Returns SQL that converts a JSON value to text, as `->>` does. The value must have no Unicode escapes. */
-function unquoted(json: string): string {
+export function unquoted(json: string): string {
   return `case when starts_with(${json}, '"') then json_extract_string(${json}, '$') else nullif(${json}, 'null') end`;
 }
 
@@ -63,9 +69,9 @@ function result({ session, type }: Call, part: Value | undefined): Value | undef
   return guarded(call, (json) => [hasNoEscapedCodes(json), unquoted(json)]);
 }
 
-const byName: Native = (call) => result(call, member(call.session, call.args[0]!, call.args[1]!.constant ?? ''));
+export const byName: Native = (call) => result(call, member(call.session, call.args[0]!, call.args[1]!.constant ?? ''));
 
-const byPath: Native = (call) => {
+export const byPath: Native = (call) => {
   const path = call.args[1]!.constant ?? '';
   const names = /^\{[^{}]/.test(path) ? elementTexts(path) : [null];
   // Leave paths with a numeric step to PostgreSQL, because such a step may be an array index.
@@ -89,7 +95,7 @@ function inArray(pathOf: (call: Call) => string | undefined): Native {
   };
 }
 
-const byIndex = inArray(({ args }) => (/^\d+$/.test(args[1]!.constant ?? '') ? `$[${args[1]!.constant}]` : undefined));
+export const byIndex = inArray(({ args }) => (/^\d+$/.test(args[1]!.constant ?? '') ? `$[${args[1]!.constant}]` : undefined));
 
 export const jsonNatives: [string, Native][] = [
   ['->(json,text)', byName],

@@ -1,7 +1,9 @@
 import { guarded, type Native } from './fallback.ts';
 import { jsonNatives } from './json.ts';
+import { jsonbNatives } from './jsonb.ts';
 import { arithmetic, asNumeric, castable, commonDigits, decimal, rounding, widened } from './numerics.ts';
-import { scaleMax } from './texts.ts';
+import { regexpNatives } from './regexps.ts';
+import { isAscii, scaleMax } from './texts.ts';
 import { timeNatives } from './times.ts';
 import { at, duckType, integerTypes } from './value.ts';
 
@@ -117,8 +119,6 @@ function digitsOf(modifier: number): { precision: number; scale: number } {
   return { precision: modifier < 4 ? Number.NaN : (modifier - 4) >> 16, scale: (modifier - 4) & 0xffff };
 }
 
-const isAscii = (text: string) => `strlen(${text}) = length(${text})`;
-
 function like(not: string, ignoresCase: boolean): Native {
   return (call, a, b) => {
     const pattern = call.args[1]!.constant;
@@ -227,4 +227,6 @@ export const natives: ReadonlyMap<string, Native> = new Map([
   ...arrays,
   ...timeNatives,
   ...jsonNatives,
+  ...jsonbNatives,
+  ...regexpNatives,
 ]);

@@ -1,13 +1,14 @@
 import { SqlError, unsupported } from '../sql-error.ts';
 import { cast } from './calls.ts';
-import { expression, functionRows, hasVolatile, within } from './expressions.ts';
+import { expression, functionRows, within } from './expressions.ts';
+import { selectThroughLayers } from './frames.ts';
 import { group } from './groups.ts';
 import { equalityKey, requiredKey, unified } from './keys.ts';
 import { levelsUp, orderBy, type Scope, type Sort, type Source, sortOf, targetIndex } from './scope.ts';
 import { spelled } from './texts.ts';
 import type { Translation } from './translation.ts';
 import type { Node } from './tree.ts';
-import { at, duckType, elementAt, freshName, integerTypes, typeName, type Value } from './value.ts';
+import { at, duckType, elementAt, freshName, hasVolatile, integerTypes, typeName, type Value } from './value.ts';
 
 /**
  * The fields of PostgreSQL's tree that cannot be translated, each with its name for the error message. Ignoring one
@@ -309,6 +310,7 @@ function scopeOf(translation: Translation, query: Node, parent: Scope | undefine
     sources: new Map(),
     commonTables: new Map(),
     subquery,
+    layers: [],
     order: [],
   };
   return scope;
@@ -411,7 +413,7 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
     scope,
     values,
     [...(grouped ? [] : scope.order), ...order],
-    (list) => `select ${list} from ${grouped ? grouped(from, where) + having : from + where}`,
+    (list) => selectThroughLayers(scope, list, grouped ? grouped(from, where) + having : from + where),
   );
   const result = isArranged
     ? arranged(scope, rows)

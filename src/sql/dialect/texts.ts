@@ -19,6 +19,10 @@ export function decimalType({ precision, scale }: Digits): string {
   return `decimal(${precision},${scale})`;
 }
 
+export function isAscii(text: string): string {
+  return `strlen(${text}) = length(${text})`;
+}
+
 /** Parses PostgreSQL's text of an array, such as `{a,NULL}`, into the texts of its elements. */
 export function elementTexts(text: string): (string | null)[] {
   if (/^(\[|\{\{)/.test(text)) {

@@ -28,6 +28,8 @@ export interface Value {
   readonly spelling?: string | undefined;
   /** The dividend and the divisor, if the value is the quotient of two DECIMALs. */
   readonly quotient?: readonly [Value, Value] | undefined;
+  /** The json value from which this jsonb is cast. DuckDB's operators read it instead of the jsonb. */
+  readonly json?: Value | undefined;
   /** The fields of a row, or of the rows in an array. */
   readonly fields?: readonly Field[] | undefined;
   /** The text of the value, if it is the same in all rows. */
@@ -122,6 +124,10 @@ export function freshName(prefix: string): string {
   return `${prefix}${nameCount.toString(36)}_`;
 }
 
+export function hasVolatile({ sql }: Pick<Value, 'sql'>): boolean {
+  return /random\(|volatile\(/.test(sql);
+}
+
 export function isSimple(value: Value): boolean {
   return value.constant !== undefined || /^[\w.]+$/.test(value.sql);
 }
@@ -148,6 +154,18 @@ export function bindSql(sql: string, body: (sql: string) => string): string {
 export function mapList(list: string, body: (element: string) => string): string {
   const name = freshName('v');
   return `list_transform(${list}, lambda ${name}: ${body(name)})`;
+}
+
+/**
+ * Returns SQL that reduces a list of booleans to the result of ANY or ALL. The result is NULL if no item decides it and
+ * an item is NULL.
+ */
+export function quantified(list: string, isAny: boolean): string {
+  return bindSql(
+    list,
+    (tests) =>
+      `case when list_contains(${tests}, ${isAny}) then ${isAny} when list_count(${tests}) = len(${tests}) then ${!isAny} end`,
+  );
 }
 
 /** Encodes a fault as a DuckDB error message, from which `sqlErrorOf` decodes it again. */

@@ -4,7 +4,7 @@ import { commonDigits, widened } from './numerics.ts';
 import { orderBy, type Scope, type Sort, sortOf, targetIndex } from './scope.ts';
 import { local } from './times.ts';
 import type { Node } from './tree.ts';
-import { duckType, integerTypes, type Value } from './value.ts';
+import { duckType, hasVolatile, integerTypes, type Value } from './value.ts';
 
 /** The bits of `frameOptions`, from parsenodes.h. */
 const modes = { range: 0x2, rows: 0x4, groups: 0x8 };
@@ -13,11 +13,17 @@ const ends = { 'unbounded following': 0x100, 'current row': 0x400, preceding: 0x
 const exclusions = { 'exclude current row': 0x8000, 'exclude group': 0x10000, 'exclude ties': 0x20000 };
 
 export interface Window {
+  /** The SQL of the window's PARTITION BY clause. */
+  readonly partition: string;
   /** The SQL of the window's PARTITION BY and ORDER BY clauses. */
   readonly rows: string;
   /** The window's PARTITION BY and ORDER BY clauses, with extra sort keys so that ties keep their input order. */
   readonly stableRows: string;
   readonly frame: string;
+  /** The most rows that a frame can have. It is infinity if that depends on the data. */
+  readonly frameRowsMax: number;
+  /** Whether each frame begins with its partition, and is the same for all peers of its last row. */
+  readonly sharesFrames: boolean;
 }
 
 /**
@@ -72,8 +78,15 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
   const [start, end] = ['startOffset', 'endOffset'].map((field) => sqls[fields.indexOf(field)] ?? '');
   const partitionBy = partition.length > 0 ? `partition by ${partition.join(', ')}` : '';
   const inputOrder = scope.groups ? [] : scope.order;
+  const rows = partitionBy + orderBy(sorts);
+  const countsRows = chosen(modes) === 'rows';
+  const isBounded = countsRows && chosen(starts) !== 'unbounded preceding' && chosen(ends) !== 'unbounded following';
+  const endsWithPeers = chosen(ends) === 'unbounded following' || (chosen(ends) === 'current row' && !countsRows);
   return {
-    rows: partitionBy + orderBy(sorts),
+    partition: partitionBy,
+    rows,
+    frameRowsMax: isBounded ? offsets.reduce((sum, { constant }) => sum + Number(constant), 1) : Number.POSITIVE_INFINITY,
+    sharesFrames: chosen(starts) === 'unbounded preceding' && endsWithPeers && !chosen(exclusions) && !hasVolatile({ sql: rows }),
     stableRows: partitionBy + orderBy([...sorts, ...inputOrder]),
     frame: `${chosen(modes)} between ${start} ${chosen(starts)} and ${end} ${chosen(ends)} ${chosen(exclusions) ?? ''}`,
   };

@@ -148,11 +148,11 @@ export class Judge {
       await this.#connection.run(`set global ${name} = '${value}'`);
     }
     this.dialect = await Dialect.start(this.postgres, this.#instance);
-    await this.#add('orders', orders, 12);
-    await this.#add('customers', customers, 4);
+    await this.add('orders', orders, 12);
+    await this.add('customers', customers, 4);
     this.postgres.define('alter table customers add primary key (id)');
     for (const [name, column] of Object.entries(edges)) {
-      await this.#add(`${name}s`, { id: ['integer', ...column.keys()], v: column }, column.length);
+      await this.add(`${name}s`, { id: ['integer', ...column.keys()], v: column }, column.length);
     }
   }
 
@@ -187,6 +187,21 @@ export class Judge {
     }
   }
 
+  /** Returns whether DuckDB hands any row of the statement to PostgreSQL. */
+  async fallsBack(statement: Statement): Promise<boolean> {
+    const { postgres } = this;
+    const { rows } = postgres;
+    let isCalled = false;
+    postgres.rows = (call) => {
+      isCalled ||= call.text.includes('json_to_recordset($1)');
+      return rows.call(postgres, call);
+    };
+    await this.actual(statement).finally(() => {
+      postgres.rows = rows;
+    });
+    return isCalled;
+  }
+
   /** Describes how the dialect differs from PostgreSQL. The order counts if the statement ends with ORDER BY. */
   async difference(statement: Statement): Promise<string | undefined> {
     const expected = this.expected(statement);
@@ -211,7 +226,7 @@ export class Judge {
     return `${statement.text} ${statement.settings?.timezone ?? ''}\n  wanted ${only(wanted, found)}\n  found  ${only(found, wanted)} ${errors.join(' ')}`;
   }
 
-  async #add(name: string, columns: Columns, count: number): Promise<void> {
+  async add(name: string, columns: Columns, count: number): Promise<void> {
     const entries = Object.entries(columns);
     const cell = ([, ...values]: Columns[string], row: number) => values[row % (values.length + 1)];
     const rows = Array.from({ length: count }, (_, row) =>

@@ -9,6 +9,7 @@ const quote = (texts: string, separator = ' ') => texts.split(separator).map((te
 const units = quote('milliseconds second minute hour day week month quarter year');
 const fields = quote('epoch second minute hour day dow isodow doy week month quarter year isoyear');
 const zones = quote('UTC Europe/Madrid America/Sao_Paulo +02');
+const patterns = quote('^a (\\d+)-(.) \\w$');
 const spans = quote('1 mon,-1 day,90 minutes,7 days,1 year -2 days 1 sec', ',').map((text) => `${text}::interval`);
 
 const byType: Readonly<Record<string, readonly Argument[]>> = {
@@ -21,6 +22,7 @@ const byType: Readonly<Record<string, readonly Argument[]>> = {
   ],
   interval: [['int4s', `(v % 100 * interval '1 mon -1 day 1.5 sec')`], ['int4s', `(v * interval '0.5 sec')`], ...spans],
   anyarray: [['int4s', 'case when v <> 0 then array[v, null] when v = 0 then array[1] end']],
+  jsonb: [['jsons', 'v']],
   _text: quote('{a} {a,b} {b,a} {a,b,0} {}'),
 };
 
@@ -34,12 +36,15 @@ const bySignature: readonly (readonly [RegExp, Record<number, readonly Argument[
   [/^timezone/, { 0: zones }],
   [/^to_char/, { 1: quote('YYYY-MM-DD"T"HH24:MI:SS.US"Z"|Dy, DD Mon HH12:MI AM|IYYY-IW SS.MS|YYYYMMDDD SSSS', '|') }],
   [/^date_bin/, { 0: spans }],
-  [/^->>?\(json,text/, { 1: quote('a b c') }],
-  [/^->>?\(json,int4/, { 1: ['0', '1', '3', '-1'] }],
+  [/^->>?\(jsonb?,text/, { 1: quote('a b c') }],
+  [/^->>?\(jsonb?,int4/, { 1: ['0', '1', '3', '-1'] }],
   [/^(round|trunc)\(numeric,/, { 1: ['0', '2', '5', '-1'] }],
   [/^numeric\(numeric/, { 1: [`${(6 << 16) + 2 + 4}`, `${(30 << 16) + 4}`] }],
   [/^\/\(numeric/, { 1: [...byType.numeric!, '100.0', '8.0'] }],
   [/^!?~~/, { 1: [['texts', 'v'], ...quote('%a_ %é% _\\\\%')] }],
+  [/^regexp_replace/, { 1: patterns, 2: quote('<\\&>'), 3: quote('g i') }],
+  [/^(!?~|regexp_|substring\(text,text)/, { 1: patterns, 2: quote('i') }],
+  [/^@>/, { 1: quote('{"a":2} {"a":{"b":[1]}} "a"') }],
   [/^generate_series/, { 0: [['int4s', '(v % 5)']], 1: [['int4s', '(v % 9)']], 2: ['2', '-1', '0'] }],
 ];
 

@@ -86,6 +86,26 @@ select id, count(*) over (order by weight range 1e-5 preceding) from orders
 select id, count(*) over (order by weight range -1 preceding) from orders
 select customer, sum(price) / sum(sum(price)) over (), rank() over (order by avg(price)) from orders group by 1
 select id, json_agg(id) over w, array_agg(note) over w, stddev(price) over w, sum((body->>'n')::numeric) over w from orders window w as (order by id rows 1 preceding)`),
+  'aggregates that PostgreSQL computes over frames': lines(`
+select id, bit_or(id) over (order by customer), bit_xor(id) filter (where paid) over (partition by paid), json_agg(id) over (order by id rows between unbounded preceding and unbounded following), 't1_.c0' from orders
+select id, bit_xor(id) over (order by id rows unbounded preceding), bit_xor(id) over (order by customer range between current row and unbounded following), bit_xor(id) over (order by customer range unbounded preceding exclude group) from orders
+select customer, bit_xor(count(*)) over (order by customer), (select name from customers where id = customer) from orders group by 1 having count(*) > 0
+select id, (select max(x) from (select bit_xor(o.id + c.id) over (order by o.id) x from orders o where customer = c.id) s) from customers c
+select o, c.name, bit_or(o.id) over (partition by c.name), unnest(array[1, 2]) from orders o left join customers c on c.id = customer
+select json_agg(id) over (), bit_or(1) over () from (select id from orders order by id desc) s
+select bit_or(1) over () from orders
+select id, sum(v::numeric) over w, avg(v::numeric) over (), sum(v::numeric) over (order by id rows unbounded preceding) from float8s where id < 11 window w as (order by id)
+select id, stddev(v) over (order by id) from int8s`),
+  'percentiles and intervals': lines(`
+select customer, percentile_cont(array[0, 0.33, 1, 0.5]) within group (order by price desc), percentile_disc(array[0.9, 0, 0.5]) within group (order by price), percentile_disc('{0.5}'::float8[]) within group (order by note) from orders group by 1
+select percentile_cont(array[0.5]) within group (order by id), percentile_disc(array[0.5]) within group (order by at) from orders where false
+select percentile_cont(array[0.5, null]) within group (order by id), percentile_disc('{}'::float8[]) within group (order by id) from orders
+select percentile_cont(array[0.5, 2]) within group (order by id) from orders
+select paid, percentile_cont(0.37) within group (order by span), percentile_cont(array[0.1, 0.5]) within group (order by span desc), percentile_disc(array[0.5]) within group (order by span), min(span), max(span) from (select paid, count * interval '1 mon -1 day 1.5 sec' span from orders) s group by 1
+select sum(id * interval '100000000 days') from orders`),
+  'regular expressions that only PostgreSQL knows, or refuses': String.raw`a\b \ma (a)\1 a(?=b) a{,2} []a] [[:upper:]] ***=a (?n)^a a{256} a{2,1} a** ^* (a a) [a [b-a] [a-c-e] [\w-.] \q a\ (a{200}){6}`
+    .split(' ')
+    .map((pattern) => `select id, v ~ '${pattern}' from texts`),
   numerics: lines(`
 select price * credit, price + credit, price - 1, price / credit, price % credit, - price, price * price * price from orders, customers
 select round(avg(price), 2), avg(price)::numeric(5,2), avg(price) = 2.675, floor(avg(price) * 1000) from orders where id < 3
@@ -136,6 +156,16 @@ select id, x.* from customers, unnest(array[1, 2], array[name]) x, upper(name) u
 select id, regexp_matches(note, '(.)(.)', 'g'), (json_each_text(body)).key from orders
 select id, (select string_agg(t, '+') from json_array_elements_text(body->'tags') t) from orders`),
 };
+
+/** DuckDB must compute these statements by itself. */
+export const nativeStatements: readonly string[] = lines(String.raw`
+select note ~ 'took 8[0-9]{2} ms', note ~* '^(a|É)\s?', note !~ '\d+$', note !~* '[^a-c.-]', regexp_like(note, 'A.b', 'i'), note similar to '(a|i)%' from orders
+select substring(name from '^(A|b)\w+'), regexp_match(name, '(.*)(.)\y'), regexp_replace(name, '([aeiou])', '<\1\&\\>', 'gi') from customers
+select body::jsonb @> '{"in":{"s":"x"}}', body::jsonb @> '{"tags":["b",null,1.5]}', body::jsonb @> '{"n":1.1}', body::jsonb->'tags' @> '"a"' from orders where id <> 3 and id <> 9
+select body::jsonb ? 's', body::jsonb ? note, body::jsonb ?| array['in', 's'], body::jsonb ?& '{n,tags}', jsonb_typeof(body::jsonb) from orders
+select body::jsonb->'in'->'s', body::jsonb->>'s', body::jsonb #>> '{in,s}', body::jsonb->'tags'->>1, jsonb_array_length(body::jsonb->'tags') from orders where id < 3
+select percentile_cont(array[0.5, 0.9]) within group (order by price), percentile_disc(array[0.5]) within group (order by at - '2020-01-01') from orders
+select sum(at - '2020-01-01') over (order by id), sum((body->>'n')::numeric) over (order by id) from orders where id in (3, 4)`);
 
 /** Each of these statements must be refused with a message that has these words. */
 export const refusals: readonly (readonly [text: string, words: string])[] = [

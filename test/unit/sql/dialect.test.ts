@@ -2,10 +2,14 @@ import { expect } from 'chai';
 import { natives } from '../../../src/sql/dialect/natives.ts';
 import type { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
+import { runCount } from '../../support/generators/counts.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
+import { Random } from '../../support/protocol/mutations.ts';
 import { until } from '../../support/until.ts';
+import { drawJson, drawText, jsonbCalls, regexpCalls } from './dialect-draws.ts';
 import { Judge } from './dialect-judge.ts';
 import { nativeDifferences } from './dialect-natives.ts';
-import { refusals, statements } from './dialect-statements.ts';
+import { nativeStatements, refusals, statements } from './dialect-statements.ts';
 
 describe('the dialect of SQL', function () {
   // In a fresh clone, PGlite first has to make its database, beside the other suites.
@@ -33,6 +37,48 @@ describe('the dialect of SQL', function () {
       ['europe/madrid', 'America/St_Johns', '<+03>-3'].map((timezone) => ({ text, settings: { timezone } })),
     );
   });
+
+  it('computes the usual patterns, operators of jsonb and percentiles without PostgreSQL', async () => {
+    await expectEqual(nativeStatements.map((text) => ({ text })));
+    for (const text of nativeStatements) expect(await judge.fallsBack({ text }), text).to.equal(false);
+    expect(await judge.fallsBack({ text: `select v ~ '\\w' from texts` })).to.equal(true);
+  });
+
+  for (const [type, drawValue, drawCalls, count] of [
+    ['text', drawText, regexpCalls, 60],
+    ['json', drawJson, jsonbCalls, 12],
+  ] as const) {
+    it(`gives PostgreSQL's results for generated calls on ${type}`, async () => {
+      const random = new Random(testSeed);
+      const values = Array.from({ length: 80 }, () => drawValue(random));
+      await judge.add(`drawn_${type}`, { v: [type, ...values] }, values.length + 1);
+      const draw = () => ({ text: `select v, ${drawCalls(random).join(', ')} from drawn_${type}` });
+      await expectEqual(Array.from({ length: runCount(count) }, draw));
+    });
+  }
+
+  it('says that a sum of intervals is out of range', async () => {
+    const fault = await faultOf({ text: `select sum(id * interval '100000000 hours') from orders` });
+    expect(fault).to.deep.equal({ state: '22008', message: 'interval out of range' });
+  });
+
+  it('hands a frame that many rows share to PostgreSQL once, and refuses too many long frames', async () => {
+    const over = (call: string, window: string) => ({
+      text: `select max(x) from (select ${call} over (${window}) x from bools, generate_series(1, 10000) i where id = 0) s`,
+    });
+    await expectEqual([over('bit_xor(i)', ''), over('bit_xor(i)', 'order by i / 5000')]);
+    for (const statement of [over('bit_xor(i)', 'order by i'), over(`sum((i || '000000000000')::numeric)`, 'order by i rows 9000 preceding')]) {
+      const fault = await faultOf(statement);
+      expect(fault.state).to.equal('54000');
+      expect(fault.hint).to.include('ROWS 99 PRECEDING');
+    }
+  });
+
+  it('returns short, long and equal rows of several chunks', () =>
+    expectEqual([
+      { text: `select left('é👍],[abcdefghijklmnopqrstuvwxyz', i % 30) from bools, generate_series(1, 5000) i where id = 0 order by i` },
+      { text: `select 'the same long text in each row' from orders` },
+    ]));
 
   it('keeps ß in upper case, as PostgreSQL does on Linux', async () => {
     const text = `select upper(name || 'ß'), upper('ß') from customers where id = 1`;
