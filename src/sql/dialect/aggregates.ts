@@ -223,7 +223,9 @@ function percentileOf(call: Aggregation, value: Value, list: string, fraction: s
 const percentile: Aggregate = (call, value) => {
   const [{ type, constant: text, sql: fractions }] = call.direct as [Value];
   const isArray = type === '_float8' && /^\{\d/.test(text ?? '') && !elementType(value.type) && !value.fields;
-  const isUsual = (isArray ? elementTexts(text!) : [text]).every((each) => each && Number(each) >= 0 && Number(each) <= 1);
+  const isUsual = (isArray ? elementTexts(text!) : [text]).every(
+    (each) => each && Number(each) >= 0 && Number(each) <= 1,
+  );
   const args = isUsual && ordered({ ...call, inputOrder: [] }, value);
   if (!args) return undefined;
   const list = call.apply(`list(${args})`, `${value.sql} is not null`);

@@ -131,8 +131,8 @@ export class Dialect {
 
   /**
    * Translates a statement to DuckDB's SQL. The generated `sql` selects a single column, in which each result row is
-   * packed as a JSON array of strings, followed by a comma. The returned `columns` are those of the original statement, and describe the
-   * items of that array.
+   * packed as a JSON array of strings, followed by a comma. The returned `columns` are those of the original statement,
+   * and describe the items of that array.
    */
   translate(
     statement: Statement,

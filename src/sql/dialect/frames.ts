@@ -39,7 +39,9 @@ export function overFrames(
   // The limit is in the FILTER, which DuckDB evaluates for all rows before it makes the first list.
   const limited = (count: string) => {
     const excess = column(1, `sum(${count} - ${valuesPerRowMax}) over (rows unbounded preceding)`);
-    return collection + suffix(`case when ${excess} > ${valuesMax} then ${failing('bool', tooMuchWork).sql} else true end`);
+    return (
+      collection + suffix(`case when ${excess} > ${valuesMax} then ${failing('bool', tooMuchWork).sql} else true end`)
+    );
   };
   const count = column(0, `count(${item})${suffix()} ${over}`);
   if (!window.sharesFrames) return compute(`(${limited(count)} ${over})`);

@@ -95,7 +95,9 @@ function inArray(pathOf: (call: Call) => string | undefined): Native {
   };
 }
 
-export const byIndex = inArray(({ args }) => (/^\d+$/.test(args[1]!.constant ?? '') ? `$[${args[1]!.constant}]` : undefined));
+export const byIndex = inArray(({ args }) =>
+  /^\d+$/.test(args[1]!.constant ?? '') ? `$[${args[1]!.constant}]` : undefined,
+);
 
 export const jsonNatives: [string, Native][] = [
   ['->(json,text)', byName],

@@ -115,7 +115,10 @@ const contains: Native = (call) => {
   // At the top, and only there, an array contains a scalar that is among its elements.
   const test = (json: string) =>
     typeof wanted === 'string'
-      ? quantified(mapList(elements(json), (item) => containment(json, item, wanted, 0)!), true)
+      ? quantified(
+          mapList(elements(json), (item) => containment(json, item, wanted, 0)!),
+          true,
+        )
       : containment(json, json, wanted, 0);
   if (test(document.sql) === undefined) return undefined;
   // Most rows lack one of the wanted texts, and need no parsing. A text with a slash has a second spelling.

@@ -170,7 +170,8 @@ class Parser {
 
   /** Returns the members of a range of characters, with their other cases if the pattern ignores case. */
   #range(first: string, last: string): string {
-    const [from, to] = [first.codePointAt(0)!, last.codePointAt(0)!];
+    const from = first.codePointAt(0)!;
+    const to = last.codePointAt(0)!;
     if (from > to) return this.#giveUp();
     let members = `${escaped(first)}-${escaped(last)}`;
     for (let code = from; this.#ignoresCase && code <= to; code += 1) {

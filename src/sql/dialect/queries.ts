@@ -409,11 +409,8 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
   const needsValues = !isExists || isArranged || query.has('hasTargetSRFs');
   const { values, order } = targetValues(scope, needsValues ? targets : []);
   const having = whereOf(query, 'havingQual');
-  const rows = select(
-    scope,
-    values,
-    [...(grouped ? [] : scope.order), ...order],
-    (list) => selectThroughLayers(scope, list, grouped ? grouped(from, where) + having : from + where),
+  const rows = select(scope, values, [...(grouped ? [] : scope.order), ...order], (list) =>
+    selectThroughLayers(scope, list, grouped ? grouped(from, where) + having : from + where),
   );
   const result = isArranged
     ? arranged(scope, rows)

@@ -9,7 +9,9 @@ const groupsMax = 9;
 /** Returns the pattern in a call's second argument, if it is constant and DuckDB can run it with these flags. */
 function patternOf({ args }: Call, flags: string | undefined): Pattern | undefined {
   const text = args[1]!.constant;
-  return typeof text === 'string' && (flags === '' || flags === 'i') ? translatePattern(text, flags === 'i') : undefined;
+  return typeof text === 'string' && (flags === '' || flags === 'i')
+    ? translatePattern(text, flags === 'i')
+    : undefined;
 }
 
 /** Returns a call's flags, or undefined if they are not constant. */
@@ -52,8 +54,11 @@ const replace: Native = (call) => {
   const pattern = patternOf(call, flags?.replace('g', ''));
   const replacement = call.args[2]!.constant;
   // Only PostgreSQL replaces an empty match that directly follows another match.
-  if (!pattern?.hasSameMatch || (isGlobal && pattern.mayMatchNothing) || typeof replacement !== 'string') return undefined;
-  const isKnown = ([, sign]: string) => sign === '\\' || sign === '&' || (Number(sign) > 0 && Number(sign) <= pattern.groupCount);
+  if (!pattern?.hasSameMatch || (isGlobal && pattern.mayMatchNothing) || typeof replacement !== 'string') {
+    return undefined;
+  }
+  const isKnown = ([, sign]: string) =>
+    sign === '\\' || sign === '&' || (Number(sign) > 0 && Number(sign) <= pattern.groupCount);
   if (!(replacement.match(/\\.?/gs) ?? []).every(isKnown)) return undefined;
   const rewrite = replacement.replace(/\\./g, (reference) => reference.replace('&', '0'));
   const rest = [pattern.source, rewrite, ...(isGlobal ? ['g'] : [])].map(quoted).join(', ');

@@ -39,8 +39,8 @@ export interface Scope {
   /** Maps the name of each WITH query to a function that makes a new reference to it. */
   readonly commonTables: Map<string, () => Source>;
   /**
-   * The columns that DuckDB computes before the target list, because it cannot nest window functions. Each layer may use
-   * the columns of the earlier ones.
+   * The columns that DuckDB computes before the target list, because it cannot nest window functions. Each layer may
+   * use the columns of the earlier ones.
    */
   readonly layers: string[][];
   /** Translates a subquery. With `isExists`, its columns may be left out. */

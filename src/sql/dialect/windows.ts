@@ -85,8 +85,11 @@ export function windowOf(scope: Scope, reference: number, translate: (node: Node
   return {
     partition: partitionBy,
     rows,
-    frameRowsMax: isBounded ? offsets.reduce((sum, { constant }) => sum + Number(constant), 1) : Number.POSITIVE_INFINITY,
-    sharesFrames: chosen(starts) === 'unbounded preceding' && endsWithPeers && !chosen(exclusions) && !hasVolatile({ sql: rows }),
+    frameRowsMax: isBounded
+      ? offsets.reduce((sum, { constant }) => sum + Number(constant), 1)
+      : Number.POSITIVE_INFINITY,
+    sharesFrames:
+      chosen(starts) === 'unbounded preceding' && endsWithPeers && !chosen(exclusions) && !hasVolatile({ sql: rows }),
     stableRows: partitionBy + orderBy([...sorts, ...inputOrder]),
     frame: `${chosen(modes)} between ${start} ${chosen(starts)} and ${end} ${chosen(ends)} ${chosen(exclusions) ?? ''}`,
   };

@@ -4,10 +4,16 @@ import type { Random } from '../../support/protocol/mutations.ts';
 
 const characters = [...'aaabbbAkKs12 _-.%\n'];
 const rareCharacters = [...'éÉßſ\u212a٣\u00a0\u2003\u0085\v\\👍σςΣ'];
-const atoms = String.raw`a a b b ab A k s 1 é σ 👍 % _ . . \. \\ \n \d \D \s \S \w \W [ab] [^a] [aA] [a-k] [^\d\s] [-.] [\w-] [à-ü] [[:alpha:]]`.split(' ');
+const atoms =
+  String.raw`a a b b ab A k s 1 é σ 👍 % _ . . \. \\ \n \d \D \s \S \w \W [ab] [^a] [aA] [a-k] [^\d\s] [-.] [\w-] [à-ü] [[:alpha:]]`.split(
+    ' ',
+  );
 const anchors = String.raw`^ $ \y \A \Z`.split(' ');
 const quantifiers = '* * + + ? ? {2} {1,2} {0,3} {2,} {0} *? +?'.split(' ');
-const scalars = String.raw`1 1 1.0 2 1.50 1.5 15e-1 0 -0 -0.0 1e-400 0.1 0.10000000000000000001 9007199254740992 9007199254740993 true null "a" "a" "b" "1" "" "é" "\u0061" "/" "\/" "\"a\"" "\n"`.split(' ');
+const scalars =
+  String.raw`1 1 1.0 2 1.50 1.5 15e-1 0 -0 -0.0 1e-400 0.1 0.10000000000000000001 9007199254740992 9007199254740993 true null "a" "a" "b" "1" "" "é" "\u0061" "/" "\/" "\"a\"" "\n"`.split(
+    ' ',
+  );
 const names = String.raw`"a" "a" "a" "a" "b" "b" "b" "b" "é" "0" "a.b" "\u0061"`.split(' ');
 
 function some(random: Random, countMax: number, draw: () => string): string[] {

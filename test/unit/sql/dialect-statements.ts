@@ -103,9 +103,10 @@ select percentile_cont(array[0.5, null]) within group (order by id), percentile_
 select percentile_cont(array[0.5, 2]) within group (order by id) from orders
 select paid, percentile_cont(0.37) within group (order by span), percentile_cont(array[0.1, 0.5]) within group (order by span desc), percentile_disc(array[0.5]) within group (order by span), min(span), max(span) from (select paid, count * interval '1 mon -1 day 1.5 sec' span from orders) s group by 1
 select sum(id * interval '100000000 days') from orders`),
-  'regular expressions that only PostgreSQL knows, or refuses': String.raw`a\b \ma (a)\1 a(?=b) a{,2} []a] [[:upper:]] ***=a (?n)^a a{256} a{2,1} a** ^* (a a) [a [b-a] [a-c-e] [\w-.] \q a\ (a{200}){6}`
-    .split(' ')
-    .map((pattern) => `select id, v ~ '${pattern}' from texts`),
+  'regular expressions that only PostgreSQL knows, or refuses':
+    String.raw`a\b \ma (a)\1 a(?=b) a{,2} []a] [[:upper:]] ***=a (?n)^a a{256} a{2,1} a** ^* (a a) [a [b-a] [a-c-e] [\w-.] \q a\ (a{200}){6}`
+      .split(' ')
+      .map((pattern) => `select id, v ~ '${pattern}' from texts`),
   numerics: lines(`
 select price * credit, price + credit, price - 1, price / credit, price % credit, - price, price * price * price from orders, customers
 select round(avg(price), 2), avg(price)::numeric(5,2), avg(price) = 2.675, floor(avg(price) * 1000) from orders where id < 3

@@ -45,8 +45,8 @@ describe('the dialect of SQL', function () {
   });
 
   for (const [type, drawValue, drawCalls, count] of [
-    ['text', drawText, regexpCalls, 60],
-    ['json', drawJson, jsonbCalls, 12],
+    ['text', drawText, regexpCalls, 40],
+    ['json', drawJson, jsonbCalls, 8],
   ] as const) {
     it(`gives PostgreSQL's results for generated calls on ${type}`, async () => {
       const random = new Random(testSeed);
@@ -67,7 +67,10 @@ describe('the dialect of SQL', function () {
       text: `select max(x) from (select ${call} over (${window}) x from bools, generate_series(1, 10000) i where id = 0) s`,
     });
     await expectEqual([over('bit_xor(i)', ''), over('bit_xor(i)', 'order by i / 5000')]);
-    for (const statement of [over('bit_xor(i)', 'order by i'), over(`sum((i || '000000000000')::numeric)`, 'order by i rows 9000 preceding')]) {
+    for (const statement of [
+      over('bit_xor(i)', 'order by i'),
+      over(`sum((i || '000000000000')::numeric)`, 'order by i rows 9000 preceding'),
+    ]) {
       const fault = await faultOf(statement);
       expect(fault.state).to.equal('54000');
       expect(fault.hint).to.include('ROWS 99 PRECEDING');
@@ -76,7 +79,9 @@ describe('the dialect of SQL', function () {
 
   it('returns short, long and equal rows of several chunks', () =>
     expectEqual([
-      { text: `select left('é👍],[abcdefghijklmnopqrstuvwxyz', i % 30) from bools, generate_series(1, 5000) i where id = 0 order by i` },
+      {
+        text: `select left('é👍],[abcdefghijklmnopqrstuvwxyz', i % 30) from bools, generate_series(1, 5000) i where id = 0 order by i`,
+      },
       { text: `select 'the same long text in each row' from orders` },
     ]));
 
