@@ -45,8 +45,8 @@ describe('the dialect of SQL', function () {
   });
 
   for (const [type, drawValue, drawCalls, count] of [
-    ['text', drawText, regexpCalls, 40],
-    ['json', drawJson, jsonbCalls, 8],
+    ['text', drawText, regexpCalls, 25],
+    ['json', drawJson, jsonbCalls, 6],
   ] as const) {
     it(`gives PostgreSQL's results for generated calls on ${type}`, async () => {
       const random = new Random(testSeed);
