@@ -220,7 +220,8 @@ function percentileOf(call: Aggregation, value: Value, list: string, fraction: s
   return at(value, sql);
 }
 
-const percentile: Aggregate = (call, value) => {
+const percentile: Aggregate = (call, input) => {
+  const value = input.spelling ? spelled(input) : input;
   const [{ type, constant: text, sql: fractions }] = call.direct as [Value];
   const isArray = type === '_float8' && /^\{\d/.test(text ?? '') && !elementType(value.type) && !value.fields;
   const isUsual = (isArray ? elementTexts(text!) : [text]).every(

@@ -16,6 +16,8 @@ const inexactNumber = String.raw`(^|[:,\[])\s*-?([\d.]{${exactLengthMax + 1}}|[\
 const wantedLengthMax = 300;
 const wantedDepthMax = 4;
 
+const isNumber = (token: string) => /^[-\d]/.test(token);
+
 function remoteCast(session: Session, json: Value): Value {
   return remote(session, 'jsonb', [json, '::jsonb']);
 }
@@ -78,19 +80,18 @@ function exists(test: string): Native {
 }
 
 /**
- * Returns SQL that tests whether `json`, a part of `document`, contains `wanted`. An empty text stands for a missing
- * part. The SQL gives NULL where a repeated name or a rounded number leaves a doubt. Returns undefined if DuckDB cannot
- * look for `wanted`.
+ * Returns SQL that tests whether `json` contains `wanted`. An empty text stands for a missing part. The SQL compares
+ * numbers as doubles, and gives NULL where a repeated name leaves a doubt. Returns undefined if DuckDB cannot look for
+ * `wanted`.
  */
-function containment(document: string, json: string, wanted: Wanted, depth: number): string | undefined {
+function containment(json: string, wanted: Wanted, depth: number): string | undefined {
   if (typeof wanted === 'string') {
-    if (!/^[-\d]/.test(wanted)) return `${json} = ${quoted(wanted)}`;
-    const isExact = wanted.length <= exactLengthMax && `not regexp_matches(${document}, ${quoted(inexactNumber)})`;
-    return `case when try_cast(${json} as double) is distinct from '${wanted}'::double then false when ${isExact} then true end`;
+    if (!isNumber(wanted)) return `${json} = ${quoted(wanted)}`;
+    return `(try_cast(${json} as double) is not distinct from '${wanted}'::double)`;
   }
   let isKnown = depth < wantedDepthMax;
   const inner = (item: Wanted) => (sql: string) => {
-    const test = containment(document, sql, item, depth + 1);
+    const test = containment(sql, item, depth + 1);
     isKnown &&= test !== undefined;
     return `${test}`;
   };
@@ -116,17 +117,25 @@ const contains: Native = (call) => {
   const test = (json: string) =>
     typeof wanted === 'string'
       ? quantified(
-          mapList(elements(json), (item) => containment(json, item, wanted, 0)!),
+          mapList(elements(json), (item) => containment(item, wanted, 0)!),
           true,
         )
-      : containment(json, json, wanted, 0);
+      : containment(json, wanted, 0);
   if (test(document.sql) === undefined) return undefined;
+  const tokens: string[] = text.match(token) ?? [];
+  const numbers = tokens.filter(isNumber);
+  const areShort = numbers.every((number) => number.length <= exactLengthMax);
+  // Different numbers may round to the same double, so a match counts only if all numbers on both sides are exact.
+  const certain = (json: string) => {
+    const areExact = numbers.length === 0 || (areShort && `not regexp_matches(${json}, ${quoted(inexactNumber)})`);
+    return bindSql(test(json)!, (found) => `case when not ${found} then false when ${areExact} then ${found} end`);
+  };
   // Most rows lack one of the wanted texts, and need no parsing. A text with a slash has a second spelling.
-  const texts = (text.match(token) ?? []).filter((each) => /^"[^/]*$/.test(each)).reverse();
+  const texts = tokens.filter((each) => /^"[^/]*$/.test(each)).reverse();
   return bind([document], (bound) => {
     const json = bound.sql;
     const lacks = texts.map((each) => `when not contains(${json}, ${quoted(each)}) then false`);
-    const fast = `case when not (${isUsual(json)}) then null ${lacks.join(' ')} else ${test(json)} end`;
+    const fast = `case when not (${isUsual(json)}) then null ${lacks.join(' ')} else ${certain(json)} end`;
     return `case when ${json} is not null then coalesce(${fast}, ${call.slow([bound, constant]).sql}) end`;
   });
 };

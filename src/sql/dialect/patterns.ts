@@ -46,8 +46,8 @@ const classes: Readonly<Record<string, string>> = {
 };
 /** Matches an escape that stands for one character. */
 const escapedCharacter = /^\\[nrt -/:-@[-`{-~]/;
-/** Matches the Latin, Greek and Cyrillic characters, whose cases are the same in all recent versions of Unicode. */
-const hasSettledCases = /^[ -\u017f\u0386-\u045f\t\n\r]$/;
+/** Matches the usual Latin, Greek and Cyrillic characters, whose cases are the same in recent versions of Unicode. */
+const hasSettledCases = /^[ -\u017f\u0386-\u03ce\u0400-\u045f\t\n\r]$/;
 
 const escaped = (character: string) => `\\x{${character.codePointAt(0)!.toString(16)}}`;
 const single = (source: string, word?: string): Piece => ({ source, shortest: 1, size: 1, isCharacter: true, word });

@@ -100,6 +100,7 @@ select id, stddev(v) over (order by id) from int8s`),
 select customer, percentile_cont(array[0, 0.33, 1, 0.5]) within group (order by price desc), percentile_disc(array[0.9, 0, 0.5]) within group (order by price), percentile_disc('{0.5}'::float8[]) within group (order by note) from orders group by 1
 select percentile_cont(array[0.5]) within group (order by id), percentile_disc(array[0.5]) within group (order by at) from orders where false
 select percentile_cont(array[0.5, null]) within group (order by id), percentile_disc('{}'::float8[]) within group (order by id) from orders
+select percentile_disc(array[0, 0.5, 1]) within group (order by case when paid then price else 0 end), percentile_disc(0.3) within group (order by coalesce(price, 0.5)) from orders
 select percentile_cont(array[0.5, 2]) within group (order by id) from orders
 select paid, percentile_cont(0.37) within group (order by span), percentile_cont(array[0.1, 0.5]) within group (order by span desc), percentile_disc(array[0.5]) within group (order by span), min(span), max(span) from (select paid, count * interval '1 mon -1 day 1.5 sec' span from orders) s group by 1
 select sum(id * interval '100000000 days') from orders`),
@@ -107,6 +108,9 @@ select sum(id * interval '100000000 days') from orders`),
     String.raw`a\b \ma (a)\1 a(?=b) a{,2} []a] [[:upper:]] ***=a (?n)^a a{256} a{2,1} a** ^* (a a) [a [b-a] [a-c-e] [\w-.] \q a\ (a{200}){6}`
       .split(' ')
       .map((pattern) => `select id, v ~ '${pattern}' from texts`),
+  'letters with three cases, and numbers that round to the same double': lines(`
+select regexp_match('θ' || v, 'ϴ|θa', 'i') from texts
+select id, v::jsonb @> '{"a":0.1234567890123456789013}', v::jsonb @> '{"a":0.1234567890123456789012}', v::jsonb @> '{"a":1.1}' from jsons`),
   numerics: lines(`
 select price * credit, price + credit, price - 1, price / credit, price % credit, - price, price * price * price from orders, customers
 select round(avg(price), 2), avg(price)::numeric(5,2), avg(price) = 2.675, floor(avg(price) * 1000) from orders where id < 3

@@ -57,6 +57,11 @@ describe('the dialect of SQL', function () {
     });
   }
 
+  it('looks for a number among very many equal ones without reading the document for each', async () => {
+    await judge.add('samples', { v: ['json', `{"s":[${Array(100_000).fill(0)}]}`] }, 1);
+    await expectEqual([{ text: `select v::jsonb @> '{"s":[0]}' from samples` }]);
+  }).timeout(20_000);
+
   it('says that a sum of intervals is out of range', async () => {
     const fault = await faultOf({ text: `select sum(id * interval '100000000 hours') from orders` });
     expect(fault).to.deep.equal({ state: '22008', message: 'interval out of range' });
