@@ -27,6 +27,8 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
         `"${client!.entry.name}" lacks the right "sql", which SQL needs besides "read".`,
       );
     },
+    logLimits: tables.logLimits,
+    explored: unopened,
     hold: () => client?.hold?.('queries'),
     async tables() {
       const views = tables.views.filter((name) => !tables.named(name).view!.hasClaims);

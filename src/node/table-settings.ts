@@ -20,6 +20,8 @@ export interface TableSettings {
   readonly valueFormat: FormatName;
   readonly rows: 'keys' | 'records';
   readonly since: number | undefined;
+  /** The time at which a table of records begins, in place of `since`. Only `explore` sets it. */
+  readonly sinceTimeMs?: number | undefined;
   readonly memoryMax: number | undefined;
   readonly keep: 'all' | 'rows';
   readonly keepFields: readonly string[] | undefined;

@@ -1,5 +1,6 @@
 import { knowsOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import type { ExploredTopics } from '../sql/service.ts';
 import { type Client, TableApi, type TableSample } from '../table/api/table-api.ts';
 import type { LogLimits, LogSource } from '../table/log/log-query.ts';
 import type { Table } from '../table/table.ts';
@@ -20,7 +21,7 @@ export interface ClientTables {
 }
 
 /** The topics that are not open as tables yet. In `bitacora explore`, a SQL statement may name any of them. */
-export interface Unopened {
+export interface Unopened extends ExploredTopics {
   names(): Promise<readonly string[]>;
   /** Opens the topic unless it is open, and resolves when it has been read. */
   open(name: string, signal: AbortSignal): Promise<void>;

@@ -100,7 +100,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       share: config.readThreads > 0 ? new Share() : undefined,
       ...(settings.rows === 'records' && {
         format: recordsFormat({ topic, key, value, registry, schemaFiles, types, newestSchema }),
-        records: { sinceMs: settings.since, bytesMax: settings.memoryMax },
+        records: { sinceMs: settings.since, sinceTimeMs: settings.sinceTimeMs, bytesMax: settings.memoryMax },
         retention: { isAllowed: true },
         missLookup: 'never',
         snapshots: undefined,

@@ -1,5 +1,7 @@
 import { gapsOf, type LogSource, parseLogRequest, planTopic } from '../table/log/log-query.ts';
 
+export { boundMsOf } from '../table/log/log-query.ts';
+
 export interface TimeBounds {
   readonly since: string | undefined;
   readonly until: string | undefined;

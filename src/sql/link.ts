@@ -2,6 +2,7 @@ import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
 import type { TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
+import type { LogAsk } from './log/answers.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
 import type { Cell, Description, ListedTypes, ResultColumn, SettingChange, Statement } from './statement.ts';
 
@@ -63,6 +64,7 @@ export interface Replies {
 /** A request from the SQL process to the node, on behalf of a job. */
 export type Question =
   | { readonly kind: 'tables' | 'estimates' }
+  | { readonly kind: 'log'; readonly ask: LogAsk }
   | { readonly kind: 'samples'; readonly tables: readonly string[] }
   /**
    * Asks for rows. `tables` lists the tables that must meet the statement's consistency level. It is empty for a

@@ -6,6 +6,7 @@ import { onDemand } from '../runtime/on-demand.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { Parsed } from './command.ts';
 import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
+import { recordsModeOf } from './log/coverage.ts';
 import { Job, type ReadTable, type SqlClient, type StatementOptions } from './parent/job.ts';
 import { checkPackages } from './parent/packages.ts';
 import type { Pins } from './parent/pins.ts';
@@ -16,6 +17,7 @@ import type { Cell, Statement } from './statement.ts';
 
 export type { Command, CopyForm, InnerQuery, Parsed, TransactionModes } from './command.ts';
 export type { ListedTable, NamedColumn, NamedDescription } from './link.ts';
+export type { ExploredTopics } from './log/coverage.ts';
 export { Pins } from './parent/pins.ts';
 export { sqlIsOff } from './parent/room.ts';
 export { changeableSettings, checkSetting } from './settings.ts';
@@ -162,7 +164,8 @@ export class SqlService {
       throw error;
     };
     this.#statements.started += 1;
-    const call = { kind: 'run', statement, transaction: options.pins?.id } as const;
+    const records = recordsModeOf(client, statement);
+    const call = { kind: 'run', statement: { ...statement, records }, transaction: options.pins?.id } as const;
     const job = await this.#job(client, call, options).catch(fail);
     if (release !== undefined) job.ended.addEventListener('abort', release);
     const { rows, isLast, positions, notices, ...head } = await job.call(call).catch(fail);

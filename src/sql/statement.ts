@@ -28,6 +28,17 @@ export interface SettingChange {
 /** Holds the types that the catalogue has shown, by table and then by column. */
 export type ListedTypes = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
+/**
+ * Says how a statement reads a table of records whose topic has more than memory does:
+ * - `memory`: it sees only the records in memory.
+ * - `log`: it reads the log if it needs to. Beyond a limit, it sees only the records in memory, with a warning.
+ * - `complete`: it reads the log if it needs to, and fails if it cannot see all records.
+ */
+export type RecordsMode = 'memory' | 'log' | 'complete';
+
+/** The setting by which a session chooses its `RecordsMode`. */
+export const recordsSetting = 'bitacora.records';
+
 export interface Statement {
   readonly text: string;
   /** The OIDs of the parameters' types, as the client declares them. PostgreSQL infers a type that is missing or 0. */
@@ -43,4 +54,6 @@ export interface Statement {
   readonly ownSettings?: Settings | undefined;
   /** The client decodes the rows by these types. The statement fails if it names a column that has another type now. */
   readonly listedTypes?: ListedTypes | undefined;
+  /** `SqlService` sets this member to the result of `recordsModeOf`. */
+  readonly records?: RecordsMode | undefined;
 }

@@ -96,6 +96,7 @@ export const exploreCommand = command({
     const { startExplorer } = await import('../../server/explore/explorer.ts');
     const explorer = await startExplorer({
       ...setUp,
+      isComplete: flags.complete,
       port: flags.port,
       view: flags.open,
       defaultPort,

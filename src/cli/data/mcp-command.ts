@@ -22,6 +22,7 @@ export const mcpCommand = command({
     const { serveTopics } = await import('../../server/explore/mcp-stdio.ts');
     await serveTopics({
       ...setUp,
+      isComplete: flags.complete,
       wishesFor: (topic) => wishesFor(flags, topic),
       onTopics: (names) => checkNamedTopics(flags, names),
       input,

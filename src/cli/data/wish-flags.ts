@@ -1,9 +1,28 @@
-import { boolean, eachTopic, oneOf } from '../../runtime/options/option-types.ts';
+import { attempt } from '../../formats/codec.ts';
+import { Span } from '../../formats/times/span.ts';
+import { Zone } from '../../formats/times/zone.ts';
+import { boolean, eachTopic, type OptionType, oneOf } from '../../runtime/options/option-types.ts';
 import { suggestion, UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
 import { keyFormatType, valueFormatType } from '../../server/config/format-options.ts';
 import { options } from '../../server/config/options.ts';
 import { typesFor } from '../../server/config/type-settings.ts';
 import type { Wishes } from '../../server/explore/local-sql.ts';
+import { boundMsOf } from '../../server/time-range.ts';
+
+/** Returns the time that a text means. Throws unless it is a date, a time or a duration. */
+function timeWishOf(text: string, zone?: Zone): NonNullable<Wishes['since']> {
+  const nowMs = Date.now();
+  const ms = options.since.type.parse(text) ?? (Span.parse(text) && nowMs - boundMsOf('', text, nowMs));
+  return ms === undefined ? { text, timeMs: boundMsOf('', text, nowMs, zone) } : { text: `${ms}ms`, ms };
+}
+
+const time: OptionType<string> = {
+  label: 'a date (2026-03-01), a time (2026-03-01T10:00Z), or a duration of at least a second (24h)',
+  placeholder: 'TIME',
+  parse: (text) => ((attempt(() => timeWishOf(text).ms ?? 1) ?? 0) > 0 ? text : undefined),
+};
+/** The colons of a time do not end the name of a topic. */
+const timeOfEachTopic = eachTopic(time, '\\d{4}-\\d\\d-\\d\\d[T ].+|[^:]+');
 
 /**
  * The flags that override the guessed settings of a topic. They have no environment variables, because variables such
@@ -28,18 +47,29 @@ export const wishFlags = {
     help: 'With a broker: false shows each record only with the fields of its own schema. Default: rows of older schemas get the defaults and alias names of the newest one.',
   },
   since: {
-    type: eachTopic(options.since.type),
-    help: 'With a broker: how far back a table of records reaches, such as 24h. Default: as far as memory allows.',
+    type: timeOfEachTopic,
+    help: 'With a broker: how far back a table of records reaches, such as 24h, 2026-03-01 or 2026-03-01T10:00Z. Default: as far as memory allows, and for SQL the whole log.',
+  },
+  until: {
+    type: timeOfEachTopic,
+    help: 'With a broker: SQL sees only the earlier records of a table of records. It takes the same forms as --since.',
+  },
+  complete: {
+    help: 'With a broker: a SQL statement fails if a limit keeps it from reading all records that it needs. Without this, it answers from memory, with a warning.',
   },
 } as const;
 
-type WishFlags = ValuesOf<typeof wishFlags>;
+type WishFlags = Omit<ValuesOf<typeof wishFlags>, 'complete'> & { readonly zone?: string | undefined };
 
 export function wishesFor(flags: WishFlags, topic: string): Wishes {
-  const { rows, keyFormat, valueFormat, types = [], strictColumns, newestSchema, since } = flags;
+  const { rows, keyFormat, valueFormat, types = [], strictColumns, newestSchema, since, until, zone } = flags;
   const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
     values?.get(topic) ?? values?.get('');
-  const ms = chosen(since);
+  const timeIn = (texts: WishFlags['since']): Wishes['since'] => {
+    const text = chosen(texts);
+    if (text === undefined) return undefined;
+    return { ...timeWishOf(text, zone === undefined ? undefined : Zone.named(zone)), isOnlyForRecords: !texts!.has(topic) };
+  };
   const own = typesFor(types, topic);
   const wishes = {
     rows: chosen(rows),
@@ -48,15 +78,22 @@ export function wishesFor(flags: WishFlags, topic: string): Wishes {
     types: Object.keys(own).length > 0 ? own : undefined,
     strictColumns: strictColumns || undefined,
     newestSchema: chosen(newestSchema),
-    since: ms && { text: `${ms}ms`, ms, isOnlyForRecords: !since!.has(topic) },
+    since: timeIn(since),
+    until: timeIn(until),
   };
   return Object.fromEntries(Object.entries(wishes).filter(([, value]) => value !== undefined));
 }
 
-/** Throws if a flag names a topic that is not among the `listed` ones. */
+/** Throws if a flag names a topic that is not among the `listed` ones, or leaves a topic no time. */
 export function checkNamedTopics(flags: WishFlags, listed: readonly string[]): void {
-  const { rows, keyFormat, valueFormat, types = [], newestSchema, since } = flags;
-  const names = [rows, keyFormat, valueFormat, newestSchema, since].flatMap((values) => [...(values?.keys() ?? [])]);
+  const { rows, keyFormat, valueFormat, types = [], newestSchema, since, until } = flags;
+  const names = [rows, keyFormat, valueFormat, newestSchema, since, until].flatMap((values) => [...(values?.keys() ?? [])]);
+  const nowMs = Date.now();
+  for (const wishes of names.map((name) => wishesFor(flags, name))) {
+    const [sinceMs, untilMs] = [wishes.since, wishes.until].map((wish) => wish && (wish.timeMs ?? nowMs - wish.ms!));
+    if (sinceMs === undefined || untilMs === undefined || sinceMs < untilMs) continue;
+    throw new UsageError('--since must be earlier than --until. A duration counts back from now, as in --since 2d --until 1d');
+  }
   const stray = [...names, ...types.map(({ table = '' }) => table)].find(
     (name) => name !== '' && !listed.includes(name),
   );

@@ -98,7 +98,7 @@ export const descriptions = {
     },
   },
   sql: {
-    description: `Runs one SELECT in PostgreSQL's dialect, with joins, groups and window functions, and returns up to ${limits.rowsMax} rows. Each top-level field is a column, nested values are json (address->>'city'), and _key and _timestamp are those of the row. A name with capitals, dots or hyphens needs double quotes.`,
+    description: `Runs one SELECT in PostgreSQL's dialect, with joins, groups and window functions, and returns up to ${limits.rowsMax} rows. Each top-level field is a column, nested values are json (address->>'city'), and _key and _timestamp are those of the row. A name with capitals, dots or hyphens needs double quotes. On a large table of records, give _timestamp a lower bound, and read the notices.`,
     required: ['sql'],
     properties: { sql: string('The statement.') },
   },

@@ -139,7 +139,8 @@ export class Connection implements ServedConnection {
     const login = await this.#logIn(parameters.get('user') ?? '');
     const client = sqlClientOf(login, tables);
     sql.check(client);
-    const conversation = new Conversation(this.#channel, clock, { sql, client, settings: startSettings(parameters) });
+    const settings = startSettings(parameters, client.explored?.recordsMode);
+    const conversation = new Conversation(this.#channel, clock, { sql, client, settings });
     this.#conversation = conversation;
     this.#channel.put(message('R', authentication.ok));
     this.#channel.put(message('K', this.#key));

@@ -1,7 +1,7 @@
 import { withCommas } from '../../runtime/with-commas.ts';
 import { changeableSettings, checkSetting } from '../../sql/service.ts';
 import { unsupported } from '../../sql/sql-error.ts';
-import type { Settings } from '../../sql/statement.ts';
+import { type RecordsMode, recordsSetting, type Settings } from '../../sql/statement.ts';
 import { failure } from './messages.ts';
 
 interface OwnSetting {
@@ -57,6 +57,16 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
       read(value) {
         if (/^(local|linearizable)$/i.test(value)) return value.toLowerCase();
         throw unsupported(`The consistency "${value}"`, "Use 'local' or 'linearizable'.");
+      },
+    },
+  ],
+  [
+    recordsSetting,
+    {
+      initial: 'memory',
+      read(value) {
+        if (/^(memory|log|complete)$/i.test(value)) return value.toLowerCase();
+        throw unsupported(`The value "${value}" of ${recordsSetting}`, "Use 'memory', 'log' or 'complete'.");
       },
     },
   ],
@@ -144,12 +154,12 @@ export function ownValueOf(name: string, value: string): string | undefined {
 }
 
 /**
- * Returns the settings in a start-up message. Throws a `SqlError` for an invalid one.
+ * Returns the settings in a start-up message, and the server's default `records`. Throws a `SqlError` for an invalid one.
  * This starts no SQL process, so settings that are not in `ownSettings` are validated by PostgreSQL only later.
  */
-export function startSettings(parameters: ReadonlyMap<string, string>): Settings {
+export function startSettings(parameters: ReadonlyMap<string, string>, records?: RecordsMode): Settings {
   const named = [...parameters].filter(([name]) => !/^(user|database|options|_pq_\..*)$/.test(name));
-  const values: Record<string, string> = {};
+  const values: Record<string, string> = records === undefined ? {} : { [recordsSetting]: records };
   for (const [written, value] of [...optionsOf(parameters.get('options') ?? ''), ...named]) {
     const name = written.toLowerCase();
     const own = ownValueOf(name, value);

@@ -222,14 +222,15 @@ export const topicList: OptionType<readonly [string, ...string[]]> = {
  * Parses `VALUE`, `TABLE:VALUE,TABLE:VALUE`, or both. A value without a table applies to all other tables, and is
  * stored under the empty name.
  */
-export function eachTopic<T>(type: OptionType<T>): OptionType<ReadonlyMap<string, T>> {
+export function eachTopic<T>(type: OptionType<T>, valuePattern = '[^:]+'): OptionType<ReadonlyMap<string, T>> {
+  const entryPattern = new RegExp(`^(?:([\\w.-]+):)??(${valuePattern})$`);
   return {
     label: `${type.label}; for single tables TABLE:VALUE, several separated by commas`,
     placeholder: '[TABLE:]VALUE,...',
     choices: type.choices,
     parse: (text) => {
       const entries = listOf(text, (entry) => {
-        const [, topic = '', name = ''] = /^(?:([\w.-]+):)?([^:]+)$/.exec(entry) ?? [];
+        const [, topic = '', name = ''] = entryPattern.exec(entry) ?? [];
         const value = type.parse(name);
         return value === undefined ? undefined : ([topic, value] as const);
       });

@@ -5,6 +5,7 @@ import type { TableSettings } from '../../node/table-settings.ts';
 import { Tables } from '../../node/tables.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { addToCount } from '../../runtime/maps.ts';
 import { bytesOf, type MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Table } from '../../table/table.ts';
 
@@ -48,6 +49,8 @@ export class OpenTables<About> {
   readonly #open = new Map<string, Open<About>>();
   readonly #closing = new Map<string, Promise<void>>();
   readonly #displaced = new Set<string>();
+  /** Counts the running statements that need each table, by its name. */
+  readonly #kept = new Map<string, number>();
   #uses = 0;
   #isStopped = false;
 
@@ -67,6 +70,16 @@ export class OpenTables<About> {
   use(name: string): void {
     const open = this.#open.get(name);
     if (open !== undefined) open.lastUse = ++this.#uses;
+  }
+
+  /** Until the signal aborts, these tables are not closed for lack of memory. Tables of records shrink instead. */
+  keep(names: readonly string[], signal: AbortSignal): void {
+    if (signal.aborted) return;
+    const count = (change: number): void => {
+      for (const name of names) addToCount(this.#kept, name, change);
+    };
+    count(1);
+    signal.addEventListener('abort', () => count(-1));
   }
 
   /** Returns the names of the tables that were closed to make room since the last call. */
@@ -148,7 +161,9 @@ export class OpenTables<About> {
       // A table that is alone may take all memory.
       if (grown === undefined || holders.length === 1) break;
       if (this.#cannotFitAlone(grown.reading)) return false;
-      this.#displace(this.#leastUsed(holders)!);
+      const unneeded = holders.filter(({ reading }) => !this.#kept.has(reading.table.name));
+      if (unneeded.every((each) => each === grown)) break;
+      this.#displace(this.#leastUsed(unneeded)!);
     }
     return true;
   }

@@ -24,6 +24,8 @@ export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   readonly connection: KafkaConnection;
   readonly registry: RegistryConnection | undefined;
   readonly logger: Logger;
+  /** Whether a SQL statement fails if it cannot see all records that it needs. */
+  readonly isComplete?: boolean | undefined;
 }
 
 /**
@@ -51,7 +53,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const opener = openerOf({ ...parts, broker: undefined, cluster: undefined });
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
-  open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor });
+  open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });
   open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock);
   /**
    * Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an

@@ -12,18 +12,27 @@ import { topicLogOf } from '../table-log.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 
+/** A time that a user has chosen. It has either `ms`, which counts back from now, or `timeMs`, which is fixed. */
+export interface TimeWish {
+  readonly text: string;
+  readonly ms?: number;
+  readonly timeMs?: number;
+  /** Whether a table of keys ignores the wish. Otherwise the wish is an error for such a table. */
+  readonly isOnlyForRecords?: boolean;
+}
+
 /** The settings that a user has chosen. The others are guessed. */
 export interface Wishes extends Partial<Pick<TableSettings, ChosenSetting>> {
-  /**
-   * How far back a table of records reaches. For a table of keys, it is ignored if `isOnlyForRecords` is true, and is
-   * an error otherwise.
-   */
-  readonly since?: { readonly text: string; readonly ms: number; readonly isOnlyForRecords?: boolean };
+  /** How far back a table of records reaches. */
+  readonly since?: TimeWish;
+  /** SQL sees only the records of a table of records that are earlier than this. */
+  readonly until?: TimeWish;
 }
 
 /** The settings with which a topic was opened as a table, and the notes and preview from guessing them. */
 export interface Opening extends Guess {
   readonly since: Wishes['since'];
+  readonly until: Wishes['until'];
 }
 
 export interface TopicsOptions {
@@ -93,7 +102,7 @@ export class Topics {
    */
   async openLog(topic: string, signal: AbortSignal): Promise<LogSource> {
     const { config, kafka, registry, open, wishesFor } = this.#options;
-    const { since: _since, ...wishes } = wishesFor?.(topic) ?? {};
+    const { since: _since, until: _until, ...wishes } = wishesFor?.(topic) ?? {};
     const { settings, doubts } =
       open.about(topic) ?? (await this.#guess(topic, { ...wishes, rows: 'records' }, signal));
     const table = open.all.find(({ table }) => table.name === topic && table.replica.hasCaughtUp)?.table;
@@ -128,13 +137,14 @@ export class Topics {
     const { config, open, recordsBytesMax } = this.#options;
     const opening = await this.#guess(topic, wishes);
     const { keyFormat, valueFormat, rows, types = {}, strictColumns = false, newestSchema = false } = opening.settings;
-    const limits = rows === 'records' && { since: opening.since?.ms, memoryMax: recordsBytesMax };
+    const { ms: since, timeMs: sinceTimeMs } = opening.since ?? {};
+    const limits = rows === 'records' && { since, sinceTimeMs, memoryMax: recordsBytesMax };
     const own = { name: topic, topic, keyFormat, valueFormat, rows, types, strictColumns, newestSchema };
     open.open({ ...config.tables[0], ...own, allowRetention: true, ...limits }, opening);
     return opening;
   }
 
-  async #guess(topic: string, { since, ...chosen }: Wishes, signal?: AbortSignal): Promise<Opening> {
+  async #guess(topic: string, { since, until, ...chosen }: Wishes, signal?: AbortSignal): Promise<Opening> {
     const { config, kafka, registry } = this.#options;
     const { schemaFiles } = config;
     try {
@@ -151,10 +161,11 @@ export class Topics {
     if (listed === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" does not exist.`);
     if (!listed.isReadable) throw new BitacoraError('topic_unreadable', listed.problem!);
     const guess = await guessTopic({ kafka, topic, registry, schemaFiles, settings: chosen, signal });
-    if (since !== undefined && !since.isOnlyForRecords && guess.settings.rows !== 'records') {
-      throw invalid('"since" limits a table of records. Set "rows" to "records" too, or leave it out.');
+    for (const [name, wish] of Object.entries({ since, until })) {
+      if (wish === undefined || wish.isOnlyForRecords || guess.settings.rows === 'records') continue;
+      throw invalid(`"${name}" limits a table of records. Set "rows" to "records" too, or leave it out.`);
     }
-    return { ...guess, since };
+    return { ...guess, since, until };
   }
 
   #inTurn<T>(topic: string, work: () => Promise<T>): Promise<T> {

@@ -6,11 +6,12 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 import { type SampleParts, sampleTopics } from './samples.ts';
-import type { Opening, Topics } from './topics.ts';
+import type { Opening, TimeWish, Topics } from './topics.ts';
 
 interface UnopenedParts extends SampleParts {
   readonly topics: Topics;
   readonly open: OpenTables<Opening>;
+  readonly isComplete: boolean | undefined;
 }
 
 /** The list of topics is cached for this long, because tools send dozens of statements about the catalogue in a row. */
@@ -25,6 +26,14 @@ export function unopenedTopics(parts: UnopenedParts): Unopened {
   let listed = { names: [] as readonly string[], untilMs: 0 };
   let counted = { all: [] as readonly ListedTopic[], untilMs: 0 };
   return {
+    recordsMode: parts.isComplete ? 'complete' : 'log',
+    keep: (names, signal) => open.keep(names, signal),
+    rangeOf(name, nowMs) {
+      const { settings, since, until } = open.about(name) ?? {};
+      if (settings?.rows !== 'records' || (since ?? until) === undefined) return undefined;
+      const timeOf = (wish: TimeWish | undefined) => wish && (wish.timeMs ?? Math.floor(nowMs) - wish.ms!);
+      return { sinceMs: timeOf(since) ?? Number.NEGATIVE_INFINITY, untilMs: timeOf(until) ?? Number.POSITIVE_INFINITY };
+    },
     async names() {
       if (clock.monotonicMs() < listed.untilMs) return listed.names;
       const all = new Set(

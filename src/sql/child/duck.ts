@@ -6,6 +6,8 @@ import type { Ask, FeedReply, FeedRequest } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
+import type { Define } from '../log/log-reading.ts';
+import { runWithLog } from '../log/run.ts';
 import { shortName } from '../routing/names.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
@@ -41,7 +43,7 @@ export interface Reading {
 export interface DuckRun extends Reading {
   readonly statement: Statement;
   /** Resolves with a function that defines a table's columns in PGlite. */
-  readonly definer: Promise<(shape: TableShape) => void>;
+  readonly definer: Promise<Define>;
 }
 
 export type DuckResult = Omit<Rows, 'close'> & Omit<ResultHead, 'columns'>;
@@ -101,7 +103,26 @@ export class Duck {
 
   /** Runs a statement on the copies of its tables. The result is freed when the task ends. */
   run(run: DuckRun, task: Task): Promise<DuckResult> {
+    if (run.statement.records !== undefined) return this.#runWithLog(run, task).catch(this.#fail);
     return this.#results.withRoom(() => this.#run(run, task)).catch(this.#fail);
+  }
+
+  async #runWithLog(run: DuckRun, task: Task): Promise<DuckResult> {
+    const copies = await this.#copies;
+    return runWithLog({
+      ...run,
+      isPinned: run.pinned !== undefined,
+      hasStarted: this.#hasStarted,
+      dialect: this.#dialect,
+      postgres: this.#options.postgres,
+      ask: (ask) => task.ask({ kind: 'log', ask }),
+      onWorking: () => task.enter('working'),
+      openMemory: (tables) => this.#open({ ...run, tables, key: tables.length > 0 ? run.key : undefined }, task),
+      fork: (name) => copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal)),
+      dropCopies: (kept) => copies.dropIdle(kept),
+      run: (statement, definer, open) =>
+        this.#results.withRoom(() => this.#run({ ...run, statement, definer }, task, open)),
+    });
   }
 
   async #open({ tables, key, pinned }: Reading, task: Task): Promise<OpenTables> {
@@ -116,16 +137,16 @@ export class Duck {
       });
   }
 
-  async #run({ statement, definer, ...reading }: DuckRun, task: Task): Promise<DuckResult> {
+  async #run({ statement, definer, ...reading }: DuckRun, task: Task, opener?: () => Promise<OpenTables>): Promise<DuckResult> {
     // Opening the tables copies their rows into DuckDB, and begins a transaction. The copying need not wait for the
     // translator from PostgreSQL's SQL (`Dialect`) to start. But the translator registers functions in DuckDB when it
     // starts, and an earlier transaction cannot see them. So copy the rows now, end that transaction, and open the
     // tables again once the translator has started.
-    if (!this.#hasStarted) {
+    if (!this.#hasStarted && opener === undefined) {
       await (await this.#open(reading, task)).close();
       await this.started;
     }
-    const open = await this.#open(reading, task);
+    const open = await (opener?.() ?? this.#open(reading, task));
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
       // Do not await anything between defining the tables and `dialect.run`. Another statement could redefine their

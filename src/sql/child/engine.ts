@@ -174,7 +174,8 @@ export class Engine {
     if (tables.length === 0) return this.#runInPostgres(statement, route, pinned, task);
     if (route.hasBrokenName) throw unsupported('An alias with a line break', 'Choose a name on one line.');
     const shapes: TableShape[] = [];
-    const definer = this.#parts.then(({ catalogue }) => (shape: TableShape) => {
+    const definer = this.#parts.then(({ catalogue }) => (shape: TableShape, isTrial = false) => {
+      if (isTrial) return catalogue.define(shape);
       checkListedTypes(statement.listedTypes, shape, route.words);
       shapes.push(shape);
       catalogue.define(shape);

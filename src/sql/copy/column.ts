@@ -85,6 +85,8 @@ export class Column {
   readonly storedName: string;
   readonly cells = new Cells();
   type: ColumnType = 'text';
+  /** Whether the column buffers its values. Otherwise it only infers its type. */
+  isBuffered = true;
   /** Counts the rows that have had the field. */
   rowCount = 0;
   /**
@@ -193,6 +195,21 @@ export class Column {
     return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
   }
 
+  /** Returns a column that begins with this one's type, and changes independently of it. */
+  fork(rules: ColumnRules, listener: ColumnListener): Column {
+    const fork = new Column(this.field, this.#path, this.storedName, rules, listener);
+    fork.rowCount = this.rowCount;
+    fork.#numbers.inherit(this.#numbers);
+    fork.#schema = this.#schema;
+    fork.#declared = this.#declared;
+    fork.#wasDeclaredInteger = this.#wasDeclaredInteger;
+    fork.#kinds = this.#kinds;
+    fork.#commonKinds = this.#commonKinds;
+    for (const [kind, count] of this.#rareCounts) fork.#rareCounts.set(kind, count);
+    fork.#retype(0);
+    return fork;
+  }
+
   /** Records the type that a schema declares for this field. The type applies only to rows with that schema. */
   declare(schema: DeclaredFields, type: DeclaredType | undefined): void {
     this.#schema = schema;
@@ -204,11 +221,12 @@ export class Column {
   }
 
   /**
-   * Updates the column's type to fit the value in `document.bytes[start, end)`. If `row` is not negative, it also
+   * Updates the column's type to fit the value in `document.bytes[start, end)`. If `place` is not negative, it also
    * buffers the value under that row number.
    */
-  take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, row: number): void {
+  take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, place: number): void {
     if (document.bytes[start] === 0x6e) return;
+    const row = this.isBuffered ? place : -1;
     const converted = this.#setting?.convert(document, start);
     const value = converted ?? document;
     const from = converted ? 0 : start;
@@ -299,7 +317,7 @@ export class Column {
     this.#heldKinds = this.#ranks?.find((rank) => rank & this.#kinds) ?? -1;
     this.type = this.#typeOf(this.#kinds & this.#heldKinds || this.#expectedKind());
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
-    if (this.type !== before && earlierKinds !== 0 && !isCast) this.#listener.lostCells();
+    if (this.type !== before && earlierKinds !== 0 && !isCast && this.isBuffered) this.#listener.lostCells();
   }
 
   /**

@@ -33,6 +33,14 @@ export interface Pin extends Version {
   release(): Promise<void>;
 }
 
+/** The columns and the positions of a table in memory, from which one statement goes on to read the table's log. */
+export interface Fork extends ReturnType<Copy['fork']> {
+  /** The table's `relation` has no meaning. */
+  readonly table: CopiedTable;
+  readonly positions: readonly number[];
+  readonly snapshots: Snapshots;
+}
+
 /** Takes the current versions of tables. Their copies stay locked until it has finished. */
 type Use<T> = (versions: Version[]) => Promise<T>;
 
@@ -58,6 +66,21 @@ export class Copies {
     const shapes: TableShape[] = [];
     for (const name of names) shapes.push(await this.#withCopy(name, ask, signal, async (copy) => copy.shape));
     return shapes;
+  }
+
+  /** Infers the table's columns as `shapes` does, and returns a fork of them. */
+  fork(name: string, ask: Ask, signal: AbortSignal): Promise<Fork> {
+    return this.#withCopy(name, ask, signal, async (copy) => {
+      const { table, positions } = versionOf(copy);
+      return { ...copy.fork(), table, positions, snapshots: this.#snapshots };
+    });
+  }
+
+  /** Drops the rows of the idle copies of all tables but `kept`, and returns whether there were any. */
+  async dropIdle(kept: readonly string[]): Promise<boolean> {
+    const idle = [...this.#copies.values()].filter((copy) => copy.isDroppable && !kept.includes(copy.name));
+    await Promise.all(idle.map((copy) => copy.dropRows()));
+    return idle.length > 0;
   }
 
   /**
@@ -116,10 +139,8 @@ export class Copies {
         const opening = await this.#tryToOpen(names, ask, signal, use);
         if (opening !== undefined) return opening;
       } catch (error) {
-        const others = [...this.#copies.values()].filter((copy) => copy.isDroppable && !names.includes(copy.name));
-        if (!mayDrop || (others.length === 0 && !hadRows) || !isOutOfMemory(error)) throw error;
+        if (!mayDrop || !isOutOfMemory(error) || !((await this.dropIdle(names)) || hadRows)) throw error;
         mayDrop = false;
-        await Promise.all(others.map((copy) => copy.dropRows()));
       }
     }
   }

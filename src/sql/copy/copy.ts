@@ -4,7 +4,6 @@ import { unavailableAdvice } from '../../formats/documents/placeholders.ts';
 import { keylessHint } from '../../query/hints/keyless.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
-import { withCommas } from '../../runtime/with-commas.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import type { FeedBatch, FeedPoint, RowBatch } from '../../table/api/table-api.ts';
 import { literalsSql } from './cells.ts';
@@ -13,7 +12,7 @@ import { RowReader } from './row-reader.ts';
 import type { TableShape } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 import { StoredRows } from './stored-rows.ts';
-import { aboutUndecoded } from './undecoded.ts';
+import { aboutUndecoded, undecodedNotice } from './undecoded.ts';
 
 export type OpenedFeed = NonNullable<FeedReply['opened']>;
 
@@ -22,7 +21,7 @@ export type OpenedFeed = NonNullable<FeedReply['opened']>;
  * many batches, it starts over immediately. After that, the remaining rows are read first, so that the second attempt
  * knows the types of all rows.
  */
-const earlyBatches = 4;
+export const earlyBatches = 4;
 const examplesMax = 20;
 
 /**
@@ -61,9 +60,12 @@ export class Copy {
   }
 
   get shape(): TableShape {
-    const { columns, widened } = this.#reader;
-    const contents = this.#reader.contentsOf(this.name, this.#opened!.unfilledFields);
-    return { name: this.name, columns: columns.map(({ name, type }) => ({ name, type })), widened, contents };
+    return this.#reader.shapeOf(this.name, this.#opened!.unfilledFields);
+  }
+
+  /** Returns the copy's columns, for a statement that goes on to read older records. */
+  fork(): { readonly reader: RowReader; readonly unfilledFields: readonly string[] } {
+    return { reader: this.#reader.fork(), unfilledFields: this.#opened!.unfilledFields };
   }
 
   get storedNames(): string[] {
@@ -89,20 +91,13 @@ export class Copy {
     const { hasRecords, completeSince = 'beginning', isCutByAge, unavailable, keylessCount } = this.#opened!;
     const count = this.#undecodedCount;
     const notices: string[] = [];
-    if (count > 0) {
-      const subject = `${withCommas(count)} ${hasRecords ? 'record' : 'row'}${count === 1 ? '' : 's'} of "${name}"`;
-      const fate = hasRecords ? 'no fields' : 'left out';
-      const verb = hasRecords ? (count === 1 ? 'has' : 'have') : count === 1 ? 'is' : 'are';
-      notices.push(
-        [`${subject} cannot be decoded, and ${verb} ${fate}.`, ...this.#examples.values()].slice(0, 2).join(' '),
-      );
-    }
+    if (count > 0) notices.push(undecodedNotice(name, hasRecords, count, [...this.#examples.values()][0]));
     if (keylessCount > 0) notices.push(`"${name}": ${keylessHint(keylessCount, name).message}`);
     const cause = isCutByAge
       ? '--since, or the setting "since" of the table, leaves them out'
       : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since";
     if (completeSince !== 'beginning') {
-      notices.push(`"${name}" lacks records from before ${completeSince}, because ${cause}.`);
+      notices.push(`${lacksRecordsBefore(name)} ${completeSince}, because ${cause}.`);
     }
     for (const field of unavailable) {
       notices.push(`The field ${shown(field)} of "${name}" is null in rows that lack its value. ${unavailableAdvice}`);
@@ -344,6 +339,11 @@ export class Copy {
   }
 }
 
-function bufferOf({ bytes }: RowBatch): Buffer {
+/** Returns the beginning of the notice that memory lacks a table's older records. */
+export function lacksRecordsBefore(name: string): string {
+  return `"${name}" lacks records from before`;
+}
+
+export function bufferOf({ bytes }: RowBatch): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

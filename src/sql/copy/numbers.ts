@@ -51,6 +51,14 @@ export class Numbers {
     return `numeric(${Math.max(1, whole + scale, Math.min(this.#declaredDigits + scale, digitsMax))},${scale})`;
   }
 
+  /** Takes over all that `other` has seen. */
+  inherit(other: Numbers): void {
+    this.#widen(other.#integerBits, other.#wholeDigits, other.#scale, other.#neededScale);
+    this.#declaredDigits = other.#declaredDigits;
+    this.#areDoubles = other.#areDoubles;
+    this.#areDecimals = other.#areDecimals;
+  }
+
   /** Makes the type `numeric`, whatever the numbers are. A number with too many digits before the point is `huge`. */
   keepNumeric(): void {
     this.#isAlwaysNumeric = true;

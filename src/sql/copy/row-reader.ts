@@ -22,7 +22,7 @@ import { Column, type ColumnListener, type ColumnRules } from './column.ts';
 import { jsonOf, withoutOddTexts } from './json-cells.ts';
 import { Looks } from './looks.ts';
 import { columnNames } from './names.ts';
-import type { ColumnType, Contents, WidenedColumn } from './shape.ts';
+import type { ColumnType, Contents, TableShape, WidenedColumn } from './shape.ts';
 
 /**
  * A column of a copied table: its names, its type, and its buffered values (cells) that have not been written to DuckDB
@@ -142,7 +142,29 @@ export class RowReader implements ColumnListener {
     ];
   }
 
-  contentsOf(table: string, unfilledFields: readonly string[]): Contents {
+  /** Returns a reader that begins with this one's columns, and changes independently of it. */
+  fork(): RowReader {
+    const fork = new RowReader(this.#facts);
+    for (const [field, column] of this.#fields) fork.#fields.set(field, column.fork(this.#rules, fork));
+    for (const [member, column] of this.#members) fork.#members.set(member, column.fork(this.#rules, fork));
+    fork.#rest = this.#rest && new Cells();
+    fork.#unfit = this.#unfit && new Cells();
+    fork.#columnCount = this.#columnCount;
+    fork.#rowSerial = this.#rowSerial;
+    return fork;
+  }
+
+  /** Stops buffering the values of all other fields. A field that appears later is buffered. */
+  bufferOnly(storedNames: ReadonlySet<string>): void {
+    for (const column of this.#all) column.isBuffered = storedNames.has(column.storedName);
+  }
+
+  shapeOf(table: string, unfilledFields: readonly string[]): TableShape {
+    const columns = this.columns.map(({ name, type }) => ({ name, type }));
+    return { name: table, columns, widened: this.widened, contents: this.#contentsOf(table, unfilledFields) };
+  }
+
+  #contentsOf(table: string, unfilledFields: readonly string[]): Contents {
     const { types, hasStrictColumns, members } = this.#facts;
     const byName = onDemand(() => {
       const stored = new Map(this.#all.map((column) => [column.storedName, column]));

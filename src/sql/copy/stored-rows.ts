@@ -31,6 +31,8 @@ type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: 
  * reads.
  */
 export class StoredRows {
+  /** Counts the rows that DuckDB has inserted. */
+  insertedCount = 0;
   #database = newDatabaseName();
   /** The table's places before its latest rebuilds. They are dropped once the rows have moved. */
   readonly #formerRelations: string[] = [];
@@ -97,6 +99,12 @@ export class StoredRows {
     this.#waitingBytes += bytes;
   }
 
+  /** Adds a row as `add` does, but without an id. Such a row cannot be removed, and takes no memory outside DuckDB. */
+  append(bytes: number): void {
+    this.#addedIds.push(0);
+    this.#waitingBytes += bytes;
+  }
+
   /** Removes the id's row, if it has one. */
   remove(id: number): void {
     const bytes = id < this.#sizes.length ? this.#sizes[id]! : 0;
@@ -111,10 +119,13 @@ export class StoredRows {
     }
   }
 
-  /** Waits for the previous write, and then starts writing all pending changes. */
-  async flush(columns: readonly ReadColumn[]): Promise<void> {
+  /**
+   * Waits for the previous write, and then starts writing all pending changes. `choice` may have SQL from WHERE on,
+   * which chooses among the new rows.
+   */
+  async flush(columns: readonly ReadColumn[], choice?: string): Promise<void> {
     await this.written();
-    const writes = this.#statements(columns);
+    const writes = this.#statements(columns, choice);
     if (writes.length === 0) return;
     this.#writing = this.#snapshots.changing(() => this.#write(writes)).then(() => this.#dropFormer());
     // The next call of `written` gets the error.
@@ -160,12 +171,13 @@ export class StoredRows {
       }
       const { statement } = this.#prepared.get(purpose)!;
       statement.bind(parameters);
-      await statement.run();
+      const { rowsChanged } = await statement.run();
+      if (purpose === 'insert') this.insertedCount += rowsChanged;
       statement.clearBindings();
     }
   }
 
-  #statements(columns: readonly ReadColumn[]): Write[] {
+  #statements(columns: readonly ReadColumn[], choice: string | undefined): Write[] {
     const added = this.#addedIds;
     const removed = this.#removedIds;
     const hasChanges = added.length + removed.length + this.#changed(columns).length > 0;
@@ -187,7 +199,9 @@ export class StoredRows {
       const blobs = `select ${names.map((name, i) => `$${i + 1}::blob ${name}`)}`;
       const cells = `select ${names.map((name) => `${cellsSql(name)} ${name}`)} from (${blobs})`;
       const values = all.map(({ storedName, type, cellType = type }) => valueSql(storedName, cellType));
-      const sql = `insert into ${this.relation} (${names}) select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
+      const rows = `select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
+      const chosen = choice === undefined ? rows : `select * from (${rows}) added(${names}) ${choice}`;
+      const sql = `insert into ${this.relation} (${names}) ${chosen}`;
       statements.push([sql, 'insert', all.map((column) => blobValue(column.cells.take(added.length)))]);
     }
     this.#addedIds = [];
@@ -218,10 +232,10 @@ export class StoredRows {
     const types = this.#types;
     const definition = ({ storedName, type }: ReadColumn): string => `${storedName} ${storedType(type)}`;
     const changed = this.#changed(columns);
-    if (changed.length === 0) return [];
+    if (changed.length === 0 && types !== undefined) return [];
     this.#types = new Map(columns.map(({ storedName, type }) => [storedName, type]));
     if (types === undefined) {
-      return [attachSql(this.#database), `create table ${table} (id integer, ${columns.map(definition)})`];
+      return [attachSql(this.#database), `create table ${table} (${['id integer', ...columns.map(definition)]})`];
     }
     const alter = (column: ReadColumn): string => {
       const { storedName: name, type } = column;

@@ -14,7 +14,7 @@ import { translate } from './queries.ts';
 import { zoneNamed } from './times.ts';
 import { type Remembered, Translation } from './translation.ts';
 import { type Node, parseTree } from './tree.ts';
-import type { Session } from './value.ts';
+import type { Session, Value } from './value.ts';
 
 export interface Rows {
   readonly columns: readonly ResultColumn[];
@@ -28,10 +28,19 @@ export interface NoticedRows extends Rows {
   readonly notices: readonly string[];
 }
 
+/** A statement that has been analysed ahead of its run. */
+export interface Foreseen {
+  readonly tree: Node;
+  readonly translation: Translation;
+  /** Evaluates an expression without columns. The run has the same value for it. */
+  fix(node: Node): Value | undefined;
+}
+
 /** The SQL that the dialect generates relies on these settings of DuckDB. */
 export const duckSettings: Readonly<Record<string, string>> = { TimeZone: 'UTC', preserve_insertion_order: 'true' };
 
 interface Analysed extends Description, Remembered {
+  readonly key: string;
   readonly tree: Node;
   /**
    * The entry's size in the cache, in characters: the length of the tree's text and the cache key, or of DuckDB's
@@ -42,7 +51,7 @@ interface Analysed extends Description, Remembered {
    * The cached translation, and the relations that it reads. It is set only if the translation is the same for every
    * run.
    */
-  kept?: { readonly sql: string; readonly relations: string };
+  kept?: { readonly sql: string; readonly relations: string } | undefined;
   /** What the statement does with its columns. It is set by the first translation. */
   uses?: Uses;
 }
@@ -83,6 +92,8 @@ export class Dialect {
   readonly #zones: Session['zones'];
   /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
+  /** Holds the analysis that `foresee` has last made for each run. No other run shares it. */
+  readonly #foreseen = new WeakMap<Statement, Analysed>();
   /**
    * Caches prepared statements by connection and SQL text. The value is undefined for a statement that has run only
    * once, and is not prepared yet.
@@ -146,6 +157,26 @@ export class Dialect {
     return { sql, columns: analysed.columns, notices };
   }
 
+  /**
+   * Analyses a statement ahead of its run, so that its rows can be chosen. The tables must be defined as for `run`. A
+   * run of the same `statement` object on the same columns has this analysis, and the `now()` of the first call.
+   */
+  foresee(statement: Statement, tables: readonly CopiedTable[]): Foreseen {
+    const now = this.#foreseen.get(statement)?.now ?? new Date();
+    const session = this.#session(statement.settings ?? {});
+    const own: Analysed = { ...this.#analyse(statement, tables), constants: new Map(), now };
+    const run = { session, tree: own.tree, remembered: own, tables, parameters: this.#parameters(statement, own) };
+    const translation = new Translation(this.#postgres, this.#definitions, run);
+    this.#foreseen.set(statement, own);
+    const fix = (node: Node): Value | undefined => {
+      const value = translation.fold(node);
+      if (value !== undefined) own.constants.set(node, value);
+      own.kept = undefined;
+      return value;
+    };
+    return { tree: own.tree, translation, fix };
+  }
+
   #sqlOf(
     statement: Statement,
     analysed: Analysed,
@@ -207,11 +238,12 @@ export class Dialect {
   #analyse(statement: Statement, tables: readonly CopiedTable[]): Analysed {
     const { text, parameterTypes, settings } = statement;
     const key = JSON.stringify([text, parameterTypes, settings, tables.map(({ name, columns }) => [name, columns])]);
+    if (this.#foreseen.get(statement)?.key === key) return this.#foreseen.get(statement)!;
     let analysed = this.#analysed.get(key);
     if (analysed === undefined) {
       const { tree, ...description } = this.#postgres.analyse(statement);
       const remembered = { tableNames: new Map(), deparsed: new Map(), constants: new Map() };
-      analysed = { ...description, ...remembered, tree: parseTree(tree), size: tree.length + key.length };
+      analysed = { ...description, ...remembered, key, tree: parseTree(tree), size: tree.length + key.length };
       if (relativeTimes.test(text)) return analysed;
       let size = analysed.size;
       for (const [older, entry] of [...this.#analysed].reverse()) {

@@ -255,7 +255,7 @@ const columnTypes: Readonly<Record<string, string>> = {
   'double precision': 'float8',
 };
 
-function columnOf(type: string, sql: string): Value {
+export function columnOf(type: string, sql: string): Value {
   const [, precision, scale] = /^numeric\((\d+),(\d+)\)$/.exec(type) ?? [];
   if (precision) return { type: 'numeric', sql, digits: { precision: Number(precision), scale: Number(scale) } };
   return { type: columnTypes[type] ?? type, sql };

@@ -13,6 +13,8 @@ export interface Remembered {
   readonly tableNames: Map<number, string>;
   readonly deparsed: Map<Node, string>;
   readonly constants: Map<Node, Value>;
+  /** The value of `now()`. It is set only if these facts serve a single run, which is translated several times. */
+  readonly now?: Date;
 }
 
 /**
@@ -50,7 +52,7 @@ export class Translation {
   readonly #remembered: Remembered;
   readonly #tables: readonly CopiedTable[];
   readonly #parameters: readonly (string | null)[];
-  readonly #now = constantInPostgres('timestamptz', new Date().toISOString());
+  readonly #now: string;
   #varyingCount = 0;
 
   constructor(
@@ -75,6 +77,7 @@ export class Translation {
       throw unsupported('A whole row beside a column with a line break in its name', 'Name the columns of the row.');
     }
     this.#remembered = run.remembered;
+    this.#now = constantInPostgres('timestamptz', (run.remembered.now ?? new Date()).toISOString());
     this.#tables = run.tables;
     this.#parameters = run.parameters;
   }

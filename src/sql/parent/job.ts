@@ -14,11 +14,13 @@ import {
   type Replies,
   type Sampled,
 } from '../link.ts';
+import { LogAnswers } from '../log/answers.ts';
+import type { LogClient } from '../log/coverage.ts';
 import { SqlError } from '../sql-error.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
 
 /** A client that sends SQL statements. Each method uses the rights that the client has at the time of the call. */
-export interface SqlClient {
+export interface SqlClient extends LogClient {
   /**
    * Returns a text that identifies the client's read rights. Two clients get the same text only if they may read the
    * same rows. Throws `access_denied` if the client has no `sql` right at all.
@@ -100,6 +102,7 @@ export class Job implements JobEvents {
   readonly #options: JobOptions;
   readonly #id: number;
   readonly #ending = new AbortController();
+  readonly #log: LogAnswers;
   #pending: { resolve(value: never): void; reject(error: Error): void } | undefined;
   #topics: Promise<string[]> | undefined;
   #isRunning = false;
@@ -113,6 +116,8 @@ export class Job implements JobEvents {
     this.#options = options;
     this.tables = transaction?.tables ?? new Map();
     this.#definitions = transaction === undefined ? new Map() : transaction.#definitions;
+    const nowMs = transaction === undefined ? options.clock.nowMs() : transaction.#log.nowMs;
+    this.#log = new LogAnswers(options.client, nowMs, this.ended);
     this.#readAtMs = options.clock.monotonicMs();
     this.#id = options.process.open(this);
     if (transaction !== undefined) transaction.#statements.add(this);
@@ -146,6 +151,7 @@ export class Job implements JobEvents {
       for (const [name, definition] of this.#definitions) {
         if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
       }
+      this.#log.checkRights();
     } catch (error) {
       this.onEnd(error as Error);
       throw error;
@@ -222,9 +228,12 @@ export class Job implements JobEvents {
 
   async #reply(question: Question): Promise<unknown> {
     const { client } = this.#options;
-    if (question.kind !== 'feed' && question.kind !== 'samples') return client[question.kind]?.();
+    if (question.kind !== 'feed' && question.kind !== 'samples' && question.kind !== 'log') {
+      return client[question.kind]?.();
+    }
     this.#isCopying = true;
     this.#setTimer();
+    if (question.kind === 'log') return this.#log.answer(question.ask);
     if (question.kind === 'samples') return (await client.samples?.(question.tables, this.ended)) ?? new Map();
     return Promise.all(question.requests.map((request) => this.#answer(request, question.tables)));
   }

@@ -5,6 +5,7 @@ import { Path } from '../../formats/documents/path.ts';
 import { type TypeList, typeListOf } from '../../formats/documents/types/types.ts';
 import { unkeptField } from '../../formats/kept/kept-fields.ts';
 import { isValueField } from '../../query/undecoded.ts';
+import { prefixesOf } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
@@ -13,9 +14,11 @@ import type { Rows } from '../../store/rows.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import { rowOf } from '../execute/search.ts';
 import { keyBytesMax } from '../key-limits.ts';
+import type { LogLimits } from '../log/log-query.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
+import { LogFeed, type LogSelection } from './log-feed.ts';
 import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from './row-batch.ts';
 
 /**
@@ -121,6 +124,29 @@ export class FeedApi extends ApiGroup {
     // begun since.
     table.keys.scan().check();
     return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
+  }
+
+  /**
+   * Returns a feed of the records that the client may read in the log of a table of records. It ends when the signal
+   * aborts. The client needs the right `history` to all of these records, because it would otherwise get fewer rows
+   * from the log than from memory.
+   */
+  openLog(limits: LogLimits, selection: LogSelection, options: { ignoresSince: boolean; signal: AbortSignal }): LogFeed {
+    const { table, rights } = this;
+    const { name, client } = rights;
+    if (rights.named !== undefined || table.openLog === undefined) {
+      const detail = `The statement needs records of "${name}" that memory lacks, and SQL reads only the log of a table, not of a view. Give _timestamp a later lower bound, or set bitacora.records to 'memory'.`;
+      throw new BitacoraError('parameter_invalid', detail);
+    }
+    const own = rights.log;
+    if (client !== undefined) {
+      const history = prefixesOf(client.entry, 'history', name);
+      const hasHistory = (keys: string): boolean => history.some((prefix) => keys.startsWith(prefix));
+      if (!prefixesOf(client.entry, 'read', name).every(hasHistory)) throw rights.refusal('history');
+    }
+    const source = { ...table.openLog(), ...own, view: rights.readable };
+    if (options.ignoresSince) source.ageMsMax = undefined;
+    return new LogFeed(limits, name, source, selection, options.signal);
   }
 
   async facts(): Promise<FeedFacts> {

@@ -25,6 +25,7 @@ export type { QueryPage } from '../query-page.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { FeedBatch, FeedFacts, FeedPoint, RowFeed } from './feeds.ts';
+export type { LogBatch, LogFeed, LogSelection } from './log-feed.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
 export type { RowBatch } from './row-batch.ts';
 export { type SampledRow, type TableSample, tableSample } from './sample.ts';
@@ -39,7 +40,7 @@ export type { Client };
  */
 export type TableFacts = Pick<
   Table,
-  'shard' | 'staleMs' | 'completeSince' | 'isPartitionerFollowed' | 'hasOwners' | 'hasKeysByValue'
+  'shard' | 'staleMs' | 'completeSince' | 'isCutByAge' | 'isPartitionerFollowed' | 'hasOwners' | 'hasKeysByValue'
 >;
 
 /**

@@ -26,6 +26,8 @@ export interface PlanOptions {
   readonly sinceMs: number | undefined;
   /** It is undefined if the partitions are read to their ends. */
   readonly untilMs: number | undefined;
+  /** See `LogRequest.ends`. */
+  readonly endsMax?: readonly number[] | undefined;
   readonly nowMs: number;
   /** Whether the read has used up its bytes. */
   isSpent(): boolean;
@@ -33,7 +35,7 @@ export interface PlanOptions {
 
 /** Finds the offsets to read in each partition. They end at the latest where the partitions end now. */
 export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
-  const { log, sinceMs, untilMs, nowMs } = options;
+  const { log, sinceMs, untilMs, endsMax, nowMs } = options;
   const topicId = await topicIdOf(log);
   const ends = await log.ends();
   const starts = await offsetsSince(log, ends, sinceMs);
@@ -46,7 +48,8 @@ export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
     const from = starts[partition]!;
     const late = firstBeyond && { from: Math.max(from, firstBeyond[partition]!), to: end };
     const to = late === undefined ? end : await stopIn(options, partition, late, beyondMs!);
-    if (from < to) ranges.push([partition, from, to]);
+    const last = endsMax === undefined ? to : Math.min(to, endsMax[partition] ?? 0);
+    if (from < last) ranges.push([partition, from, last]);
     // Kafka finds no offset for a time behind an open transaction, so hidden records count even if no range is left.
     if (to === end) hidden += highWatermark - end;
     else stoppedAtUntil = true;

@@ -28,6 +28,8 @@ export interface LogRequest {
   readonly sinceMs: number | undefined;
   readonly untilMs: number | undefined;
   readonly readsToEnd: boolean;
+  /** If this is set, the query reads no partition beyond its offset here, and no partition that has none. */
+  readonly ends?: readonly number[] | undefined;
   /** Where the previous page of a stream has ended. */
   readonly cursor: LogCursor | undefined;
 }

@@ -67,6 +67,7 @@ export class TopicScan {
         limited,
         sinceMs: Math.max(askedMs, ownMs),
         untilMs: request.readsToEnd ? undefined : untilMs,
+        endsMax: request.ends,
         nowMs,
         isSpent: () => meter.isSpent,
       }));

@@ -9,6 +9,8 @@ import { Stretches } from './stretches.ts';
 export interface WindowLimits {
   /** The greatest age of a kept record, or undefined to keep records of any age. */
   readonly sinceMs: number | undefined;
+  /** A fixed time at which the table begins, in place of `sinceMs`. */
+  readonly sinceTimeMs?: number | undefined;
   /** The table's memory limit. If it is undefined, the table gets an equal share of half of the node's memory. */
   readonly bytesMax: number | undefined;
 }
@@ -81,7 +83,12 @@ export class RecordWindow {
    * the memory limit.
    */
   get isCutByAge(): boolean {
-    return this.#aged !== undefined && this.#completeMs <= Math.max(0, this.#aged.atMs - this.#options.sinceMs!);
+    return this.#aged !== undefined && this.#completeMs <= this.#beginningAt(this.#aged.atMs);
+  }
+
+  #beginningAt(nowMs: number): number {
+    const { sinceMs, sinceTimeMs } = this.#options;
+    return Math.max(0, sinceTimeMs ?? nowMs - sinceMs!);
   }
 
   /**
@@ -106,14 +113,14 @@ export class RecordWindow {
    * Returns the ends of the partitions, with `earliest` raised to where the table begins. Rejects as `Log.ends` does.
    */
   async narrow(ends: readonly PartitionEnds[]): Promise<readonly PartitionEnds[]> {
-    const { sinceMs, clock } = this.#options;
+    const { sinceMs, sinceTimeMs, clock } = this.#options;
     const nowMs = clock.nowMs();
     const aged = this.#aged;
     if (
-      sinceMs !== undefined &&
-      (aged?.partitions !== ends.length || Math.abs(nowMs - aged.atMs) >= sinceMs * droppedTime)
+      (sinceMs ?? sinceTimeMs) !== undefined &&
+      (aged?.partitions !== ends.length || (sinceMs !== undefined && Math.abs(nowMs - aged.atMs) >= sinceMs * droppedTime))
     ) {
-      const timeMs = Math.max(0, nowMs - sinceMs);
+      const timeMs = this.#beginningAt(nowMs);
       if (await this.#raiseFloors(ends, async () => timeMs)) this.#aged = { atMs: nowMs, partitions: ends.length };
     }
     const fitting = this.#fitting;

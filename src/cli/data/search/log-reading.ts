@@ -77,6 +77,7 @@ export class LogReading {
       newestSchema,
       rows: undefined,
       since: undefined,
+      until: undefined,
       strictColumns: false,
     };
     const values = Object.fromEntries(Object.entries(flags).filter(([name]) => name in logOptions));

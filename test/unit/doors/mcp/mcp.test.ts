@@ -58,6 +58,9 @@ describe('the tools of MCP', () => {
       openLog: unused,
       samples: unused,
       recordCounts: unused,
+      recordsMode: 'log',
+      rangeOf: unused,
+      keep: unused,
     };
     const { signal } = new AbortController();
     const call = { tables, login: tables, sql: undefined, clock, signal, given: given({ table: 'large' }) };

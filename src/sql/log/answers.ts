@@ -1,0 +1,67 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { LogBatch, LogFeed, LogSelection, TableApi } from '../../table/api/table-api.ts';
+import { type Coverage, coverageOf, type LogClient } from './coverage.ts';
+
+/** A request from the SQL process to the node. A statement has one read of the log at a time, which `read` begins. */
+export type LogAsk =
+  | { readonly kind: 'coverage'; readonly tables: readonly string[] }
+  | { readonly kind: 'read'; readonly table: string; readonly selection: LogSelection }
+  | { readonly kind: 'next' }
+  | { readonly kind: 'stop' };
+
+/** A batch of records, or the reason why the log cannot be read now. */
+export type LogReply = LogBatch | { readonly trouble: string };
+
+export type Coverages = ReadonlyMap<string, Coverage | undefined>;
+
+type Client = LogClient & { table(name: string, signal: AbortSignal): Promise<TableApi> };
+
+/** Runs in the node, and answers the requests of one statement for the log. */
+export class LogAnswers {
+  /** The time from which --since and --until count back. */
+  readonly nowMs: number;
+  readonly #client: Client;
+  readonly #signal: AbortSignal;
+  /** Holds the last feed of each table. */
+  readonly #feeds = new Map<string, LogFeed>();
+  #current: LogFeed | undefined;
+
+  /** The signal must abort when the statement has ended. */
+  constructor(client: Client, nowMs: number, signal: AbortSignal) {
+    this.#client = client;
+    this.nowMs = nowMs;
+    this.#signal = signal;
+  }
+
+  /** Throws `access_denied` if the client's right to a log that the statement has read has changed. */
+  checkRights(): void {
+    for (const feed of this.#feeds.values()) feed.checkRights();
+  }
+
+  async answer(ask: LogAsk): Promise<Coverages | LogReply | undefined> {
+    if (ask.kind === 'coverage') return this.#coverages(ask.tables);
+    if (ask.kind !== 'next') await this.#current?.close();
+    if (ask.kind === 'stop') return undefined;
+    if (ask.kind === 'read') await this.#open(ask.table, ask.selection);
+    return this.#current!.next().catch((error: unknown) => {
+      if (!(error instanceof BitacoraError) || error.code === 'access_denied' || this.#signal.aborted) throw error;
+      return { trouble: error.detail };
+    });
+  }
+
+  async #coverages(names: readonly string[]): Promise<Coverages> {
+    const client = this.#client;
+    client.explored?.keep(names, this.#signal);
+    const tables = await Promise.all(names.map((name) => client.table(name, this.#signal)));
+    return new Map(tables.map((table, i) => [names[i]!, coverageOf(client, table, this.nowMs)]));
+  }
+
+  async #open(name: string, selection: LogSelection): Promise<void> {
+    const { logLimits, explored } = this.#client;
+    if (logLimits === undefined) throw new BitacoraError('topic_unreadable', 'This server does not read the log.');
+    const { feeds } = await this.#client.table(name, this.#signal);
+    // Under `explore`, the table's `since` comes from a flag, and is already a part of the selection.
+    this.#current = feeds.openLog(logLimits, selection, { ignoresSince: explored !== undefined, signal: this.#signal });
+    this.#feeds.set(name, this.#current);
+  }
+}

@@ -1,0 +1,205 @@
+import type { LogBatch, LogSelection, RowBatch } from '../../table/api/table-api.ts';
+import type { Fork } from '../copy/copies.ts';
+import { bufferOf, earlyBatches } from '../copy/copy.ts';
+import type { CopiedTable } from '../copy/shape.ts';
+import { StoredRows } from '../copy/stored-rows.ts';
+import { aboutUndecoded, undecodedNotice } from '../copy/undecoded.ts';
+import { sqlErrorOf } from '../dialect/errors.ts';
+import { isOutOfMemory, SqlError } from '../sql-error.ts';
+import type { LogAsk, LogReply } from './answers.ts';
+import { allTime, overlapOf, type TimeRange } from './coverage.ts';
+import type { Wanted } from './wanted.ts';
+
+/** The error of a statement that the log cannot answer, although memory could give a part of the result. */
+export class LogFailure extends SqlError {}
+
+export interface LogTableOptions {
+  readonly fork: Fork;
+  /** The range from --since and --until. */
+  readonly range: TimeRange | undefined;
+  ask<T>(ask: LogAsk): Promise<T>;
+}
+
+export const narrowing = 'Let the statement begin later, with a lower bound on _timestamp';
+
+/**
+ * The rows of a table of records that one statement has read from the log. Its columns begin as those of the records in
+ * memory, and grow with the records that it reads. No other statement sees its rows or its columns.
+ */
+export class LogTable {
+  /** The offsets at which all reads end. */
+  ends: readonly number[];
+  /** The reasons why the last read has missed records. */
+  gaps: readonly string[] = [];
+  readonly #options: LogTableOptions;
+  #stored: StoredRows | undefined;
+  /** The signature by which the stored rows were chosen. It is undefined while there are no valid rows. */
+  #signature: string | undefined;
+  /** The stored names of the columns whose values are missing from some stored rows. */
+  readonly #skipped = new Set<string>();
+  #undecoded: { count: number; example?: string } = { count: 0 };
+
+  constructor(options: LogTableOptions) {
+    this.#options = options;
+    this.ends = options.fork.positions;
+  }
+
+  /** The table with only the columns of the records in memory. */
+  get inMemory(): CopiedTable {
+    return this.#options.fork.table;
+  }
+
+  get table(): CopiedTable {
+    const { reader, table, unfilledFields } = this.#options.fork;
+    const storedNames = reader.columns.map(({ storedName }) => storedName);
+    return { ...reader.shapeOf(table.name, unfilledFields), storedNames, relation: this.#stored?.relation ?? 'unread' };
+  }
+
+  /** Estimates the memory of the rows, which only this statement uses. */
+  get bytes(): number {
+    return (this.#stored?.insertedCount ?? 0) * this.#options.fork.reader.emptyRowBytes;
+  }
+
+  get notices(): string[] {
+    const { reader, table } = this.#options.fork;
+    const { count, example } = this.#undecoded;
+    const undecoded = count > 0 ? [undecodedNotice(table.name, true, count, example)] : [];
+    return [...this.gaps, ...undecoded, ...reader.noticesFor(table.name)];
+  }
+
+  serves({ signature, storedNames }: Wanted): boolean {
+    return signature === this.#signature && ![...storedNames].some((name) => this.#skipped.has(name));
+  }
+
+  /**
+   * Reads the log, and stores the wanted rows and columns. `want` is called after each batch, because new columns and
+   * types may change what the statement wants. If that makes the stored rows invalid, `serves` is false afterwards, and
+   * the caller has to read again.
+   */
+  async read(want: () => Wanted): Promise<void> {
+    const { reader, snapshots } = this.#options.fork;
+    await this.drop();
+    const stored = new StoredRows(snapshots);
+    let wanted = want();
+    let batchCount = 0;
+    const isPlainLimit = wanted.page?.order === '';
+    this.#stored = stored;
+    this.#signature = wanted.signature;
+    this.#skipped.clear();
+    this.#keepOnly(wanted);
+    reader.hasLostCells = false;
+    for await (const { rows, gaps } of this.#batches(wanted.range, isPlainLimit)) {
+      batchCount += 1;
+      this.#parse(rows);
+      // Once the rows are invalid, the rest of the log is only parsed, so that the next read knows all types.
+      if (this.#stored === undefined) continue;
+      wanted = want();
+      if (reader.hasLostCells || !this.serves(wanted)) {
+        await this.drop();
+        if (batchCount <= earlyBatches || isPlainLimit) return;
+        continue;
+      }
+      this.#keepOnly(wanted);
+      if (stored.needsFlush || isPlainLimit || gaps) await this.#flush(wanted, isPlainLimit || gaps !== undefined);
+      if (isPlainLimit && stored.insertedCount >= wanted.page!.count) return;
+    }
+  }
+
+  /** Reads records only for their columns, until `isFound` says so. Returns false if `bytesMax` has ended the search. */
+  async search(range: TimeRange, bytesMax: number, isFound: () => boolean): Promise<boolean> {
+    let bytes = 0;
+    for await (const { rows } of this.#batches(range, true)) {
+      this.#parse(rows);
+      if (isFound()) break;
+      bytes += rows.bytes.length;
+      if (bytes > bytesMax) return false;
+    }
+    return true;
+  }
+
+  /** Frees the rows. Never rejects. */
+  async drop(): Promise<void> {
+    const stored = this.#stored;
+    this.#stored = undefined;
+    this.#signature = undefined;
+    this.#clearCells();
+    // If DuckDB cannot even drop a table, the next statement fails too and reports the cause.
+    await stored?.drop().catch(() => {});
+  }
+
+  /** Yields the records in the range. Throws a `LogFailure` after the last ones if the read was cut short. */
+  async *#batches(needed: TimeRange, mayStopEarly: boolean): AsyncGenerator<LogBatch> {
+    const { ask, range = allTime } = this.#options;
+    const table = this.inMemory.name;
+    const bounds = overlapOf([needed, range]);
+    const ends = bounds.sinceMs < bounds.untilMs ? this.ends : [];
+    const selection: LogSelection = { ...bounds, ends, mayStopEarly };
+    this.gaps = [];
+    this.#undecoded = { count: 0 };
+    try {
+      for (let request: LogAsk = { kind: 'read', table, selection }; ; request = { kind: 'next' }) {
+        const reply: LogReply = await ask<LogReply>(request);
+        if ('trouble' in reply) throw unreadable(`The log of "${table}" cannot be read. ${reply.trouble}`);
+        yield reply;
+        if (reply.gaps === undefined) continue;
+        const broken = reply.gaps.find(({ code }) => code === 'unreadable');
+        if (broken !== undefined) throw unreadable(broken.message);
+        if (reply.gaps.some(({ code }) => code === 'bytes_limit')) throw tooManyBytes(table);
+        // Records behind an open transaction are not committed yet, and the node has its own notice about them.
+        this.gaps = reply.gaps.flatMap(({ code, message }) => (code === 'hidden' ? [] : message));
+        return;
+      }
+    } finally {
+      await ask({ kind: 'stop' }).catch(() => {});
+    }
+  }
+
+  #parse(rows: RowBatch): void {
+    const { reader } = this.#options.fork;
+    const bytes = bufferOf(rows);
+    for (let i = 0; i < rows.ids.length; i += 1) {
+      const stored = reader.hasLostCells ? undefined : this.#stored;
+      const isRead = reader.read(rows, bytes, i, stored?.nextRow ?? -1);
+      if (isRead) stored?.append(rows.valueEnds[i]! - (rows.valueEnds[i - 1] ?? 0) + reader.emptyRowBytes);
+      if (isRead && rows.forms[i] !== 'partial') continue;
+      this.#undecoded.count += 1;
+      this.#undecoded.example ??= aboutUndecoded(rows, bytes, i);
+    }
+    reader.endBatch();
+  }
+
+  #keepOnly({ storedNames }: Wanted): void {
+    const { reader } = this.#options.fork;
+    for (const { storedName } of reader.columns) if (!storedNames.has(storedName)) this.#skipped.add(storedName);
+    reader.bufferOnly(storedNames);
+  }
+
+  /** Hands the buffered rows to DuckDB, which keeps those that are wanted. */
+  async #flush({ storedNames, filter, page }: Wanted, waits: boolean): Promise<void> {
+    const stored = this.#stored!;
+    const columns = this.#options.fork.reader.columns.filter(({ storedName }) => storedNames.has(storedName));
+    try {
+      await stored.flush(columns, `where ${filter}${page ? `${page.order} limit ${page.count}` : ''}`);
+      this.#clearCells();
+      if (waits) await stored.written();
+    } catch (error) {
+      throw isOutOfMemory(error) ? error : sqlErrorOf(error);
+    }
+  }
+
+  #clearCells(): void {
+    for (const { cells } of this.#options.fork.reader.columns) cells.clear();
+  }
+}
+
+function unreadable(message: string): LogFailure {
+  return new LogFailure({ state: '40001', message, hint: 'Run the statement again later.' });
+}
+
+function tooManyBytes(table: string): LogFailure {
+  return new LogFailure({
+    state: '54000',
+    message: `The statement needs more of the log of "${table}" than one read may fetch.`,
+    hint: `${narrowing}, or raise BITACORA_LOG_BYTES_MAX (--log-bytes-max).`,
+  });
+}

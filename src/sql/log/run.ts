@@ -1,0 +1,58 @@
+import type { OpenTables } from '../copy/copies.ts';
+import { isOutOfMemory } from '../sql-error.ts';
+import type { Statement } from '../statement.ts';
+import { type Define, LogReading, type ReadingParts } from './log-reading.ts';
+import { LogFailure, narrowing } from './log-table.ts';
+import { concernsColumns } from './planner.ts';
+
+export interface RunParts<Result> extends ReadingParts {
+  /** Runs the statement on the tables that `open` returns. */
+  run(statement: Statement, definer: Promise<Define>, open: () => Promise<OpenTables>): Promise<Result>;
+  /** Drops the idle copies of all tables but these, and returns whether there were any. */
+  dropCopies(kept: readonly string[]): Promise<boolean>;
+}
+
+/**
+ * Runs a statement that has a `RecordsMode`. If the log cannot answer it within the limits, memory does, with a warning,
+ * unless the mode is `complete`.
+ */
+export async function runWithLog<Result extends { readonly notices: readonly string[] }>(
+  parts: RunParts<Result>,
+): Promise<Result> {
+  let reading: LogReading | undefined;
+  const definer = parts.definer.then((define): Define => {
+    return (shape) => reading!.define(define, shape);
+  });
+  const run = (statement: Statement): Promise<Result> =>
+    parts.run(statement, definer, () => {
+      reading = new LogReading({ ...parts, statement });
+      return reading.open();
+    });
+  let failure: LogFailure | undefined;
+  for (let mayDrop = true; failure === undefined; mayDrop = false) {
+    try {
+      return await run(parts.statement);
+    } catch (error) {
+      const fromLog = [...(reading?.fromLog ?? [])];
+      const inMemory = parts.tables.filter((name) => !fromLog.includes(name));
+      if (error instanceof LogFailure) failure = error;
+      else if (fromLog.length === 0 || !isOutOfMemory(error)) throw error;
+      else if (!mayDrop || !(await parts.dropCopies(inMemory))) failure = tooManyRows(fromLog);
+    }
+  }
+  if (parts.statement.records === 'complete') throw failure;
+  const { message, hint } = failure.fault;
+  const result = await run({ ...parts.statement, records: 'memory' }).catch((error: unknown) => {
+    // The statement may name columns that only the log has.
+    throw concernsColumns(error) ? failure : error;
+  });
+  return { ...result, notices: [`The result covers only the records in memory. ${message} ${hint}`, ...result.notices] };
+}
+
+function tooManyRows(tables: readonly string[]): LogFailure {
+  return new LogFailure({
+    state: '53200',
+    message: `The rows that the statement needs from the log of "${tables.join('" and "')}" do not fit into SQL's memory.`,
+    hint: `${narrowing}, compare columns with constants, name fewer columns, or raise BITACORA_SQL_MEMORY_MAX (--sql-memory-max).`,
+  });
+}

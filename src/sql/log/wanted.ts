@@ -1,0 +1,159 @@
+// Turns what a statement needs of a table into DuckDB's SQL, which chooses the rows of the log as they are stored.
+
+import type { Postgres } from '../catalogue/postgres.ts';
+import { isExact } from '../copy/column.ts';
+import type { CopiedTable } from '../copy/shape.ts';
+import { cast } from '../dialect/calls.ts';
+import type { Foreseen } from '../dialect/dialect.ts';
+import { comparable } from '../dialect/keys.ts';
+import { columnOf } from '../dialect/queries.ts';
+import { orderBy } from '../dialect/scope.ts';
+import { constant, constantInPostgres, elementTexts } from '../dialect/texts.ts';
+import { elementType, integerTypes, type Value } from '../dialect/value.ts';
+import { type Condition, type Need, needsOf, type Sign } from '../needs/needs.ts';
+import { SqlError } from '../sql-error.ts';
+import { allTime, overlapOf, type TimeRange } from './coverage.ts';
+
+/** The rows and columns of one table that give a statement the same result as the whole table. */
+export interface Wanted {
+  readonly storedNames: ReadonlySet<string>;
+  /** No wanted row has a timestamp outside this range. */
+  readonly range: TimeRange;
+  /** The condition on the rows, in DuckDB's SQL. */
+  readonly filter: string;
+  /** Set if the first `count` rows that pass the filter are enough. `order` is empty if any such rows will do. */
+  readonly page: { readonly count: number; readonly order: string; readonly isNewestFirst: boolean } | undefined;
+  /** Two values with the same signature choose the same rows, although a column may have grown wider in between. */
+  readonly signature: string;
+}
+
+interface Filter {
+  readonly sql: string;
+  readonly range: TimeRange;
+  readonly signature: unknown;
+  /** Whether `sql` holds for exactly the rows of the condition. Otherwise it holds for more. */
+  readonly isExact: boolean;
+}
+
+const tests = { null: 'is null', notNull: 'is not null', true: 'is true', false: 'is false' } as const;
+const unknown: Filter = { sql: 'true', range: allTime, signature: null, isExact: false };
+const never: TimeRange = { sinceMs: allTime.untilMs, untilMs: allTime.sinceMs };
+
+/** Returns what the statement wants of each table. The tables must be those with which it was foreseen. */
+export function wantedOf(foreseen: Foreseen, tables: readonly CopiedTable[], postgres: Postgres): Wanted[] {
+  const { tree, translation } = foreseen;
+  const needs = needsOf(tree, translation.definitions);
+  return tables.map((table) =>
+    new Chooser(foreseen, table, postgres).wanted(needs.filter(({ tableOid }) => translation.table(tableOid) === table)),
+  );
+}
+
+class Chooser {
+  readonly #foreseen: Foreseen;
+  readonly #table: CopiedTable;
+  readonly #postgres: Postgres;
+
+  constructor(foreseen: Foreseen, table: CopiedTable, postgres: Postgres) {
+    this.#foreseen = foreseen;
+    this.#table = table;
+    this.#postgres = postgres;
+  }
+
+  /** `needs` has an item for each place at which the statement names the table. One read serves them all. */
+  wanted(needs: readonly Need[]): Wanted {
+    const filter = this.#filter({ kind: 'or', parts: needs.map(({ condition }) => condition) });
+    const own = needs.length === 1 && filter.isExact ? needs[0]!.page : undefined;
+    const page = own && this.#page(own);
+    const sorted = own?.order.map(({ column, ...direction }) => [this.#signatureOf(column), direction]);
+    return {
+      storedNames: new Set(needs.flatMap(({ columns }) => columns.map((i) => this.#table.storedNames[i]!))),
+      range: filter.range,
+      filter: filter.sql,
+      page,
+      signature: JSON.stringify([filter.signature, page && [page.count, sorted]]),
+    };
+  }
+
+  #page({ order, limit, offset }: NonNullable<Need['page']>): Wanted['page'] {
+    const [taken, skipped] = [limit, offset].map((node) => (node ? this.#foreseen.fix(node)?.constant : null));
+    const count = Number(taken ?? Number.NaN) + (skipped === null ? 0 : Number(skipped));
+    if (!Number.isSafeInteger(count) || count < 0) return undefined;
+    const sorts = order.map(({ column, isDescending, hasNullsFirst }) => ({
+      value: this.#column(column),
+      direction: `${isDescending ? 'desc' : 'asc'} nulls ${hasNullsFirst ? 'first' : 'last'}`,
+    }));
+    const isNewestFirst = sorts[0]?.value.sql === '_timestamp' && order[0]!.isDescending;
+    return { count, order: orderBy(sorts), isNewestFirst };
+  }
+
+  #filter(condition: Condition): Filter {
+    if ('parts' in condition) {
+      const { kind } = condition;
+      const parts = condition.parts.map((part) => this.#filter(part));
+      const ranges = parts.map(({ range }) => range);
+      return {
+        sql: `(${parts.map(({ sql }) => sql).join(` ${kind} `) || kind === 'and'})`,
+        range: kind === 'and' ? overlapOf(ranges) : ranges.reduce(hullOf, never),
+        signature: [kind, parts.map(({ signature }) => signature)],
+        isExact: parts.every((part) => part.isExact),
+      };
+    }
+    const column = this.#column(condition.column);
+    const signature = [condition.kind, this.#signatureOf(condition.column)];
+    if (!('operand' in condition)) {
+      return { sql: `(${column.sql} ${tests[condition.kind]})`, range: allTime, signature, isExact: true };
+    }
+    const { kind } = condition;
+    const operand = this.#foreseen.fix(condition.operand);
+    const text = operand?.constant;
+    if (operand === undefined || text === undefined) return unknown;
+    const exact = { signature: [...signature, text], isExact: true };
+    const itemOf = (item: string | null): Value => constant(elementType(operand.type)!, item);
+    const items = text === null ? [] : kind === 'any' ? elementTexts(text).map(itemOf) : [operand];
+    if (items.length === 0) return { ...exact, sql: 'false', range: never };
+    const [key, ...others] = this.#keys(column, items, kind === 'any' ? '=' : kind) ?? [];
+    if (key === undefined) return unknown;
+    const range = column.sql === '_timestamp' && kind !== 'any' ? this.#range(kind, operand.type, text!) : allTime;
+    return { ...exact, sql: `(${key} ${kind === 'any' ? 'in' : kind} (${others.join(', ')}))`, range };
+  }
+
+  /** Returns the SQL by which the statement itself compares the column with the items. */
+  #keys(column: Value, items: readonly Value[], sign: Sign): string[] | undefined {
+    const { session } = this.#foreseen.translation;
+    const { type } = items[0]!;
+    const widened = type === 'numeric' && integerTypes.includes(column.type) ? cast(session, column, type) : column;
+    const values = [widened, ...items];
+    const hasInstant = values.some((value) => value.type === 'timestamptz');
+    return comparable(hasInstant ? values.map((value) => cast(session, value, 'timestamptz')) : values, sign);
+  }
+
+  /** Returns a range that has all timestamps for which the comparison with the time holds. */
+  #range(sign: Sign, type: string, time: string): TimeRange {
+    const text = `select floor(extract(epoch from ${constantInPostgres(type, time)}::timestamptz) * 1000)`;
+    try {
+      const ms = Number(this.#postgres.rows({ text, settings: this.#foreseen.translation.session.settings })[0]![0]);
+      return {
+        sinceMs: /^(>=?|=)$/.test(sign) ? ms : allTime.sinceMs,
+        untilMs: /^(<=?|=)$/.test(sign) ? ms + 1 : allTime.untilMs,
+      };
+    } catch (error) {
+      // A date may lie beyond all timestamps.
+      if (error instanceof SqlError && error.fault.state.startsWith('22')) return allTime;
+      throw error;
+    }
+  }
+
+  #column(index: number): Value {
+    return columnOf(this.#table.columns[index]!.type, this.#table.storedNames[index]!);
+  }
+
+  /** Integers and decimals compare alike, whatever their sizes. */
+  #signatureOf(index: number): string {
+    const { type } = this.#table.columns[index]!;
+    return `${this.#table.storedNames[index]} ${isExact(type) ? 'exact' : type}`;
+  }
+}
+
+function hullOf(a: TimeRange, b: TimeRange): TimeRange {
+  return { sinceMs: Math.min(a.sinceMs, b.sinceMs), untilMs: Math.max(a.untilMs, b.untilMs) };
+}

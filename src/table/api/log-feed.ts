@@ -1,0 +1,130 @@
+import { awaitSchema } from '../../formats/documents/documents.ts';
+import { rowKeyBytes } from '../../formats/records/record-row.ts';
+import { unlessAborted } from '../../runtime/clock.ts';
+import { deferred } from '../../runtime/promises.ts';
+import {
+  type Gap,
+  type LogLimits,
+  type LogMatch,
+  type LogProgress,
+  type LogSource,
+  parseLogRequest,
+  runLogQuery,
+} from '../log/log-query.ts';
+import { BatchWriter, type RowBatch } from './row-batch.ts';
+
+/** Says which records of a topic a `LogFeed` sends. */
+export interface LogSelection {
+  /** The feed sends exactly the records with `sinceMs <= timestamp < untilMs`. Both bounds may be infinite. */
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  /** The offset at which each partition ends for the feed. */
+  readonly ends: readonly number[];
+  /** Whether the reader may need only the first rows. Otherwise the feed gives up once it expects too many bytes. */
+  readonly mayStopEarly: boolean;
+}
+
+export interface LogBatch {
+  readonly rows: RowBatch;
+  /** Set only in the last batch. It lists the reasons why the feed has missed records. */
+  readonly gaps?: readonly Gap[];
+}
+
+/** A batch ends at the first of these limits. */
+const batchBytesMax = 1024 * 1024;
+const batchRowsMax = 8_192;
+/** The estimate of a read's bytes counts after this share of the limit, and if it is this many times the limit. */
+const estimateAfterShare = 1 / 64;
+const estimateMargin = 2;
+
+/**
+ * Sends the records of a topic to a reader, in the form in which a `RowFeed` sends a table's rows. It runs one query
+ * over the log, and stays one batch ahead of the reader. Calls must not overlap.
+ */
+export class LogFeed {
+  readonly #source: LogSource;
+  readonly #closing = new AbortController();
+  readonly #signal: AbortSignal;
+  readonly #running: Promise<void>;
+  #writer: BatchWriter;
+  #rowCount = 0;
+  #lastId = 0;
+  #offered = deferred<LogBatch | Error>();
+  #taken = deferred();
+
+  constructor(limits: LogLimits, name: string, source: LogSource, selection: LogSelection, signal: AbortSignal) {
+    this.#source = source;
+    this.#signal = AbortSignal.any([signal, this.#closing.signal]);
+    this.#writer = new BatchWriter(source.format);
+    this.#running = this.#read(limits, name, selection).then(
+      (last) => this.#offered.resolve(last),
+      (error: Error) => this.#offered.resolve(error),
+    );
+  }
+
+  /** Returns the next batch. Rejects as `runLogQuery` does, or with the reason of the signal. */
+  async next(): Promise<LogBatch> {
+    const offered = await unlessAborted(this.#offered.promise, this.#signal);
+    this.#signal.throwIfAborted();
+    this.#offered = deferred();
+    this.#taken.resolve();
+    if (offered instanceof Error) throw offered;
+    return offered!;
+  }
+
+  /** Throws `access_denied` if the client's right to the log has changed. */
+  checkRights(): void {
+    this.#source.checkRights?.();
+  }
+
+  /** Resolves when the query has ended, and has freed its place. */
+  close(): Promise<void> {
+    this.#closing.abort();
+    return this.#running;
+  }
+
+  async #read(limits: LogLimits, name: string, { ends, mayStopEarly, ...bounds }: LogSelection): Promise<LogBatch> {
+    const { bytesMax, clock } = limits.options;
+    const [sinceMs, untilMs] = [bounds.sinceMs, bounds.untilMs].map((ms) => (Number.isFinite(ms) ? ms : undefined));
+    // With `readToEnd`, the upper bound only filters. Otherwise it would end the read, and lose late records.
+    const usual = parseLogRequest({ oldestFirst: true, readToEnd: true }, clock.nowMs());
+    const request = { ...usual, matchesMax: Number.POSITIVE_INFINITY, sinceMs, untilMs, ends };
+    const givingUp = new AbortController();
+    const onProgress = ({ bytes = 0, bytesEstimate = 0 }: LogProgress): undefined => {
+      const isHopeless = bytes > bytesMax * estimateAfterShare && bytesEstimate > bytesMax * estimateMargin;
+      if (isHopeless && !mayStopEarly) givingUp.abort();
+    };
+    const { report } = await runLogQuery(limits, [{ name, open: () => this.#source }], request, {
+      onMatch: (match) => this.#add(match),
+      onProgress,
+      signal: AbortSignal.any([this.#signal, givingUp.signal]),
+    });
+    const gaps = report.gaps.map((gap): Gap => (gap.code === 'cancelled' ? { ...gap, code: 'bytes_limit' } : gap));
+    return { rows: this.#writer.batch, gaps };
+  }
+
+  async #add({ stored }: LogMatch): Promise<void> {
+    const { latin1, value: bytes, partition, offset, timestampMs, contentType } = stored;
+    const row = {
+      keyText: latin1.slice(0, rowKeyBytes),
+      chunk: { bytes },
+      valueStart: 0,
+      valueEnd: bytes.length,
+      partition,
+      offset,
+      timestampMs,
+      droppableAtMs: Number.POSITIVE_INFINITY,
+    };
+    const id = ++this.#lastId;
+    for (let added = this.#writer.add(id, row, contentType); typeof added === 'object'; ) {
+      await awaitSchema(...added);
+      added = this.#writer.add(id, row, contentType);
+    }
+    if (++this.#rowCount < batchRowsMax && this.#writer.byteLength < batchBytesMax) return;
+    this.#taken = deferred();
+    this.#offered.resolve({ rows: this.#writer.batch });
+    this.#writer = new BatchWriter(this.#source.format);
+    this.#rowCount = 0;
+    await unlessAborted(this.#taken.promise, this.#signal);
+  }
+}
