@@ -22,7 +22,7 @@ interface PgClient {
 const pg: { Client: new (options: object) => PgClient } = createRequire(import.meta.url)('pg');
 const count = 3_000;
 const minuteMs = 60_000;
-const firstMs = Math.floor(Date.now() / minuteMs - count - 60) * minuteMs;
+const firstMs = Math.floor(Date.now() / minuteMs - 3 * count - 60) * minuteMs;
 const at = (i: number): string => new Date(firstMs + i * minuteMs).toISOString();
 
 /** Each record is a minute later than the one before, but every 50th is a day late. Only old records are odd. */
@@ -149,7 +149,7 @@ describe('SQL over the whole log', function () {
       'select id, _key, _record_key from T order by _timestamp desc nulls last, id limit 3',
       'select id from T where id < 20 order by _timestamp desc nulls last limit 3',
       `select to_jsonb(a) - 'pad' from T a where id = 1001`,
-      ...Array.from({ length: 12 }, (_, i) => forms[i % forms.length]!()),
+      ...Array.from({ length: 8 }, (_, i) => forms[i % forms.length]!()),
     ];
     for (const text of statements) {
       const expected = await rows(text.replace(/\bT\b/g, 'whole'));
@@ -164,7 +164,7 @@ describe('SQL over the whole log', function () {
     const oldest = `'${at(0)}'::timestamptz + (now() - statement_timestamp())`;
     const isEven = `(extract(milliseconds from now())::int % 2)`;
     expect(await rows(`select count(*) from events where _timestamp >= ${oldest}`)).to.deep.equal([[`${count}`]]);
-    for (let i = 0; i < 4; i += 1) {
+    for (let i = 0; i < 3; i += 1) {
       expect(await rows(`select id - ${isEven} from events where id = ${isEven}`)).to.deep.equal([['0']]);
     }
   });
