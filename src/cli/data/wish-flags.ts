@@ -68,7 +68,10 @@ export function wishesFor(flags: WishFlags, topic: string): Wishes {
   const timeIn = (texts: WishFlags['since']): Wishes['since'] => {
     const text = chosen(texts);
     if (text === undefined) return undefined;
-    return { ...timeWishOf(text, zone === undefined ? undefined : Zone.named(zone)), isOnlyForRecords: !texts!.has(topic) };
+    return {
+      ...timeWishOf(text, zone === undefined ? undefined : Zone.named(zone)),
+      isOnlyForRecords: !texts!.has(topic),
+    };
   };
   const own = typesFor(types, topic);
   const wishes = {
@@ -87,12 +90,16 @@ export function wishesFor(flags: WishFlags, topic: string): Wishes {
 /** Throws if a flag names a topic that is not among the `listed` ones, or leaves a topic no time. */
 export function checkNamedTopics(flags: WishFlags, listed: readonly string[]): void {
   const { rows, keyFormat, valueFormat, types = [], newestSchema, since, until } = flags;
-  const names = [rows, keyFormat, valueFormat, newestSchema, since, until].flatMap((values) => [...(values?.keys() ?? [])]);
+  const names = [rows, keyFormat, valueFormat, newestSchema, since, until].flatMap((values) => [
+    ...(values?.keys() ?? []),
+  ]);
   const nowMs = Date.now();
   for (const wishes of names.map((name) => wishesFor(flags, name))) {
     const [sinceMs, untilMs] = [wishes.since, wishes.until].map((wish) => wish && (wish.timeMs ?? nowMs - wish.ms!));
     if (sinceMs === undefined || untilMs === undefined || sinceMs < untilMs) continue;
-    throw new UsageError('--since must be earlier than --until. A duration counts back from now, as in --since 2d --until 1d');
+    throw new UsageError(
+      '--since must be earlier than --until. A duration counts back from now, as in --since 2d --until 1d',
+    );
   }
   const stray = [...names, ...types.map(({ table = '' }) => table)].find(
     (name) => name !== '' && !listed.includes(name),

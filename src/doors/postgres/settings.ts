@@ -154,8 +154,8 @@ export function ownValueOf(name: string, value: string): string | undefined {
 }
 
 /**
- * Returns the settings in a start-up message, and the server's default `records`. Throws a `SqlError` for an invalid one.
- * This starts no SQL process, so settings that are not in `ownSettings` are validated by PostgreSQL only later.
+ * Returns the settings in a start-up message, and the server's default `records`. Throws a `SqlError` for an invalid
+ * one. This starts no SQL process, so settings that are not in `ownSettings` are validated by PostgreSQL only later.
  */
 export function startSettings(parameters: ReadonlyMap<string, string>, records?: RecordsMode): Settings {
   const named = [...parameters].filter(([name]) => !/^(user|database|options|_pq_\..*)$/.test(name));

@@ -101,7 +101,9 @@ export const tableOptions = {
     read: readRelations,
     fallback: (): string | undefined => undefined,
   },
-} as const satisfies { [Name in Exclude<keyof TableSettings, 'name' | 'views' | 'sinceTimeMs'>]: TableOption<TableSettings[Name]> };
+} as const satisfies {
+  [Name in Exclude<keyof TableSettings, 'name' | 'views' | 'sinceTimeMs'>]: TableOption<TableSettings[Name]>;
+};
 
 function single<T>(type: OptionType<T>, fallback: TableOption<T>['fallback'], help: string): TableOption<T> {
   return { type, help, fallback, read: (entry) => valueIn(entry, type) };

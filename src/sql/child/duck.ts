@@ -137,7 +137,11 @@ export class Duck {
       });
   }
 
-  async #run({ statement, definer, ...reading }: DuckRun, task: Task, opener?: () => Promise<OpenTables>): Promise<DuckResult> {
+  async #run(
+    { statement, definer, ...reading }: DuckRun,
+    task: Task,
+    opener?: () => Promise<OpenTables>,
+  ): Promise<DuckResult> {
     // Opening the tables copies their rows into DuckDB, and begins a transaction. The copying need not wait for the
     // translator from PostgreSQL's SQL (`Dialect`) to start. But the translator registers functions in DuckDB when it
     // starts, and an earlier transaction cannot see them. So copy the rows now, end that transaction, and open the

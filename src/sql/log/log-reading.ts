@@ -264,7 +264,10 @@ export class LogReading {
       positions: { ...open.positions, ...Object.fromEntries(fromLog.map(([name, { ends }]) => [name, ends])) },
       notices: firstNotices([...fromLog.flatMap(([, table]) => table.notices), ...notices], noticesMax),
       outdatedBytes: () => fromLog.reduce((sum, [, table]) => sum + table.bytes, open.outdatedBytes()),
-      close: (isClean) => open.close(isClean).finally(() => this.#drop()),
+      close: async (isClean) => {
+        await open.close(isClean);
+        await this.#drop();
+      },
     };
   }
 

@@ -105,7 +105,9 @@ export class LogTable {
     }
   }
 
-  /** Reads records only for their columns, until `isFound` says so. Returns false if `bytesMax` has ended the search. */
+  /**
+   * Reads records only for their columns, until `isFound` says so. Returns false if `bytesMax` has ended the search.
+   */
   async search(range: TimeRange, bytesMax: number, isFound: () => boolean): Promise<boolean> {
     let bytes = 0;
     for await (const { rows } of this.#batches(range, true)) {

@@ -13,8 +13,8 @@ export interface RunParts<Result> extends ReadingParts {
 }
 
 /**
- * Runs a statement that has a `RecordsMode`. If the log cannot answer it within the limits, memory does, with a warning,
- * unless the mode is `complete`.
+ * Runs a statement that has a `RecordsMode`. If the log cannot answer it within the limits, memory does, with a
+ * warning, unless the mode is `complete`.
  */
 export async function runWithLog<Result extends { readonly notices: readonly string[] }>(
   parts: RunParts<Result>,
@@ -46,7 +46,10 @@ export async function runWithLog<Result extends { readonly notices: readonly str
     // The statement may name columns that only the log has.
     throw concernsColumns(error) ? failure : error;
   });
-  return { ...result, notices: [`The result covers only the records in memory. ${message} ${hint}`, ...result.notices] };
+  return {
+    ...result,
+    notices: [`The result covers only the records in memory. ${message} ${hint}`, ...result.notices],
+  };
 }
 
 function tooManyRows(tables: readonly string[]): LogFailure {

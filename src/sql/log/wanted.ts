@@ -44,7 +44,9 @@ export function wantedOf(foreseen: Foreseen, tables: readonly CopiedTable[], pos
   const { tree, translation } = foreseen;
   const needs = needsOf(tree, translation.definitions);
   return tables.map((table) =>
-    new Chooser(foreseen, table, postgres).wanted(needs.filter(({ tableOid }) => translation.table(tableOid) === table)),
+    new Chooser(foreseen, table, postgres).wanted(
+      needs.filter(({ tableOid }) => translation.table(tableOid) === table),
+    ),
   );
 }
 

@@ -131,7 +131,11 @@ export class FeedApi extends ApiGroup {
    * aborts. The client needs the right `history` to all of these records, because it would otherwise get fewer rows
    * from the log than from memory.
    */
-  openLog(limits: LogLimits, selection: LogSelection, options: { ignoresSince: boolean; signal: AbortSignal }): LogFeed {
+  openLog(
+    limits: LogLimits,
+    selection: LogSelection,
+    options: { ignoresSince: boolean; signal: AbortSignal },
+  ): LogFeed {
     const { table, rights } = this;
     const { name, client } = rights;
     if (rights.named !== undefined || table.openLog === undefined) {

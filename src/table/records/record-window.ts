@@ -118,7 +118,8 @@ export class RecordWindow {
     const aged = this.#aged;
     if (
       (sinceMs ?? sinceTimeMs) !== undefined &&
-      (aged?.partitions !== ends.length || (sinceMs !== undefined && Math.abs(nowMs - aged.atMs) >= sinceMs * droppedTime))
+      (aged?.partitions !== ends.length ||
+        (sinceMs !== undefined && Math.abs(nowMs - aged.atMs) >= sinceMs * droppedTime))
     ) {
       const timeMs = this.#beginningAt(nowMs);
       if (await this.#raiseFloors(ends, async () => timeMs)) this.#aged = { atMs: nowMs, partitions: ends.length };

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { testSeed } from '../../support/generators/seeds.ts';
 import { type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
+import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, keepsOldRecords, produceRaw } from '../../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
 import { runCli } from '../../support/nodes/cli-process.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { Random } from '../../support/protocol/mutations.ts';
-import { freePort } from '../../support/kafka/ports.ts';
 
 interface PgClient {
   connect(): Promise<void>;
@@ -61,7 +61,8 @@ describe('SQL over the whole log', function () {
     const types = { getTypeParser: () => (text: string) => text };
     const rows = async (text: string, values?: unknown[]) =>
       (await client.query({ text, values, rowMode: 'array', types })).rows;
-    const failure = (text: string) => rows(text).then(String, (error) => `${error.code} ${error.message} ${error.hint}`);
+    const failure = (text: string) =>
+      rows(text).then(String, (error) => `${error.code} ${error.message} ${error.hint}`);
     return { rows, failure, notices };
   }
 
@@ -78,7 +79,11 @@ describe('SQL over the whole log', function () {
     await Promise.all(['whole', 'events', 'moving'].map((topic) => fill(topic, count)));
     await Promise.all(['huge', 'huge2', 'huge3'].map((topic) => fill(topic, 3 * count)));
     await createTopic(kafka, 'customers', { config: { 'cleanup.policy': 'compact' } });
-    const customers = [0, 1, 2, 3].map((i) => ({ key: `c${i}`, value: `{"name":"N${i}"}`, timestamp: String(firstMs) }));
+    const customers = [0, 1, 2, 3].map((i) => ({
+      key: `c${i}`,
+      value: `{"name":"N${i}"}`,
+      timestamp: String(firstMs),
+    }));
     await produceRaw(kafka, 'customers', customers);
     access = new AccessFile({
       ana: ['read', 'sql', 'history'],
@@ -134,8 +139,10 @@ describe('SQL over the whole log', function () {
     const forms = [
       () => `select level, count(*), sum(n)::float8 from T a where ${where('a')} group by 1 order by 1`,
       () => `select id from T a where ${where('a')} order by n ${random.pick(['asc', 'desc'])}, id limit 7 offset 2`,
-      () => `select count(*), sum(b.id) from T a left join T b on b.id = a.id + 1 and ${where('b')} where ${where('a')}`,
-      () => `select name, count(*) from T a join customers c on c._key = customer where ${where('a')} group by 1 order by 1`,
+      () =>
+        `select count(*), sum(b.id) from T a left join T b on b.id = a.id + 1 and ${where('b')} where ${where('a')}`,
+      () =>
+        `select name, count(*) from T a join customers c on c._key = customer where ${where('a')} group by 1 order by 1`,
     ];
     const statements = [
       'select count(*) from T',
@@ -221,7 +228,15 @@ describe('SQL over the whole log', function () {
     const total = (topic: string): string => `(select count(*) from ${topic}) as ${topic}`;
     const script = `select ${['huge', 'huge2', 'huge3', 'events', 'whole', 'customers'].map(total)}`;
     const flags = ['--since', `events:${at(100)},whole:${at(2_900)}`, '--until', `${at(9_000)},events:${at(200)}`];
-    const { stdout, stderr } = await runCli(kafka, ['sql', '--memory-max', '16MiB', '--complete', '--json', ...flags, script]);
+    const { stdout, stderr } = await runCli(kafka, [
+      'sql',
+      '--memory-max',
+      '16MiB',
+      '--complete',
+      '--json',
+      ...flags,
+      script,
+    ]);
     const counts = { huge: 9_000, huge2: 9_000, huge3: 9_000, events: 102, whole: 98, customers: 4 };
     expect(stdout.toString(), stderr).to.equal(`${JSON.stringify(counts)}\n`);
     const empty = await runCli(kafka, ['sql', '--since', '1d', '--until', '2d', 'select 1']);

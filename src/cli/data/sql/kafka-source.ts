@@ -25,7 +25,11 @@ export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise
     context,
     noteLogger(flags.logLevel, note),
   );
-  const local = await startLocalSql({ ...setUp, isComplete: flags.complete, wishesFor: (topic) => wishesFor(flags, topic) }).catch(setUp.explain);
+  const local = await startLocalSql({
+    ...setUp,
+    isComplete: flags.complete,
+    wishesFor: (topic) => wishesFor(flags, topic),
+  }).catch(setUp.explain);
   try {
     checkNamedTopics(flags, local.topicNames);
   } catch (error) {
