@@ -18,8 +18,11 @@ type Client = LogClient & { table(name: string, signal: AbortSignal): Promise<Ta
 
 /** Runs in the node, and answers the requests of one statement for the log. */
 export class LogAnswers {
-  /** The time from which --since and --until count back. */
-  readonly nowMs: number;
+  /**
+   * Returns the time from which --since and --until count back. The first call fixes it. That call must follow the
+   * opening of the tables, or they would begin a moment too late for the range.
+   */
+  readonly nowMs: () => number;
   readonly #client: Client;
   readonly #signal: AbortSignal;
   /** Holds the last feed of each table. */
@@ -27,7 +30,7 @@ export class LogAnswers {
   #current: LogFeed | undefined;
 
   /** The signal must abort when the statement has ended. */
-  constructor(client: Client, nowMs: number, signal: AbortSignal) {
+  constructor(client: Client, nowMs: () => number, signal: AbortSignal) {
     this.#client = client;
     this.nowMs = nowMs;
     this.#signal = signal;
@@ -53,7 +56,7 @@ export class LogAnswers {
     const client = this.#client;
     client.explored?.keep(names, this.#signal);
     const tables = await Promise.all(names.map((name) => client.table(name, this.#signal)));
-    return new Map(tables.map((table, i) => [names[i]!, coverageOf(client, table, this.nowMs)]));
+    return new Map(tables.map((table, i) => [names[i]!, coverageOf(client, table, this.nowMs())]));
   }
 
   async #open(name: string, selection: LogSelection): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
@@ -116,7 +117,7 @@ export class Job implements JobEvents {
     this.#options = options;
     this.tables = transaction?.tables ?? new Map();
     this.#definitions = transaction === undefined ? new Map() : transaction.#definitions;
-    const nowMs = transaction === undefined ? options.clock.nowMs() : transaction.#log.nowMs;
+    const nowMs = transaction === undefined ? onDemand(() => options.clock.nowMs()) : transaction.#log.nowMs;
     this.#log = new LogAnswers(options.client, nowMs, this.ended);
     this.#readAtMs = options.clock.monotonicMs();
     this.#id = options.process.open(this);
