@@ -53,6 +53,7 @@ export const generators: Readonly<Record<string, Generator>> = {
     choices: [
       ...each(named('conformance', 'sql'), `${embedded} TEST_RUNS=300`, 'generated statements'),
       ...each(named('integration', 'sql/declared-types'), embedded, 'TEST_SEED='),
+      ...each(named('integration', 'sql/direct'), `${embedded} TEST_RUNS=600`, 'TEST_SEED='),
     ],
   },
   redis: { choices: each(named('conformance', 'redis-differential', 'redis-scripts', 'redis-transfers'), embedded) },

@@ -43,6 +43,8 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
       return counts;
     },
     samples: async (names, signal) => (await unopened?.samples(names.filter(allows), signal)) ?? new Map(),
+    // `explore` closes the topics that `table` is not asked for.
+    openTable: (name) => (unopened === undefined && allows(name) && isOpen(name) ? apiOf(name) : undefined),
     view: (name) => (tables.views.includes(name) ? tables.named(name) : undefined),
     noticesOf(name) {
       const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);

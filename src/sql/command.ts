@@ -40,7 +40,7 @@ export interface InnerQuery {
  * handles the other kinds.
  */
 export type Command =
-  | { readonly kind: 'query' }
+  | { readonly kind: 'query'; readonly isExplain?: boolean }
   | { readonly kind: 'copy'; readonly query: InnerQuery; readonly form: CopyForm }
   /** `name` is the name of a setting, in lower case, here and in `set`. */
   | { readonly kind: 'show'; readonly name: string }

@@ -2,19 +2,13 @@ import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
 import type { TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
+import type { Explained, Planned } from './direct/plan.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
-import type { Cell, Description, ListedTypes, ResultColumn, SettingChange, Statement } from './statement.ts';
+import type { Cell, ListedTypes, NamedColumn, NamedDescription, SettingChange, Statement } from './statement.ts';
 
 // The messages between a node and its SQL process. They must be plain data, because V8's serializer copies them.
 
-export interface NamedColumn extends ResultColumn {
-  /** PostgreSQL's name of the type, such as `numeric(12,2)`. */
-  readonly typeName: string;
-}
-
-export interface NamedDescription extends Description {
-  readonly columns: readonly NamedColumn[];
-}
+export type { NamedColumn, NamedDescription };
 
 export interface ResultHead {
   readonly columns: readonly NamedColumn[];
@@ -49,6 +43,9 @@ export type Call =
   | { readonly kind: 'begin'; readonly transaction: string }
   /** With `transaction`, the statement sees each table as it was when that transaction first used it. */
   | { readonly kind: 'describe' | 'run'; readonly statement: Statement; readonly transaction?: string | undefined }
+  /** Asks how the node can answer a statement itself. Only with `readsTable` does the process look at the rows. */
+  | { readonly kind: 'plan'; readonly statement: Statement; readonly readsTable: boolean }
+  | { readonly kind: 'explain'; readonly statement: Statement }
   | { readonly kind: 'next' };
 
 export interface Replies {
@@ -57,6 +54,8 @@ export interface Replies {
   readonly begin: undefined;
   readonly describe: NamedDescription;
   readonly run: ResultHead & Batch;
+  readonly plan: Planned;
+  readonly explain: Explained;
   readonly next: Batch;
 }
 

@@ -5,8 +5,13 @@ import type { Metrics } from '../runtime/metrics.ts';
 import { onDemand } from '../runtime/on-demand.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { Parsed } from './command.ts';
+import { type Answered, type Asked, Direct, type HandedOver } from './direct/direct.ts';
+import { explanationOf, isExplain } from './direct/explain.ts';
+import { explainColumns } from './direct/plan.ts';
+import { Recent } from './direct/recent.ts';
+import { Splits } from './direct/splits.ts';
 import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
-import { Job, type ReadTable, type SqlClient, type StatementOptions } from './parent/job.ts';
+import { Job, type ReadTable, rightsChanged, type SqlClient, type StatementOptions } from './parent/job.ts';
 import { checkPackages } from './parent/packages.ts';
 import type { Pins } from './parent/pins.ts';
 import { type EndReason, SqlProcess } from './parent/process.ts';
@@ -29,6 +34,8 @@ export interface RunOptions extends StatementOptions {
 /** The result of one statement. The caller must close it, unless `next` has returned undefined or has rejected. */
 export interface SqlResult extends Omit<ResultHead, 'positions'> {
   readonly tables: readonly ReadTable[];
+  /** Set if the node has the whole result. The first batch then has all rows, and the signal no longer matters. */
+  readonly isWhole?: boolean;
   /**
    * Returns the next batch of rows, which is never empty, or undefined after the last one. Values of the types in
    * `binaryForms` may come as text even if the client asked for binary form. The caller must then convert them.
@@ -62,18 +69,23 @@ export interface SqlServiceOptions extends MemoryFacts {
 /** The size limit for a statement's text and its parameters together. */
 export const statementBytesMax = 1024 * 1024;
 const parametersMax = 65_535;
+const settingCharactersMax = 100_000;
 /** A process with open results gives way to other rights only if nobody has read any of them for this long. */
 const givesWayAfterMs = 10_000;
 
 /**
- * Runs SQL in child processes, one for each set of read rights. Every door uses only this class. Its methods reject
- * with a `SqlError`, or with the `BitacoraError` of a table or of the client's rights. See docs/adr/0045-sql.md.
+ * Runs SQL in child processes, one for each set of read rights, and simple statements in the node itself. Every door
+ * uses only this class. Its methods reject with a `SqlError`, or with the `BitacoraError` of a table or of the client's rights. See docs/adr/0045-sql.md.
  */
 export class SqlService {
   readonly #options: SqlServiceOptions;
   /** Holds the processes by the rights that they serve, the least recently used one first. */
   readonly #processes = new Map<string, SqlProcess>();
-  readonly #statements = { started: 0, failed: 0 };
+  readonly #statements = { started: 0, failed: 0, direct: 0 };
+  readonly #direct: Direct;
+  readonly #splits = new Splits();
+  /** Holds the results of `setting`. */
+  readonly #settings = new Recent<string>(settingCharactersMax);
   readonly #ends = { idle: 0, room: 0, time: 0, memory: 0, crash: 0, stop: 0 };
   /** Checks the packages' versions. After the first success, it does not read them again. */
   readonly #checkPackages = onDemand(() => {
@@ -84,11 +96,17 @@ export class SqlService {
 
   constructor(options: SqlServiceOptions) {
     this.#options = options;
+    this.#direct = new Direct(options.clock);
     const { gauge, counter } = options.metrics;
     const open = (): number => [...this.#processes.values()].reduce((sum, each) => sum + each.jobCount, 0);
     gauge('bitacora_sql_processes', 'Child processes that run SQL.', () => this.#processes.size);
     gauge('bitacora_sql_open_statements', 'SQL statements that run, wait, or have rows left to read.', open);
     counter('bitacora_sql_statements_total', 'SQL statements that were started.', () => this.#statements.started);
+    counter(
+      'bitacora_sql_direct_total',
+      'SQL statements that the node answered itself, without a child process.',
+      () => this.#statements.direct,
+    );
     counter(
       'bitacora_sql_failures_total',
       'SQL statements that failed, or were refused or canceled.',
@@ -133,25 +151,35 @@ export class SqlService {
    * Splits a text into its statements, and omits empty ones. Rejects on a syntax error. A statement that writes is
    * returned with the kind `refused`.
    */
-  split(client: SqlClient, text: string, signal: AbortSignal): Promise<Parsed[]> {
-    return this.#once(client, { kind: 'split', text }, { signal });
+  async split(client: SqlClient, text: string, signal: AbortSignal): Promise<readonly Parsed[]> {
+    const call = { kind: 'split', text } as const;
+    return this.#splits.of(this.#admit(client, call), text, () => this.#once(client, call, { signal }));
   }
 
   /**
    * Checks the value of one of `changeableSettings`, and returns it as PostgreSQL shows it. Only such values may be in
    * `Statement.settings`.
    */
-  setting(client: SqlClient, name: string, value: string, signal: AbortSignal): Promise<string> {
-    return this.#once(client, { kind: 'setting', name, value }, { signal });
+  async setting(client: SqlClient, name: string, value: string, signal: AbortSignal): Promise<string> {
+    const call = { kind: 'setting', name, value } as const;
+    const key = JSON.stringify([this.#admit(client, call), name, value]);
+    const shown = this.#settings.get(key) ?? (await this.#once(client, call, { signal }));
+    this.#settings.set(key, shown);
+    return shown;
   }
 
   /** With `pins`, describing a statement counts as a use of its tables, so a later run has the same columns. */
-  describe(client: SqlClient, statement: Statement, options: RunOptions): Promise<NamedDescription> {
-    return this.#once(client, { kind: 'describe', statement, transaction: options.pins?.id }, options);
+  async describe(client: SqlClient, statement: Statement, options: RunOptions): Promise<NamedDescription> {
+    if (isExplain(statement.text)) {
+      const { parameterTypes } = await this.#once(client, { kind: 'explain', statement }, { signal: options.signal });
+      return { parameterTypes, columns: explainColumns };
+    }
+    const described = await this.#direct.describe(this.#asked(client, statement, options));
+    return described ?? this.#once(client, { kind: 'describe', statement, transaction: options.pins?.id }, options);
   }
 
   /**
-   * Runs one SELECT, VALUES, TABLE or SHOW. Batches are fetched only on request, so the node holds at most one batch
+   * Runs one SELECT, VALUES, TABLE, SHOW or EXPLAIN. Batches are fetched only on request, so the node holds at most one batch
    * for a slow reader.
    */
   async run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
@@ -162,10 +190,24 @@ export class SqlService {
       throw error;
     };
     this.#statements.started += 1;
+    let way: Answered | HandedOver;
+    try {
+      const asked = this.#asked(client, statement, options);
+      way = await (isExplain(statement.text) ? this.#explain(asked, options) : this.#direct.run(asked));
+      if ('rows' in way) way.checkRights();
+    } catch (error) {
+      return fail(error);
+    }
+    if ('rows' in way) {
+      release?.();
+      if (way.columns !== explainColumns) this.#statements.direct += 1;
+      return wholeResult(way);
+    }
     const call = { kind: 'run', statement, transaction: options.pins?.id } as const;
     const job = await this.#job(client, call, options).catch(fail);
     if (release !== undefined) job.ended.addEventListener('abort', release);
     const { rows, isLast, positions, notices, ...head } = await job.call(call).catch(fail);
+    way.onColumns?.(head.columns);
     const tables = Object.entries(positions).map(([name, own]) => ({ ...job.tables.get(name)!, positions: own }));
     let first: Cell[][] | undefined = rows;
     let isOver = isLast;
@@ -191,7 +233,33 @@ export class SqlService {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#direct.stop();
     await Promise.all([...this.#processes.values()].map((each) => each.end('stop', shuttingDown())));
+  }
+
+  #asked(client: SqlClient, statement: Statement, { consistency, signal, pins }: RunOptions): Asked {
+    const rights = this.#admit(client, { kind: 'run', statement });
+    const plan: Asked['plan'] = (readsTable) => this.#once(client, { kind: 'plan', statement, readsTable }, { signal });
+    return { client, rights, statement, consistency, signal, isPinned: pins !== undefined, plan };
+  }
+
+  /** The node tries the query, because its way may depend on the rows. DuckDB does not run it. */
+  async #explain({ client, rights, statement, signal }: Asked, options: RunOptions): Promise<Answered> {
+    const explained = await this.#once(client, { kind: 'explain', statement }, { signal });
+    const way = await this.#direct.run(this.#asked(client, { ...statement, text: explained.text }, options));
+    const checkRights = (): void => {
+      if (client.rights() !== rights) throw rightsChanged();
+    };
+    const rows = explanationOf(way, explained);
+    return { columns: explainColumns, rows, tables: [], notices: [], index: undefined, checkRights };
+  }
+
+  /** Throws unless the client may make this call now. Returns the client's rights. */
+  #admit(client: SqlClient, call: Call): string {
+    const rights = client.rights();
+    checkSize(call);
+    if (this.#isStopped) throw shuttingDown();
+    return rights;
   }
 
   async #once<C extends Call>(client: SqlClient, call: C, options: RunOptions): Promise<Replies[C['kind']]> {
@@ -200,9 +268,7 @@ export class SqlService {
   }
 
   async #job(client: SqlClient, call: Call, options: RunOptions): Promise<Job> {
-    const rights = client.rights();
-    checkSize(call);
-    if (this.#isStopped) throw shuttingDown();
+    const rights = this.#admit(client, call);
     // A process that was started without getting a job would never go idle, so this check comes first.
     options.pins?.check();
     const process = this.#processes.get(rights) ?? this.#start(rights);
@@ -241,6 +307,17 @@ export class SqlService {
   }
 }
 
+function wholeResult({ columns, rows, tables, notices, checkRights }: Answered): SqlResult {
+  let batch = rows.length > 0 ? rows : undefined;
+  const next = async (): Promise<Cell[][] | undefined> => {
+    const taken = batch;
+    batch = undefined;
+    if (taken !== undefined) checkRights();
+    return taken;
+  };
+  return { columns, tables, notices, isWhole: true, next, checkRights, close: () => {} };
+}
+
 function displaced(setting: string): SqlError {
   return new SqlError({
     state: '40001',
@@ -256,7 +333,7 @@ function shuttingDown(): BitacoraError {
 function checkSize(call: Call): void {
   const parameters = 'statement' in call ? (call.statement.parameters ?? []) : [];
   const text = 'statement' in call ? call.statement.text : 'text' in call ? call.text : '';
-  const bytes = [text, ...parameters].reduce((sum, cell) => sum + Buffer.byteLength(cell ?? ''), 0);
+  const bytes = parameters.reduce((sum, cell) => sum + Buffer.byteLength(cell ?? ''), Buffer.byteLength(text));
   if (bytes <= statementBytesMax && parameters.length <= parametersMax) return;
   const message = `A statement may have ${withCommas(parametersMax)} parameters, and ${withCommas(statementBytesMax)} bytes with them.`;
   throw new SqlError({ state: '54000', message, hint: 'Split it into several statements.' });

@@ -18,6 +18,15 @@ export interface Description {
   readonly columns: readonly ResultColumn[];
 }
 
+export interface NamedColumn extends ResultColumn {
+  /** PostgreSQL's name of the type, such as `numeric(12,2)`. */
+  readonly typeName: string;
+}
+
+export interface NamedDescription extends Description {
+  readonly columns: readonly NamedColumn[];
+}
+
 /** One call of `set_config`. The name is in lower case. */
 export interface SettingChange {
   readonly name: string;

@@ -57,14 +57,30 @@ export class Channel {
       this.#socket.resume();
       await this.#wait();
     }
+    return this.peekNow(count)!.subarray(0, count);
+  }
+
+  /** Returns at least the next `count` bytes without consuming them, or undefined if they have not arrived yet. */
+  peekNow(count: number): Buffer | undefined {
+    if (this.#inputBytes < count) return undefined;
     if (this.#input[0]!.length < count) this.#input = [Buffer.concat(this.#input)];
-    return this.#input[0]!.subarray(0, count);
+    return this.#input[0];
   }
 
   async read(count: number): Promise<Buffer> {
-    const bytes = await this.peek(count);
-    this.#input[0] = this.#input[0]!.subarray(count);
-    if (this.#input[0].length === 0) this.#input.shift();
+    await this.peek(count);
+    const bytes = this.readNow(count);
+    if (bytes === undefined) throw new ChannelClosed();
+    return bytes;
+  }
+
+  /** Consumes the next `count` bytes, and returns those from `start` on. Returns undefined if some have not arrived. */
+  readNow(count: number, start = 0): Buffer | undefined {
+    const input = this.peekNow(count);
+    if (input === undefined) return undefined;
+    const bytes = input.subarray(start, count);
+    if (input.length === count) this.#input.shift();
+    else this.#input[0] = input.subarray(count);
     this.#inputBytes -= count;
     if (this.#inputBytes < bufferBytes) this.#socket.resume();
     return bytes;
@@ -84,9 +100,14 @@ export class Channel {
     this.#onChange();
   }
 
+  /** Whether `room` would resolve at once. */
+  get hasRoom(): boolean {
+    return !this.#isClosed && !this.#socket.writableNeedDrain;
+  }
+
   /** Resolves when the client has taken most of what was written. */
   async room(): Promise<void> {
-    while (this.#isClosed || this.#socket.writableNeedDrain) await this.#wait();
+    while (!this.hasRoom) await this.#wait();
   }
 
   /** Detaches the channel from the socket. Unread bytes are pushed back into the socket, so that TLS can take over. */

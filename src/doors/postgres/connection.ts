@@ -250,14 +250,17 @@ export class Connection implements ServedConnection {
     // After an error in the extended query protocol, all messages up to the next Sync are skipped.
     let isSkipping = false;
     for (;;) {
-      await pace();
-      await channel.room();
-      const head = await channel.peek(5);
-      const kind = head.toString('latin1', 0, 1);
+      // A statement takes several messages, which arrive together. Each needless wait would slow down a look-up.
+      const turn = pace();
+      if (turn !== undefined) await turn;
+      if (!channel.hasRoom) await channel.room();
+      const head = channel.peekNow(5) ?? (await channel.peek(5));
+      const kind = String.fromCharCode(head[0]!);
       const length = head.readInt32BE(1);
       if (kind === 'X') return;
       if (length < 4 || !'QPBDECSHFdcf'.includes(kind)) throw violation(`invalid frontend message type ${head[0]}`);
-      const body = await this.#readBody(length + 1);
+      const arrived = length < messageBytesMax ? channel.readNow(length + 1, 5) : undefined;
+      const body = arrived ?? (await this.#readBody(length + 1));
       this.#isIdle = false;
       if (kind === 'S') isSkipping = false;
       else if (kind === 'H') channel.flush();

@@ -1,7 +1,7 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Parsed } from '../../sql/service.ts';
 import type { SqlError } from '../../sql/sql-error.ts';
-import type { ResultColumn } from '../../sql/statement.ts';
+import type { ResultColumn, Settings } from '../../sql/statement.ts';
 import type { Channel } from './channel.ts';
 import { CopyOut } from './copy-out.ts';
 import {
@@ -20,6 +20,11 @@ import {
 import { type Copy, type Portal, type Prepared, Session, type SessionOptions } from './session.ts';
 import { millisecondsOf, reportedOf } from './settings.ts';
 
+const readyFor = (status: string): Buffer => message('Z', Buffer.from(status));
+const readyMessages = { I: readyFor('I'), T: readyFor('T'), E: readyFor('E') };
+const parseComplete = message('1');
+const bindComplete = message('2');
+
 /** Answers the messages of a client that has logged in, one at a time. */
 export class Conversation {
   readonly session: Session;
@@ -27,13 +32,15 @@ export class Conversation {
   readonly #clock: Clock;
   /** The values of the settings that were last reported to the client. */
   readonly #reported = new Map<string, string>();
-  #running: AbortController | undefined;
+  #reportedSettings: Settings | undefined;
+  /** Cancels the running message. Messages share one controller until it has aborted, because a new one is slow. */
+  #running = new AbortController();
 
   constructor(channel: Channel, clock: Clock, options: Omit<SessionOptions, 'notify'>) {
     this.#channel = channel;
     this.#clock = clock;
     const notify: SessionOptions['notify'] = (severity, state, text) => {
-      const least = this.session.transaction.settings.client_min_messages?.toUpperCase();
+      const least = this.session.transaction.values.given.client_min_messages?.toUpperCase();
       const isWanted = least !== 'ERROR' && (least !== 'WARNING' || severity === least);
       if (isWanted) channel.put(report(severity, { state, message: text }));
     };
@@ -42,7 +49,7 @@ export class Conversation {
 
   /** Makes the running statement, if there is one, fail with this error. */
   cancel(reason: SqlError): void {
-    this.#running?.abort(reason);
+    this.#running.abort(reason);
   }
 
   /**
@@ -52,11 +59,13 @@ export class Conversation {
   ready(): void {
     const { transaction } = this.session;
     if (transaction.status === 'I') this.session.end('commit');
-    for (const [name, value] of reportedOf(transaction.settings)) {
+    const { given } = transaction.values;
+    for (const [name, value] of given === this.#reportedSettings ? [] : reportedOf(given)) {
       if (this.#reported.get(name) !== value) this.#channel.put(message('S', name, value));
       this.#reported.set(name, value);
     }
-    this.#channel.put(message('Z', Buffer.from(transaction.status)));
+    this.#reportedSettings = given;
+    this.#channel.put(readyMessages[transaction.status]);
     this.#channel.flush();
   }
 
@@ -85,17 +94,14 @@ export class Conversation {
     this.#channel.put(message('3'));
   }
 
-  async #timed<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const running = new AbortController();
-    const timeoutMs = millisecondsOf(this.session.transaction.own('statement_timeout'));
+  #timed<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    if (this.#running.signal.aborted) this.#running = new AbortController();
+    const running = this.#running;
+    const timeout = this.session.transaction.own('statement_timeout');
+    if (timeout === '0') return work(running.signal);
     const timeOut = (): void => running.abort(failure('57014', 'canceling statement due to statement timeout'));
-    const stopTimer = timeoutMs > 0 ? this.#clock.after(timeoutMs, timeOut) : undefined;
-    this.#running = running;
-    try {
-      return await work(running.signal);
-    } finally {
-      stopTimer?.();
-    }
+    const stopTimer = this.#clock.after(millisecondsOf(timeout), timeOut);
+    return work(running.signal).finally(stopTimer);
   }
 
   async #query(text: string): Promise<void> {
@@ -136,7 +142,7 @@ export class Conversation {
     // execution reports the same errors.
     if (name !== '') prepared.told = await session.describe(prepared, signal);
     session.keep(name, prepared);
-    this.#channel.put(message('1'));
+    this.#channel.put(parseComplete);
   }
 
   #bind(fields: Fields): void {
@@ -154,7 +160,7 @@ export class Conversation {
       throw violation(`bind message has ${formats.length} parameter formats but ${parameters.length} parameters`);
     }
     this.session.bind(name, { prepared, parameters, binary: fields.formats() });
-    this.#channel.put(message('2'));
+    this.#channel.put(bindComplete);
   }
 
   async #describeStatement(prepared: Prepared, signal: AbortSignal): Promise<void> {
@@ -202,8 +208,7 @@ export class Conversation {
     let sent = 0;
     while (sent < count) {
       const batch = await rows.take(count - sent, signal);
-      const tag = parsed.kind === 'show' ? 'SHOW' : `${parsed.kind === 'fetch' ? 'FETCH' : 'SELECT'} ${sent}`;
-      if (batch.length === 0) return channel.put(message('C', tag));
+      if (batch.length === 0) return channel.put(message('C', tagOf(parsed, sent)));
       sent += batch.length;
       channel.put(dataRows(batch, rows.columns, portal.binary));
       await channel.room();
@@ -228,6 +233,12 @@ export class Conversation {
   }
 }
 
+function tagOf(parsed: Parsed, rowCount: number): string {
+  if (parsed.kind === 'show') return 'SHOW';
+  if (parsed.kind === 'query' && parsed.isExplain) return 'EXPLAIN';
+  return `${parsed.kind === 'fetch' ? 'FETCH' : 'SELECT'} ${rowCount}`;
+}
+
 /**
  * Throws if the columns differ from the ones last described to the client. For a decimal column, the scale is compared
  * but not the precision.
@@ -235,7 +246,7 @@ export class Conversation {
 function checkColumns({ told }: Prepared, columns: readonly ResultColumn[] = []): void {
   const textFor = (list: readonly ResultColumn[]): string =>
     JSON.stringify(list.map(({ name, typeOid, typeModifier }) => [name, typeOid, typeModifier & 0xffff]));
-  if (told === undefined || textFor(told) === textFor(columns)) return;
+  if (told === undefined || told === columns || textFor(told) === textFor(columns)) return;
   throw failure(
     '0A000',
     changedResult,

@@ -29,27 +29,27 @@ export class Fields {
   }
 
   bytes(count: number): Buffer {
-    if (count < 0 || this.#at + count > this.size) throw violation('The message ends too early.');
-    this.#at += count;
-    return this.#body.subarray(this.#at - count, this.#at);
+    return this.#body.subarray(this.#skip(count), this.#at);
   }
 
   int16(): number {
-    return this.bytes(2).readUInt16BE();
+    return this.#body.readUInt16BE(this.#skip(2));
   }
 
   int32(): number {
-    return this.bytes(4).readInt32BE();
+    return this.#body.readInt32BE(this.#skip(4));
   }
 
   text(): string {
-    const text = textOf(this.bytes(this.#body.indexOf(0, this.#at) - this.#at));
+    const text = this.#body[this.#at] === 0 ? '' : textOf(this.bytes(this.#body.indexOf(0, this.#at) - this.#at));
     this.#at += 1;
     return text;
   }
 
   list<T>(read: (index: number) => T): T[] {
-    return Array.from({ length: this.int16() }, (_, index) => read(index));
+    const items: T[] = [];
+    for (const count = this.int16(); items.length < count; ) items.push(read(items.length));
+    return items;
   }
 
   /** Reads a list of format codes, and returns which of them mean the binary form. */
@@ -59,6 +59,13 @@ export class Fields {
       if (code > 1) throw failure('22023', `unsupported format code: ${code}`);
       return code === 1;
     });
+  }
+
+  /** Moves past `count` bytes, and returns where they begin. */
+  #skip(count: number): number {
+    if (count < 0 || this.#at + count > this.size) throw violation('The message ends too early.');
+    this.#at += count;
+    return this.#at - count;
   }
 }
 
@@ -81,12 +88,16 @@ export function int16(value: number): Buffer {
 
 /** Encodes a message. A string field ends with a zero byte, and a number takes four bytes. */
 export function message(kind: string, ...fields: readonly (string | number | Buffer)[]): Buffer {
-  const parts = fields.map((field) => {
-    if (typeof field === 'number') return Buffer.of(field >> 24, field >> 16, field >> 8, field);
-    return typeof field === 'string' ? Buffer.from(`${field.replaceAll('\0', '\ufffd')}\0`) : field;
-  });
-  const bytes = Buffer.concat([Buffer.from(`${kind}size`), ...parts]);
-  bytes.writeInt32BE(bytes.length - 1, 1);
+  const parts = fields.map((field) => (typeof field === 'string' ? `${field.replaceAll('\0', '\ufffd')}\0` : field));
+  let size = 5;
+  for (const part of parts) size += typeof part === 'number' ? 4 : Buffer.byteLength(part);
+  const bytes = Buffer.allocUnsafe(size);
+  bytes[0] = kind.charCodeAt(0);
+  let at = bytes.writeInt32BE(size - 1, 1);
+  for (const part of parts) {
+    if (typeof part === 'number') at = bytes.writeInt32BE(part | 0, at);
+    else at += typeof part === 'string' ? bytes.write(part, at) : part.copy(bytes, at);
+  }
   return bytes;
 }
 
@@ -108,13 +119,20 @@ export function parameterDescription(types: readonly number[]): Buffer {
   return message('t', int16(types.length), Buffer.from(Uint32Array.from(types).buffer).swap32());
 }
 
+/** Caches the last RowDescription of each list of columns, because a kept plan has the same list in every run. */
+const descriptions = new WeakMap<readonly ResultColumn[], { readonly formats: string; readonly bytes: Buffer }>();
+
 /** Encodes the message RowDescription, or NoData if the statement has no result. */
 export function rowDescription(columns: readonly ResultColumn[] | undefined, formats: readonly boolean[]): Buffer {
   if (columns === undefined) return message('n');
+  const known = descriptions.get(columns);
+  if (known?.formats === formats.join()) return known.bytes;
   const fields = columns.flatMap(({ name, typeOid, typeSize, typeModifier }, index) => {
     return [name, 0, int16(0), typeOid, int16(typeSize), typeModifier, int16(Number(isBinaryAt(formats, index)))];
   });
-  return message('T', int16(columns.length), ...fields);
+  const bytes = message('T', int16(columns.length), ...fields);
+  descriptions.set(columns, { formats: formats.join(), bytes });
+  return bytes;
 }
 
 /**
@@ -140,7 +158,7 @@ export function dataRows(
   let at = 0;
   for (const row of rows) {
     const start = at;
-    bytes.write(kind, start);
+    bytes[start] = kind.charCodeAt(0);
     at = bytes.writeUInt16BE(row.length, start + 5);
     for (const cell of row) {
       if (cell instanceof Uint8Array) bytes.set(cell, at + 4);

@@ -91,6 +91,8 @@ export class Session {
   #lastDescribed: { readonly text: string; readonly columns: readonly ResultColumn[] } | undefined;
   #listedCount = 0;
   #areSettingsChecked = false;
+  /** The controller of an earlier statement that no longer needs it. A new one takes longer than a look-up. */
+  #spareEnding: AbortController | undefined;
 
   constructor(options: SessionOptions) {
     this.#options = options;
@@ -107,7 +109,7 @@ export class Session {
     return sum;
   }
 
-  async split(text: string, signal: AbortSignal): Promise<Parsed[]> {
+  async split(text: string, signal: AbortSignal): Promise<readonly Parsed[]> {
     return withoutParser(text) ?? this.#options.sql.split(this.#options.client, text, signal);
   }
 
@@ -335,26 +337,33 @@ export class Session {
 
   async #run(
     { text, offset }: InnerQuery,
-    more: Omit<Statement, 'text'>,
+    more: Omit<Statement, 'text' | 'settings' | 'ownSettings'>,
     signal: AbortSignal,
     pins?: Pins,
   ): Promise<Rows> {
     const { sql, client, notify } = this.#options;
-    const own = Object.fromEntries([...ownSettings.keys()].map((name) => [name, this.transaction.own(name)]));
-    const statement = { ...more, text, settings: await this.#settings(signal), ownSettings: own };
+    if (!this.#areSettingsChecked) await this.#settings(signal);
+    const { shared: settings, own } = this.transaction.values;
+    const { parameterTypes, parameters, binary, listedTypes } = more;
+    const statement = { text, parameterTypes, parameters, binary, listedTypes, settings, ownSettings: own };
     // Several messages may read from one result, each with its own abort signal. `during` forwards the current
     // message's signal to the statement.
-    const ending = new AbortController();
-    const during = <T>(current: AbortSignal, work: () => Promise<T>): Promise<T> => {
+    const ending = this.#spareEnding ?? new AbortController();
+    this.#spareEnding = undefined;
+    const during = async <T>(current: AbortSignal, work: () => Promise<T>): Promise<T> => {
       current.throwIfAborted();
       const abort = (): void => ending.abort(current.reason);
       current.addEventListener('abort', abort);
-      return work()
-        .catch(failAt(offset))
-        .finally(() => current.removeEventListener('abort', abort));
+      try {
+        return await work();
+      } catch (error) {
+        throw shifted(error, offset);
+      } finally {
+        current.removeEventListener('abort', abort);
+      }
     };
     const options = this.#runOptions(pins, ending.signal);
-    const { columns, notices, tables, next, checkRights, close, first } = await during(signal, async () => {
+    const [{ columns, notices, tables, isWhole, next, checkRights, close }, first] = await during(signal, async () => {
       const result = await sql.run(client, statement, options);
       try {
         this.#remember(result);
@@ -363,23 +372,24 @@ export class Session {
         throw error;
       }
       // The first batch is already in the node's memory. Take it now, so that it is counted in `heldBytes`.
-      return { ...result, first: await result.next() };
+      return [result, await result.next()] as const;
     });
     for (const notice of notices) notify('NOTICE', '00000', notice);
     for (const { name, staleMs } of tables) {
       if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);
     }
-    return new Rows({ columns, next: (current) => during(current, next), checkRights, close }, first);
+    if (isWhole && !ending.signal.aborted) this.#spareEnding = ending;
+    return new Rows({ columns, next: isWhole ? next : (current) => during(current, next), checkRights, close }, first);
   }
 
   /** Applies a statement's calls of `set_config` as SET would, and keeps the types that it has listed. */
-  #remember({ changes = [], listedTypes = new Map() }: SqlResult): void {
+  #remember({ changes = [], listedTypes }: SqlResult): void {
     for (const { name, value, isLocal } of changes) {
       const own = ownValueOf(name, value);
       if (own === undefined) checkSetting(name, value);
       this.transaction.set(name, own ?? value, isLocal);
     }
-    for (const [table, types] of listedTypes) {
+    for (const [table, types] of listedTypes ?? []) {
       this.#listedCount += types.size - (this.#listedTypes.get(table)?.size ?? 0);
       this.#listedTypes.set(table, types);
     }
@@ -396,7 +406,7 @@ export class Session {
       this.transaction.initial = { ...this.transaction.initial, [name]: shown };
     }
     this.#areSettingsChecked = true;
-    return sharedOf(this.transaction.settings);
+    return this.transaction.values.shared;
   }
 
   /**

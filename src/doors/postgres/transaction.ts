@@ -2,7 +2,7 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import { Pins } from '../../sql/service.ts';
 import type { Settings } from '../../sql/statement.ts';
 import { failure } from './messages.ts';
-import { ownSettings } from './settings.ts';
+import { ownSettings, sharedOf } from './settings.ts';
 
 /**
  * Changed settings, by name. A setting that is undefined here has the value that it had at the start of the session.
@@ -15,6 +15,16 @@ interface Mark {
   readonly step: number;
   readonly lasting: Changes;
   readonly current: Changes;
+}
+
+/** The values of all settings at one time. */
+interface Values {
+  /** The settings that the client has given at the start or changed since. */
+  readonly given: Settings;
+  /** The part of `given` that goes to the SQL process with a statement. */
+  readonly shared: Settings;
+  /** The value of each setting that the node handles itself. */
+  readonly own: Settings;
 }
 
 const isolation = 'transaction_isolation';
@@ -49,6 +59,8 @@ export class Transaction {
   #marks: Mark[] = [{ step: 0, lasting: {}, current: {} }];
   #hasQueried = false;
   #pins: Pins | undefined;
+  /** Caches `values`, with the objects from which they were made. */
+  #values: (Values & { initial: Settings; current: Changes; atStart: Changes }) | undefined;
 
   constructor(initial: Settings) {
     this.initial = initial;
@@ -58,9 +70,18 @@ export class Transaction {
     return this.#marks.length * markBytes;
   }
 
-  get settings(): Settings {
-    const changed = Object.entries(this.#current).filter(([, value]) => value !== undefined);
-    return { ...this.initial, ...(Object.fromEntries(changed) as Settings) };
+  /** Returns the same objects until a setting changes. */
+  get values(): Values {
+    const { initial } = this;
+    const current = this.#current;
+    const atStart = this.#marks[0]!.lasting;
+    const known = this.#values;
+    if (known?.current === current && known.initial === initial && known.atStart === atStart) return known;
+    const changed = Object.entries(current).filter(([, value]) => value !== undefined);
+    const given = { ...initial, ...(Object.fromEntries(changed) as Settings) };
+    const own = Object.fromEntries([...ownSettings.keys()].map((name) => [name, this.own(name)]));
+    this.#values = { given, shared: sharedOf(given), own, initial, current, atStart };
+    return this.#values;
   }
 
   /**

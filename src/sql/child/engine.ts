@@ -8,6 +8,7 @@ import { Catalogue, type Concerned } from '../catalogue/catalogue.ts';
 import { Postgres, settingsFor } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
+import { Planner } from '../direct/planner.ts';
 import { firstNotices } from '../limits.ts';
 import {
   type Batch,
@@ -19,7 +20,9 @@ import {
   type Replies,
   type ResultHead,
 } from '../link.ts';
+import { explainedIn } from '../routing/explain.ts';
 import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
+import { outlineOf } from '../routing/outline.ts';
 import { keyOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
 import { parsedOf, treesOf } from '../routing/split.ts';
 import { checkSetting } from '../settings.ts';
@@ -34,6 +37,7 @@ import { Samples } from './samples.ts';
 interface Parts {
   readonly postgres: Postgres;
   readonly catalogue: Catalogue;
+  readonly planner: Planner;
 }
 
 const noticesMax = 20;
@@ -61,7 +65,10 @@ export class Engine {
       if (this.health !== 'broken') this.health = health;
     };
     const starting = Postgres.start(() => onUnwell('broken'));
-    this.#parts = starting.then((postgres) => ({ postgres, catalogue: new Catalogue(postgres) }));
+    this.#parts = starting.then((postgres) => {
+      const catalogue = new Catalogue(postgres);
+      return { postgres, catalogue, planner: new Planner(postgres, catalogue) };
+    });
     this.#duck = new Duck({ bytesMax, postgres: starting, clock: systemClock, onUnwell });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
   }
@@ -90,7 +97,9 @@ export class Engine {
     try {
       if (call.kind === 'split') return cached(this.#splits, text, () => treesOf(text).map(parsedOf));
       for (const [name, value] of Object.entries(call.statement.settings ?? {})) checkSetting(name, value);
+      if (call.kind === 'explain') return await this.#explain(call.statement, task);
       const route = cached(this.#routes, text, () => routeOf(text));
+      if (call.kind === 'plan') return await this.#plan(call.statement, route, call.readsTable, task);
       const statement = { ...call.statement, text: route.text, settings: settingsFor(call.statement, route.words) };
       return await this.#withTables<Replies['run' | 'describe']>(route, task, (tables) =>
         call.kind === 'run'
@@ -102,6 +111,41 @@ export class Engine {
       const hint = quotingHint(text, error.fault, await namesFor(task).catch(() => []));
       throw hint === undefined ? error : new SqlError({ ...error.fault, hint });
     }
+  }
+
+  async #plan(statement: Statement, route: Route, readsTable: boolean, task: Task): Promise<Replies['plan']> {
+    const outline = outlineOf(route);
+    if (outline === 'constant') {
+      if (statement.parameterTypes?.length) return { plan: { kind: 'refusal', why: 'A parameter is not used.' } };
+      return { plan: (await this.#parts).planner.constant(statement) };
+    }
+    if (outline.kind === 'refusal' || !readsTable) return { plan: outline };
+    return this.#withTables(route, task, async (tables) => {
+      const shapes = await this.#duck.shapes(tables, task);
+      const typing = shapes[0]!.typing?.();
+      const { catalogue, planner } = await this.#parts;
+      catalogue.define(shapes[0]!);
+      try {
+        const plan = planner.selection(statement, shapes[0]!);
+        return typing !== undefined && plan.kind === 'selection' ? { plan, typing } : { plan };
+      } catch (error) {
+        throw withHint(error, route, shapes);
+      }
+    });
+  }
+
+  async #explain(given: Statement, task: Task): Promise<Replies['explain']> {
+    const text = explainedIn(given.text);
+    const route = routeOf(text);
+    const statement = { ...given, text: route.text };
+    return this.#withTables(route, task, async (tables) => {
+      const { parameterTypes } = await this.#describe(statement, route, { tables, pinned: undefined }, task);
+      if (tables.length === 0) return { text, parameterTypes, needs: [] };
+      const shapes = await this.#duck.shapes(tables, task);
+      const { catalogue, planner } = await this.#parts;
+      for (const shape of shapes) catalogue.define(shape);
+      return { text, parameterTypes, needs: planner.needs(statement, shapes) };
+    });
   }
 
   async #setting(name: string, value: string): Promise<string> {

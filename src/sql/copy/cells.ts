@@ -128,14 +128,17 @@ export function valueSql(cell: string, type: CellType): string {
  * `valueSql`.
  */
 export function literalsSql(cells: Buffer, type: CellType): string[] {
-  return cells
-    .toString()
-    .split('\0')
-    .map((cell) => {
-      const text = cell.charCodeAt(0) === nullMark ? cell.slice(1) : cell;
-      if (type === 'timestamptz' && text.endsWith('infinity')) return `'${text}'::${type}`;
-      return castSql(text === '' && cell !== '' ? 'null' : `'${text.replaceAll("'", "''")}'`, type);
-    });
+  return textsOf(cells).map((text) => {
+    if (type === 'timestamptz' && text?.endsWith('infinity')) return `'${text}'::${type}`;
+    return castSql(text === null ? 'null' : `'${text.replaceAll("'", "''")}'`, type);
+  });
+}
+
+/** Returns the text of each cell from `take`, or null for NULL. */
+export function textsOf(cells: Buffer): (string | null)[] {
+  const all = cells.toString();
+  const texts = all.includes('\0') ? all.split('\0') : [all];
+  return texts.map((cell) => (cell.charCodeAt(0) === nullMark ? cell.slice(1) || null : cell));
 }
 
 function castSql(text: string, type: CellType): string {

@@ -19,6 +19,7 @@ import {
 } from './json-cells.ts';
 import { Numbers } from './numbers.ts';
 import type { ColumnType, FieldFacts, WidenedColumn } from './shape.ts';
+import type { ColumnTyping } from './typing.ts';
 import {
   clockKinds,
   dayKinds,
@@ -141,6 +142,29 @@ export class Column {
     this.#listener = listener;
     this.#numbers.mayRound = this.#ranks !== undefined || setting?.name === 'decimal';
     if (setting?.name === 'decimal') this.#numbers.keepNumeric();
+    this.#retype();
+  }
+
+  get typing(): ColumnTyping {
+    return {
+      numbers: this.#numbers.typing,
+      schema: this.#schema,
+      declared: this.#declared,
+      wasDeclaredInteger: this.#wasDeclaredInteger,
+      kinds: this.#kinds,
+      commonKinds: this.#commonKinds,
+      rareCounts: this.#rareCounts,
+    };
+  }
+
+  set typing(typing: ColumnTyping) {
+    this.#numbers.typing = typing.numbers;
+    this.#schema = typing.schema;
+    this.#declared = typing.declared;
+    this.#wasDeclaredInteger = typing.wasDeclaredInteger;
+    this.#kinds = typing.kinds;
+    this.#commonKinds = typing.commonKinds;
+    for (const [kind, count] of typing.rareCounts) this.#rareCounts.set(kind, count);
     this.#retype();
   }
 

@@ -63,7 +63,8 @@ export class Copy {
   get shape(): TableShape {
     const { columns, widened } = this.#reader;
     const contents = this.#reader.contentsOf(this.name, this.#opened!.unfilledFields);
-    return { name: this.name, columns: columns.map(({ name, type }) => ({ name, type })), widened, contents };
+    const typing = () => (this.moment && this.#undecodedCount === 0 ? this.#reader.typing : undefined);
+    return { name: this.name, columns: columns.map(({ name, type }) => ({ name, type })), widened, contents, typing };
   }
 
   get storedNames(): string[] {

@@ -42,6 +42,16 @@ export class Looks {
   readonly #fields = new Map<string, Seen>();
   #rowCount = 0;
 
+  get typing() {
+    return { objectKey: this.objectKey, fields: this.#fields, rowCount: this.#rowCount };
+  }
+
+  set typing({ objectKey, fields, rowCount }) {
+    this.objectKey = objectKey;
+    for (const [field, seen] of fields) this.#fields.set(field, seen);
+    this.#rowCount = rowCount;
+  }
+
   /** The paths of the sampled fields, such as `address.city`. */
   get paths(): string[] {
     return [...this.#fields.keys()];

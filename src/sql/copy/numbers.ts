@@ -1,6 +1,7 @@
 import type { DeclaredDecimal } from '../../formats/declared.ts';
 import { isSameNumber, partsOf } from '../../formats/numbers.ts';
 import type { ColumnType } from './shape.ts';
+import type { NumbersTyping } from './typing.ts';
 
 /** A decimal of DuckDB has at most this many digits. */
 const digitsMax = 38;
@@ -28,6 +29,22 @@ export class Numbers {
   #neededScale = 0;
   #areDoubles = true;
   #areDecimals = false;
+
+  get typing(): NumbersTyping {
+    return {
+      integerBits: this.#integerBits,
+      digits: [this.#wholeDigits, this.#declaredDigits, this.#scale, this.#neededScale],
+      areDoubles: this.#areDoubles,
+      areDecimals: this.#areDecimals,
+    };
+  }
+
+  set typing({ integerBits, digits, areDoubles, areDecimals }) {
+    this.#integerBits = integerBits;
+    [this.#wholeDigits, this.#declaredDigits, this.#scale, this.#neededScale] = digits;
+    this.#areDoubles = areDoubles;
+    this.#areDecimals = areDecimals;
+  }
 
   /** Whether every number seen so far survives conversion to a double and back to text. */
   get areDoubles(): boolean {

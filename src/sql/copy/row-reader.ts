@@ -23,6 +23,7 @@ import { jsonOf, withoutOddTexts } from './json-cells.ts';
 import { Looks } from './looks.ts';
 import { columnNames } from './names.ts';
 import type { ColumnType, Contents, WidenedColumn } from './shape.ts';
+import type { TableTyping } from './typing.ts';
 
 /**
  * A column of a copied table: its names, its type, and its buffered values (cells) that have not been written to DuckDB
@@ -71,6 +72,8 @@ export class RowReader implements ColumnListener {
    * again. The caller resets it.
    */
   hasLostCells = false;
+  /** The paths at which a value has been NULL because it did not fit its type. */
+  readonly unfitPaths = new Set<string>();
   readonly #facts: FeedFacts;
   readonly #rules: ColumnRules;
   readonly #looks = new Looks();
@@ -140,6 +143,29 @@ export class RowReader implements ColumnListener {
       ...[...recordColumns].flatMap(([member, [name]]) => of(this.#members.get(member), name)),
       ...unfit,
     ];
+  }
+
+  /** A copy of what the reader has learned. A new reader that is given it types further rows as this one would. */
+  get typing(): TableTyping {
+    const places = new Map(this.#all.map((column, place) => [column, place]));
+    const of = (columns: Map<string, Column>) => [...columns].map(([name, { typing }]) => [name, typing] as const);
+    const rareKinds = [...this.#rareKinds].flatMap(([id, found]) =>
+      found.map(([column, kind]) => [id, places.get(column)!, kind] as const),
+    );
+    const { unfitPaths } = this;
+    const looks = this.#looks.typing;
+    return structuredClone({ fields: of(this.#fields), members: of(this.#members), unfitPaths, rareKinds, looks });
+  }
+
+  set typing({ fields, members, unfitPaths, rareKinds, looks }: TableTyping) {
+    for (const [field, typing] of fields) this.#field(field)!.typing = typing;
+    for (const [member, typing] of members) this.#member(member).typing = typing;
+    for (const path of unfitPaths) this.unfitPaths.add(path);
+    if (unfitPaths.size > 0) this.#unfit ??= new Cells();
+    const all = this.#all;
+    for (const [id, place, kind] of rareKinds) getOrAdd(this.#rareKinds, id, () => []).push([all[place]!, kind]);
+    for (const id of this.#rareKinds.keys()) this.#rareKeys.set(id, '');
+    this.#looks.typing = looks;
   }
 
   contentsOf(table: string, unfilledFields: readonly string[]): Contents {
@@ -303,6 +329,7 @@ export class RowReader implements ColumnListener {
   }
 
   foundUnfit(path: string, json: string): void {
+    this.unfitPaths.add(path);
     getOrAdd(this.#unfitValues, path, () => []).push(json);
   }
 

@@ -1,5 +1,6 @@
 import type { TypeList } from '../../formats/documents/types/types.ts';
 import type { Looks } from './looks.ts';
+import type { TableTyping } from './typing.ts';
 
 /** The types that a table's column can have, by their names in PostgreSQL. */
 export type ColumnType =
@@ -25,6 +26,8 @@ export interface TableShape {
   /** Lists the columns that are `json` or `text` because their values fit no narrower type. */
   readonly widened?: readonly WidenedColumn[];
   readonly contents?: Contents;
+  /** Returns undefined while the table is being read, and if some of its rows cannot be decoded. */
+  readonly typing?: () => TableTyping | undefined;
 }
 
 /** The facts about a table's rows and settings from which hints and notices are made. */

@@ -28,6 +28,8 @@ export interface SqlClient {
   tables(): Promise<readonly ListedTable[]>;
   /** Rejects with `table_unknown` or `access_denied` unless the table is one of `tables`. */
   table(name: string, signal: AbortSignal): Promise<TableApi>;
+  /** Returns one of `tables` if the node keeps it open, so that it can answer simple statements on it itself. */
+  openTable?(name: string): TableApi | undefined;
   /** Returns the named view that has this name now, or undefined if the name is a table's or is unknown. */
   view(name: string): TableApi | undefined;
   /** Estimates how many rows the client may read in each of `tables`. A table without an estimate is left out. */
@@ -140,9 +142,7 @@ export class Job implements JobEvents {
     // This check precedes all rows that the client gets, also those that a door has buffered.
     this.#readAtMs = clock.monotonicMs();
     try {
-      if (client.rights() !== rights) {
-        throw new BitacoraError('access_denied', 'The rights of the token have changed. Run the statement again.');
-      }
+      if (client.rights() !== rights) throw rightsChanged();
       for (const [name, definition] of this.#definitions) {
         if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
       }
@@ -281,12 +281,16 @@ export class Job implements JobEvents {
 }
 
 /** Returns a text that changes if a view shows other rows or fields. Returns undefined for anything but a view. */
-function definitionOf(table: TableApi | undefined): string | undefined {
+export function definitionOf(table: TableApi | undefined): string | undefined {
   const settings = table?.view?.settings;
   return settings && JSON.stringify([table.tableName, settings.where, settings.fields]);
 }
 
-function viewChanged(name: string): SqlError {
+export function rightsChanged(): BitacoraError {
+  return new BitacoraError('access_denied', 'The rights of the token have changed. Run the statement again.');
+}
+
+export function viewChanged(name: string): SqlError {
   const message = `The result was closed, because the view "${name}" was changed or removed.`;
   return new SqlError({ state: '40001', message, hint: 'Run the statement again.' });
 }

@@ -82,6 +82,7 @@ export function parsedOf(tree: Tree): Parsed {
 
 function commandOf({ node, text, offset }: Tree): Command | undefined {
   if ('SelectStmt' in node) return { kind: 'query' };
+  if ('ExplainStmt' in node) return { kind: 'query', isExplain: true };
   if ('CopyStmt' in node && !node.CopyStmt.is_from) return copyOf(node.CopyStmt, { text, offset });
   if ('VariableShowStmt' in node) return { kind: 'show', name: node.VariableShowStmt.name!.toLowerCase() };
   if ('VariableSetStmt' in node) return setOf(node.VariableSetStmt);

@@ -7,6 +7,7 @@ import { type Client, Rights } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
 import { FeedApi } from './feeds.ts';
+import { FollowApi } from './followed-rows.ts';
 import { PeerApi } from './peer-api.ts';
 import { QueryApi } from './queries.ts';
 import { ReadApi } from './reads.ts';
@@ -25,6 +26,7 @@ export type { QueryPage } from '../query-page.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { FeedBatch, FeedFacts, FeedPoint, RowFeed } from './feeds.ts';
+export { type FollowedRows, noRowId, type RowPage } from './followed-rows.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
 export type { RowBatch } from './row-batch.ts';
 export { type SampledRow, type TableSample, tableSample } from './sample.ts';
@@ -121,6 +123,10 @@ export class TableApi {
 
   get feeds(): FeedApi {
     return new FeedApi(this.#rights);
+  }
+
+  get follows(): FollowApi {
+    return new FollowApi(this.#rights);
   }
 
   get writes(): WriteApi {

@@ -130,7 +130,7 @@ describe('the guards of SQL', function () {
     try {
       const both = [1, 2].map(() => failure(rows('select count(*) from t')));
       // Calls are taken in order, so both statements have begun after these.
-      for (const _ of both) await rows('select 1');
+      for (const _ of both) await rows('select 0 + 1');
       await clock.pass(2 * timeoutMs);
       copying.resolve();
       expect(await Promise.all(both)).to.deep.equal(['no failure', 'no failure']);
@@ -208,7 +208,7 @@ describe('the guards of SQL', function () {
     expect(await failure(run('select 1', {}, other))).to.match(/^53300/);
     await result.next();
     await clock.pass(10_000);
-    expect(await rows('select 1', {}, other)).to.deep.equal([['1']]);
+    expect(await rows('select 0 + 1', {}, other)).to.deep.equal([['1']]);
     expect(await failure(result.next())).to.match(/^40001 .*other rights/);
   });
 
@@ -258,7 +258,7 @@ describe('the guards of SQL', function () {
   });
 
   it('end an idle process to make room, and one that a statement has broken [nightly]', async () => {
-    await rows('select 1');
+    await rows('select 0 + 1');
     const [first] = sqlProcessesOf(process.pid);
     const other = clientWith(() => 'other');
     expect(await failure(run("select repeat('[', 100000)::json", {}, other))).to.match(/^54001/);
@@ -269,11 +269,11 @@ describe('the guards of SQL', function () {
   it('spare a statement that keeps PGlite busy when another one is canceled [nightly]', async () => {
     await sql.stop();
     sql = serviceWith({ timeoutMs: 10 * graceMs });
-    await rows('select 1');
+    await rows('select 0 + 1');
     const busy = failure(run(endlessInPostgres));
     await untilBusy();
     const leaving = new AbortController();
-    const canceled = failure(sql.run(client, { text: 'select 2' }, { signal: leaving.signal }));
+    const canceled = failure(sql.run(client, { text: 'select 1 + 1' }, { signal: leaving.signal }));
     await clock.pass(1);
     leaving.abort();
     expect(await canceled).to.match(/^57014/);

@@ -1,0 +1,31 @@
+// What a `RowReader` has learned about a table's columns, as plain data. With it, the node goes on where the SQL
+// process has stopped, and so notices by itself when a write changes a column.
+
+import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
+import type { Looks } from './looks.ts';
+
+export interface NumbersTyping {
+  readonly integerBits: 32 | 64 | 128;
+  readonly digits: readonly [whole: number, declared: number, scale: number, neededScale: number];
+  readonly areDoubles: boolean;
+  readonly areDecimals: boolean;
+}
+
+export interface ColumnTyping {
+  readonly numbers: NumbersTyping;
+  readonly schema: DeclaredFields | undefined;
+  readonly declared: DeclaredType | undefined;
+  readonly wasDeclaredInteger: boolean;
+  readonly kinds: number;
+  readonly commonKinds: number;
+  readonly rareCounts: ReadonlyMap<number, number>;
+}
+
+export interface TableTyping {
+  readonly fields: readonly (readonly [field: string, typing: ColumnTyping])[];
+  readonly members: readonly (readonly [member: string, typing: ColumnTyping])[];
+  readonly unfitPaths: ReadonlySet<string>;
+  /** Lists the rows that have a rare kind of value. A column is named by its place among `fields` and `members`. */
+  readonly rareKinds: readonly (readonly [id: number, column: number, kind: number])[];
+  readonly looks: Looks['typing'];
+}

@@ -1,0 +1,258 @@
+import { type Clock, unlessAborted } from '../../runtime/clock.ts';
+import type { FeedFacts, TableApi } from '../../table/api/table-api.ts';
+import { type Consistency, local } from '../../table/consistency.ts';
+import { noticesAbout } from '../advice/notices.ts';
+import { binaryForms } from '../binary-forms.ts';
+import { firstNotices } from '../limits.ts';
+import { definitionOf, type ReadTable, rightsChanged, type SqlClient, type StatementOptions, viewChanged } from '../parent/job.ts';
+import type { Cell, NamedColumn, NamedDescription, Settings, Statement } from '../statement.ts';
+import { type Scanned, scan } from './literals.ts';
+import { type Constant, Declined, decline, type Outline, type Plan, type Planned, type Selection } from './plan.ts';
+import { Recent } from './recent.ts';
+import { noIndex, Selecting } from './selecting.ts';
+import { TypedTable } from './typed-table.ts';
+import { isUtc } from './values.ts';
+
+/** One statement of one client. */
+export interface Asked extends StatementOptions {
+  readonly client: SqlClient;
+  /** The client's rights when the statement began. */
+  readonly rights: string;
+  readonly statement: Statement;
+  readonly isPinned: boolean;
+  /** Asks the SQL process for a plan. Without `readsTable`, it replies to a statement on a table with its outline. */
+  plan(readsTable: boolean): Promise<Planned>;
+}
+
+/** The whole result of a statement that the node has answered. */
+export interface Answered {
+  readonly columns: readonly NamedColumn[];
+  readonly rows: Cell[][];
+  readonly tables: readonly ReadTable[];
+  readonly notices: readonly string[];
+  /** The index that found the rows, or `_key`. */
+  readonly index: string | undefined;
+  checkRights(): void;
+}
+
+/** Says that the SQL process must run a statement. */
+export interface HandedOver {
+  readonly why: string;
+  /** Takes the columns of the process's result. A new process may have narrower types than the node has kept. */
+  readonly onColumns?: (columns: readonly NamedColumn[]) => void;
+}
+
+interface Kept {
+  readonly plan: Plan;
+  /** The literals that a text must have for this plan, with their places. */
+  readonly literals: readonly (readonly [place: number, value: string])[];
+  /** The `TypedTable.fingerprint` of the columns for which a `Selection` was made. */
+  readonly fingerprint?: string;
+  /** A refusal that depends on the table's rows holds only until this time. */
+  readonly untilMs?: number;
+}
+
+interface Prepared {
+  readonly plan: Selection;
+  readonly api: TableApi;
+  readonly facts: FeedFacts;
+  readonly table: TypedTable;
+}
+
+const planCharactersMax = 2_000_000;
+/** At most this many plans are kept for texts that differ only in their literals. */
+const variantsMax = 8;
+/** The node follows the writes of at most this many pairs of a table and a set of rights. */
+const tablesMax = 128;
+const refusalLastsMs = 5_000;
+const noticesMax = 20;
+const timestamptzOid = 1184;
+const noKeywords: ReadonlySet<string> = new Set();
+const settingsTexts = new WeakMap<Settings, string>();
+
+/**
+ * Answers simple statements in the node, with plans that a SQL process has made once. The plans outlast that process.
+ * See docs/adr/0055-what-a-statement-needs.md.
+ */
+export class Direct {
+  readonly #clock: Clock;
+  readonly #plans = new Recent<readonly Kept[]>(planCharactersMax);
+  readonly #tables = new Recent<TypedTable>(tablesMax, ({ rows }) => rows.close());
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Decides which way a statement takes. Returns its result if the node can answer it, and else the reason why not.
+   * Rejects only with errors that the other way would give too.
+   */
+  async run(asked: Asked): Promise<Answered | HandedOver> {
+    const { statement, client } = asked;
+    const { parameters = [], binary = [] } = statement;
+    let prepared: Prepared | Constant | undefined;
+    try {
+      const scanned = scan(statement.text) ?? decline('The statement is very long.');
+      prepared = await this.#prepare(asked, scanned);
+      const { columns, parameterTypes } = ('plan' in prepared ? prepared.plan : prepared).description;
+      if (parameters.length !== parameterTypes.length) decline('The values of the parameters are not known.');
+      const hasUtc = isUtc(statement.settings);
+      for (let i = 0; i < columns.length; i += 1) {
+        const { typeOid } = columns[i]!;
+        const isPrintable = (binary[i] ?? binary[0]) ? binaryForms.has(typeOid) : hasUtc || typeOid !== timestamptzOid;
+        if (!isPrintable) decline('The node prints times only in UTC, and only the usual types in binary form.');
+      }
+      if (!('plan' in prepared)) {
+        const checkRights = (): void => checkRightsOf(asked);
+        return { columns, rows: [[...prepared.row]], tables: [], notices: [], index: undefined, checkRights };
+      }
+      const { plan, api, facts, table } = prepared;
+      const inputs = [...parameters, ...scanned.literals];
+      const selecting = new Selecting({ plan, table, facts, inputs, isUtc: hasUtc, signal: asked.signal });
+      const { rows, positions, index } = await selecting.run();
+      const { name, topic, tableName } = api;
+      const definition = definitionOf(api);
+      const checkRights = (): void => {
+        checkRightsOf(asked);
+        if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
+      };
+      const read = { name, topic, positions, staleMs: api.facts.staleMs };
+      const notices = [...(client.noticesOf?.(name) ?? []), ...noticesOf(plan, table, inputs)];
+      return { columns, rows, tables: [api.view ? { ...read, tableName } : read], notices, index, checkRights };
+    } catch (error) {
+      if (!(error instanceof Declined)) throw error;
+      if (prepared === undefined || !('plan' in prepared)) return { why: error.message };
+      const { plan, table } = prepared;
+      const onColumns = (columns: readonly NamedColumn[]): void => {
+        if (JSON.stringify(columns) !== JSON.stringify(plan.description.columns)) table.rows.close();
+      };
+      return { why: error.message, onColumns };
+    }
+  }
+
+  /** Returns undefined if the SQL process must describe the statement. */
+  async describe(asked: Asked): Promise<NamedDescription | undefined> {
+    try {
+      const scanned = scan(asked.statement.text);
+      const prepared = scanned && (await this.#prepare({ ...asked, consistency: undefined }, scanned));
+      checkRightsOf(asked);
+      return prepared && ('plan' in prepared ? prepared.plan : prepared).description;
+    } catch (error) {
+      if (error instanceof Declined) return undefined;
+      throw error;
+    }
+  }
+
+  stop(): void {
+    this.#tables.clear();
+  }
+
+  /** Returns a plan that holds for the table as it is now. */
+  async #prepare(asked: Asked, scanned: Scanned): Promise<Prepared | Constant> {
+    const { client, rights, statement, signal } = asked;
+    if (asked.isPinned) decline('A transaction with REPEATABLE READ keeps its rows in DuckDB.');
+    if (statement.listedTypes?.size || signal.aborted) decline('The SQL process checks this statement.');
+    const { plan, fingerprint } = this.#kept(asked, scanned) ?? (await this.#outline(asked, scanned));
+    if (plan.kind === 'refusal') decline(plan.why);
+    if (plan.kind === 'constant') return plan;
+    const api = client.openTable?.(plan.table) ?? decline('The node does not serve this table by itself.');
+    const { feeds, follows } = api;
+    if (plan.kind === 'outline' && !plan.names.includes('_key') && !follows.hasIndexOn(plan.names)) decline(noIndex);
+    const consistency: Consistency = asked.consistency?.(api, [api.topic]) ?? local;
+    const reaching = feeds.reach(consistency);
+    await (consistency.level === 'local' ? reaching : unlessAborted(reaching, signal));
+    if (signal.aborted) decline('The statement was canceled.');
+    const facts = await feeds.facts();
+    if (hasGaps(facts)) decline('The table is empty, or lacks records or values.');
+    const table = this.#tables.get(`${rights}\0${plan.table}`);
+    const isCurrent = table !== undefined && follows.isServedBy(table.rows) && (await table.catchUp(facts));
+    if (isCurrent && plan.kind === 'selection' && fingerprint === table.fingerprint) return { plan, api, facts, table };
+    return this.#plan(asked, scanned, plan, api, facts);
+  }
+
+  async #outline(asked: Asked, scanned: Scanned): Promise<Kept> {
+    const { plan } = await asked.plan(false);
+    const kept = { plan, literals: plan.kind === 'constant' ? [...scanned.literals.entries()] : [] };
+    this.#keep(asked, scanned, kept);
+    return kept;
+  }
+
+  async #plan(
+    asked: Asked,
+    scanned: Scanned,
+    { table: name }: Outline | Selection,
+    api: TableApi,
+    facts: FeedFacts,
+  ): Promise<Prepared> {
+    checkRightsOf(asked);
+    // Follow the writes from now on, so that none falls between the process's reading and the node's.
+    const rows = api.follows.open();
+    let table: TypedTable | undefined;
+    try {
+      const { plan, typing } = await asked.plan(true);
+      if (plan.kind !== 'selection' || typing === undefined) {
+        const why = plan.kind === 'refusal' ? plan.why : 'Some rows cannot be decoded, or the table is being copied.';
+        const untilMs = this.#clock.monotonicMs() + refusalLastsMs;
+        this.#keep(asked, scanned, { plan: { kind: 'refusal', why }, literals: [], untilMs });
+        return decline(why);
+      }
+      const fresh = new TypedTable(name, rows, facts, typing);
+      const { fingerprint } = fresh;
+      // Other statements may be using the earlier object, which closing would hand to DuckDB.
+      const earlier = this.#tables.get(`${asked.rights}\0${name}`);
+      table = earlier?.fingerprint === fingerprint && api.follows.isServedBy(earlier.rows) ? earlier : fresh;
+      if (table === fresh) this.#tables.set(`${asked.rights}\0${name}`, fresh, 1);
+      const literals = plan.fixedLiterals.map((place) => [place, scanned.literals[place]!] as const);
+      // A prepared statement runs with the types that PostgreSQL has inferred for its parameters.
+      const inferred = { ...asked.statement, parameterTypes: plan.description.parameterTypes };
+      for (const statement of [asked.statement, inferred]) {
+        this.#keep({ ...asked, statement }, scanned, { plan, literals, fingerprint });
+      }
+      if (!(await table.catchUp(facts))) decline('The columns of the table have just changed.');
+      return { plan, api, facts, table };
+    } finally {
+      if (table?.rows !== rows) rows.close();
+    }
+  }
+
+  #kept(asked: Asked, scanned: Scanned): Kept | undefined {
+    const kept = this.#plans.get(keyOf(asked, scanned))?.find((each) => serves(each, scanned));
+    return kept?.untilMs !== undefined && kept.untilMs < this.#clock.monotonicMs() ? undefined : kept;
+  }
+
+  #keep(asked: Asked, scanned: Scanned, kept: Kept): void {
+    const key = keyOf(asked, scanned);
+    const others = this.#plans.get(key)?.filter((each) => !serves(each, scanned)) ?? [];
+    this.#plans.set(key, [kept, ...others].slice(0, variantsMax));
+  }
+}
+
+function keyOf({ rights, statement: { settings, parameterTypes = [] } }: Asked, { template }: Scanned): string {
+  let text = settings === undefined ? '{}' : settingsTexts.get(settings);
+  if (text === undefined) {
+    text = JSON.stringify(settings);
+    settingsTexts.set(settings!, text);
+  }
+  return `${rights}\0${text}\0${parameterTypes}\0${template}`;
+}
+
+function serves(kept: Kept, { literals }: Scanned): boolean {
+  return kept.literals.every(([place, value]) => literals[place] === value);
+}
+
+function checkRightsOf({ client, rights }: Asked): void {
+  if (client.rights() !== rights) throw rightsChanged();
+}
+
+/** Whether the table has notices or columns that do not follow from its rows. */
+function hasGaps({ completeSince = 'beginning', unavailable, keylessCount, expectedFields }: FeedFacts): boolean {
+  return completeSince !== 'beginning' || unavailable.length > 0 || keylessCount > 0 || expectedFields !== undefined;
+}
+
+function noticesOf({ uses }: Selection, { shape, notices }: TypedTable, inputs: readonly Cell[]): readonly string[] {
+  const tableNames = new Map(uses.map(({ tableOid }) => [tableOid, shape.name]));
+  // Only texts cause notices, and their binary form is the text itself.
+  const parameters = inputs.map((cell) => (cell instanceof Uint8Array ? Buffer.from(cell).toString() : cell));
+  const aboutUses = noticesAbout({ ofColumns: uses, keywords: noKeywords }, { tables: [shape], tableNames, parameters });
+  return [...aboutUses, ...firstNotices(notices, noticesMax)];
+}

@@ -1,0 +1,88 @@
+// The plans by which the node answers simple statements without a SQL process. They are plain data, because the
+// process makes them. See docs/adr/0055-what-a-statement-needs.md.
+
+import type { Use } from '../advice/column-uses.ts';
+import type { TableTyping } from '../copy/typing.ts';
+import type { Ordering, Sign } from '../needs/needs.ts';
+import type { NamedColumn, NamedDescription } from '../statement.ts';
+
+/** A value, or an array of values, that a statement compares a column with, or that limits its rows. */
+export interface Operand {
+  readonly typeOid: number;
+  /** The value's place among the *inputs* of a run, which are the parameters and then the literals of the text. */
+  readonly input?: number;
+  /** The value in PostgreSQL's text form, if it is no input. */
+  readonly text?: string | null;
+}
+
+/** A condition with SQL's meaning. A comparison holds if it holds for one of the values. */
+export type Test<Values = readonly Operand[]> =
+  | { readonly kind: 'and' | 'or'; readonly parts: readonly Test<Values>[] }
+  | { readonly kind: Sign; readonly column: number; readonly values: Values }
+  | { readonly kind: 'null' | 'notNull'; readonly column: number };
+
+/** Says how to answer a statement from one table. Columns are named by their places in the table. */
+export interface Selection {
+  readonly kind: 'selection';
+  readonly table: string;
+  readonly description: NamedDescription;
+  readonly outputs: readonly number[];
+  /** Lists all columns that the statement reads. */
+  readonly columns: readonly number[];
+  /** A row must pass all of these tests. */
+  readonly tests: readonly Test[];
+  readonly order: readonly Ordering[];
+  readonly limit: Operand | undefined;
+  readonly offset: Operand | undefined;
+  /** The uses of columns that may cause a notice. They number the inputs from 1, as if all were parameters. */
+  readonly uses: readonly Use[];
+  /** The places of the literals that are no operands. The plan serves only texts in which these stay the same. */
+  readonly fixedLiterals: readonly number[];
+}
+
+export interface Constant {
+  readonly kind: 'constant';
+  readonly description: NamedDescription;
+  readonly row: readonly (string | null)[];
+}
+
+/** Says that a statement has a simple form, and which names of columns could lead to an index. */
+export interface Outline {
+  readonly kind: 'outline';
+  readonly table: string;
+  readonly names: readonly string[];
+}
+
+export interface Refusal {
+  readonly kind: 'refusal';
+  /** A sentence that says why the node does not answer the statement itself. */
+  readonly why: string;
+}
+
+export type Plan = Selection | Constant | Outline | Refusal;
+
+/** The reply of the SQL process. A `Selection` comes with the columns for which it was made. */
+export interface Planned {
+  readonly plan: Plan;
+  readonly typing?: TableTyping;
+}
+
+/** What the SQL process knows about the query of an EXPLAIN. */
+export interface Explained {
+  /** The query, with spaces in place of the words before it. */
+  readonly text: string;
+  readonly parameterTypes: readonly number[];
+  /** The lines that say what the query needs of its tables. There are none if it has no table. */
+  readonly needs: readonly string[];
+}
+
+export const explainColumns: readonly NamedColumn[] = [
+  { name: 'QUERY PLAN', typeOid: 25, typeSize: -1, typeModifier: -1, typeName: 'text' },
+];
+
+/** Hands a statement to the SQL process. The message is a sentence that says why. No client gets it as an error. */
+export class Declined extends Error {}
+
+export function decline(why: string): never {
+  throw new Declined(why);
+}

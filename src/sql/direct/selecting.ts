@@ -1,0 +1,249 @@
+// Finds the rows of a `Selection`. The table's query only has to lose no row, because each row that it finds is tested
+// and sorted again with SQL's meaning.
+
+import { comparableText, parseTime } from '../../formats/times/time.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { withCommas } from '../../runtime/with-commas.ts';
+import type { FeedFacts, RowPage } from '../../table/api/table-api.ts';
+import type { Ordering, Sign } from '../needs/needs.ts';
+import type { Cell } from '../statement.ts';
+import { decline, type Operand, type Selection, type Test } from './plan.ts';
+import type { Row, TypedTable } from './typed-table.ts';
+import { compare, valuesOf } from './values.ts';
+
+type BoundTest = Test<readonly string[]>;
+
+export interface SelectingOptions {
+  readonly plan: Selection;
+  readonly table: TypedTable;
+  readonly facts: FeedFacts;
+  /** The statement's parameters, and then its literals. */
+  readonly inputs: readonly Cell[];
+  readonly isUtc: boolean;
+  readonly signal: AbortSignal;
+}
+
+export interface Selected {
+  readonly rows: Cell[][];
+  readonly positions: readonly number[];
+  /** The index that found the rows, or `_key`. It is undefined if the planner has preferred to read all rows. */
+  readonly index: string | undefined;
+}
+
+interface Found extends Omit<Selected, 'rows'> {
+  /** The rows that pass the tests, in the statement's order. */
+  readonly rows: Row[];
+}
+
+/** The node reads at most this many rows for one statement, and looks up at most `keysMax` keys. */
+const rowsMax = 1_000;
+const keysMax = 100;
+/** With several sort columns, the first query asks for this many more rows, to get all that tie in the first. */
+const spareRows = 4;
+/** A query sorts by the first 1,024 bytes of a text, which hold at least this many characters. */
+const sortedLengthMax = 250;
+
+const holds: Readonly<Record<Sign, (order: number) => boolean>> = {
+  '=': (order) => order === 0,
+  '<>': (order) => order !== 0,
+  '<': (order) => order < 0,
+  '<=': (order) => order <= 0,
+  '>': (order) => order > 0,
+  '>=': (order) => order >= 0,
+};
+const operators = { '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte' } as const;
+
+/** One run of a `Selection`. Its constructor and `run` throw `Declined` unless the result is surely DuckDB's. */
+export class Selecting {
+  readonly #options: SelectingOptions;
+  readonly #tests: readonly BoundTest[];
+  readonly #offset: number;
+  /** The number of rows up to the last one that the statement returns. */
+  readonly #end: number;
+
+  constructor(options: SelectingOptions) {
+    const { tests, limit, offset } = options.plan;
+    this.#options = options;
+    this.#tests = tests.map((test) => this.#bind(test));
+    this.#offset = this.#countOf(offset) ?? 0;
+    this.#end = this.#offset + (this.#countOf(limit) ?? Number.POSITIVE_INFINITY);
+  }
+
+  async run(): Promise<Selected> {
+    const { plan, table } = this.#options;
+    const keys = this.#tests.find((test) => test.kind === '=' && table.columns[test.column]!.name === '_key');
+    const { rows, positions, index } = await (keys?.kind === '=' ? this.#byKeys(keys.values) : this.#byIndex());
+    const printed = ({ values }: Row): Cell[] =>
+      plan.outputs.map((place) => (values[place] === null ? null : table.columns[place]!.print(values[place]!)));
+    return { rows: rows.slice(this.#offset, this.#end).map(printed), positions, index };
+  }
+
+  #valuesOf({ typeOid, input, text }: Operand): string[] {
+    return valuesOf(typeOid, input === undefined ? text! : this.#options.inputs[input]!, this.#options.isUtc);
+  }
+
+  #bind(test: Test): BoundTest {
+    if ('parts' in test) return { kind: test.kind, parts: test.parts.map((part) => this.#bind(part)) };
+    if (!('values' in test)) return test;
+    const values: string[] = [];
+    for (const operand of test.values) values.push(...this.#valuesOf(operand));
+    if (values.length > rowsMax) decline(`A list has more than ${withCommas(rowsMax)} values.`);
+    return { kind: test.kind, column: test.column, values };
+  }
+
+  #countOf(operand: Operand | undefined): number | undefined {
+    const [count] = operand === undefined ? [] : this.#valuesOf(operand);
+    if (count === undefined) return undefined;
+    return /^\d{1,9}$/.test(count) ? Number(count) : decline('LIMIT or OFFSET is negative or very large.');
+  }
+
+  async #byKeys(keys: readonly string[]): Promise<Found> {
+    if (keys.length > keysMax) decline(`The statement names more than ${keysMax} keys.`);
+    const pages: RowPage[] = [];
+    let bytes = 0;
+    // Without a key, any look-up gives the positions, and its rows fail the test.
+    for (const key of keys.length === 0 ? [''] : new Set(keys)) {
+      const page = (await this.#options.table.rows.withKey(key)) ?? changed();
+      bytes += page.rows.bytes.length;
+      if (bytes > 2 ** 20) tooMany();
+      if (pages.push(page) > 1) checkMoment(pages[0]!, page);
+    }
+    return { rows: this.#sorted(byId(await this.#read(pages))), positions: pages[0]!.positions, index: '_key' };
+  }
+
+  async #byIndex(): Promise<Found> {
+    const { plan, table } = this.#options;
+    if (table.columns.some(({ name }) => name === '_value')) decline('Some values of the table are not objects.');
+    const where = this.#filterOf({ kind: 'and', parts: this.#tests }) ?? '{}';
+    const [first, second] = plan.order;
+    const field = first && this.#end + spareRows < rowsMax ? table.columns[first.column]!.field : undefined;
+    if (field === undefined) {
+      const page = await this.#page({ where, limit: rowsMax }, true);
+      return { ...page, rows: this.#sorted(byId(await this.#read([page]))) };
+    }
+    // The query sorts by the first column only. The others may be ones that it cannot sort as SQL does.
+    const sort = [first!.isDescending ? `-${field}` : field];
+    for (const limit of [Math.max(1, this.#end) + (second === undefined ? 0 : spareRows), rowsMax]) {
+      const page = await this.#page({ where, sort, limit }, false);
+      const read = await this.#read([page]);
+      const rows = this.#sorted(read);
+      const isEnough = page.isWhole || (this.#reachesEnd(rows, read.at(-1)) && !(await this.#missesNulls(where, page)));
+      if (isEnough) return { ...page, rows };
+    }
+    return tooMany();
+  }
+
+  /** Whether no row that follows `last` in the query's order can be among the first rows in the statement's order. */
+  #reachesEnd(rows: readonly Row[], last: Row | undefined): boolean {
+    const { order } = this.#options.plan;
+    const end = rows[Math.max(0, this.#end - 1)];
+    if (end === undefined || (last!.values[order[0]!.column]?.length ?? 0) > sortedLengthMax) return false;
+    return order.length === 1 || this.#compare(order[0]!, end, last!) < 0;
+  }
+
+  /**
+   * Whether the statement wants NULLs at another end than the query puts them, and a match has one. A query sorts a
+   * missing field lowest, and SQL by default highest.
+   */
+  async #missesNulls(where: string, page: RowPage): Promise<boolean> {
+    const { column, isDescending, hasNullsFirst } = this.#options.plan.order[0]!;
+    if (hasNullsFirst !== isDescending) return false;
+    if (this.#tests.some((test) => 'column' in test && test.column === column && test.kind !== 'null')) return false;
+    const nulls = `{"$and":[${where},${this.#filterOf({ kind: 'null', column })}]}`;
+    const probe = await this.#page({ where: nulls, limit: 1 }, false);
+    checkMoment(page, probe);
+    return probe.rows.ids.length > 0 || !probe.isWhole;
+  }
+
+  async #page(texts: { where: string; sort?: string[]; limit: number }, needsAll: boolean): Promise<RowPage> {
+    const { table, signal } = this.#options;
+    const page = await table.rows.matching(texts, needsAll, signal).catch((error: unknown) => {
+      if (error instanceof BitacoraError) decline(`The table's query has failed with ${error.code}.`);
+      throw error;
+    });
+    if (page === 'no index') decline(noIndex);
+    return page === 'too many' ? tooMany() : (page ?? changed());
+  }
+
+  async #read(pages: readonly RowPage[]): Promise<Row[]> {
+    const { plan, table, facts } = this.#options;
+    if (!(table.rows.hasChanges ? await table.catchUp(facts) : table.rows.isOpen)) changed();
+    if (pages.length === 1) return table.read(pages[0]!.rows, plan.columns);
+    return pages.flatMap(({ rows }) => table.read(rows, plan.columns));
+  }
+
+  /** Returns the rows that pass the tests, in the statement's order. Rows that tie keep their order. */
+  #sorted(rows: readonly Row[]): Row[] {
+    const { order } = this.#options.plan;
+    const passing = rows.filter((row) => this.#tests.every((test) => this.#passes(test, row)));
+    if (order.length === 0) return passing;
+    return passing.sort((a, b) => order.reduce((found, by) => found || this.#compare(by, a, b), 0));
+  }
+
+  #compare({ column, isDescending, hasNullsFirst }: Ordering, { values: these }: Row, { values: those }: Row): number {
+    const a = these[column] ?? null;
+    const b = those[column] ?? null;
+    if (a === null || b === null) return a === b ? 0 : (a === null) === hasNullsFirst ? -1 : 1;
+    return compare(this.#options.table.columns[column]!.family!, a, b) * (isDescending ? -1 : 1);
+  }
+
+  #passes(test: BoundTest, row: Row): boolean {
+    if ('parts' in test) return test.parts[test.kind === 'and' ? 'every' : 'some']((part) => this.#passes(part, row));
+    const value = row.values[test.column] ?? null;
+    if (!('values' in test)) return (value === null) === (test.kind === 'null');
+    const { family } = this.#options.table.columns[test.column]!;
+    return value !== null && test.values.some((other) => holds[test.kind](compare(family!, value, other)));
+  }
+
+  /** Returns the JSON of a filter that matches at least the rows which pass the test, or undefined for all rows. */
+  #filterOf(test: BoundTest): string | undefined {
+    if ('parts' in test) {
+      const all = test.parts.map((part) => this.#filterOf(part));
+      const parts = all.filter((part) => part !== undefined);
+      if (parts.length === 0 || (test.kind === 'or' && parts.length < all.length)) return undefined;
+      return parts.length === 1 ? parts[0] : `{"$${test.kind}":[${parts}]}`;
+    }
+    const { field, family } = this.#options.table.columns[test.column]!;
+    if (field === undefined) return undefined;
+    const operand = !('values' in test)
+      ? `"${test.kind === 'null' ? '$eq' : '$ne'}":null`
+      : family === 'time' && test.values.length > 0
+        ? timeOperators(test.kind, test.values)
+        : plainOperators(test.kind, family === 'text' ? test.values.map((text) => JSON.stringify(text)) : test.values);
+    return operand && `{${JSON.stringify(field)}:{${operand}}}`;
+  }
+}
+
+export const noIndex = 'Neither _key nor an index leads to the rows.';
+
+function plainOperators(sign: Sign, values: readonly string[]): string {
+  if (sign === '=' || values.length === 0) return `"$in":[${values}]`;
+  return sign === '<>' ? `"$nin":[null,${values}]` : `"${operators[sign]}":${values[0]}`;
+}
+
+/** SQL cuts a time to microseconds, so each of its values stands for a range of a filter's nanoseconds. */
+function timeOperators(sign: Sign, values: readonly string[]): string | undefined {
+  if (sign === '<>') return undefined;
+  const sorted = values.toSorted();
+  const from = `"${sorted[0]}Z"`;
+  const to = `"${comparableText({ form: 'zoned', nanos: parseTime(sorted.at(-1)!)!.nanos + 999n })}"`;
+  if (sign === '=') return `"$gte":${from},"$lte":${to}`;
+  return `"${operators[sign]}":${sign === '<' || sign === '>=' ? from : to}`;
+}
+
+/** A new copy in DuckDB has its rows in this order, which shows where a statement leaves the order open. */
+function byId(rows: Row[]): Row[] {
+  return rows.length < 2 ? rows : rows.sort((a, b) => a.id - b.id);
+}
+
+function checkMoment(first: RowPage, second: RowPage): void {
+  if (`${first.positions}` !== `${second.positions}`) changed();
+}
+
+function changed(): never {
+  return decline('The table has changed while the node read it, or a row is very large.');
+}
+
+function tooMany(): never {
+  return decline(`The node would have to read more than ${withCommas(rowsMax)} rows or 1 MiB.`);
+}

@@ -1,0 +1,120 @@
+import { createHash } from 'node:crypto';
+import { nextQueryTurn } from '../../runtime/turns.ts';
+import { type FeedFacts, type FollowedRows, noRowId, type RowBatch } from '../../table/api/table-api.ts';
+import { textsOf } from '../copy/cells.ts';
+import { type ReadColumn, RowReader } from '../copy/row-reader.ts';
+import type { TableShape } from '../copy/shape.ts';
+import type { TableTyping } from '../copy/typing.ts';
+import { decline } from './plan.ts';
+import { type CellForm, cellFormOf, type Family, familyOfColumn } from './values.ts';
+
+export interface TypedColumn extends ReadColumn, CellForm {
+  readonly family: Family | undefined;
+  /** The column's field, if filters and sorts see the same values in it as SQL does. */
+  readonly field: string | undefined;
+}
+
+export interface Row {
+  readonly id: number;
+  /** The normal forms of the values, by the places of their columns. Only the requested columns have one. */
+  readonly values: (string | null)[];
+}
+
+/**
+ * A table with the columns that a SQL process has found. The node types each later write as that process would, and
+ * closes this object as soon as one changes a column or a notice.
+ */
+export class TypedTable {
+  readonly rows: FollowedRows;
+  readonly shape: TableShape;
+  readonly columns: readonly TypedColumn[];
+  readonly notices: readonly string[];
+  /** Two tables with the same fingerprint can use the same plans. */
+  readonly fingerprint: string;
+  readonly #reader: RowReader;
+  readonly #unfilledFields: readonly string[];
+  readonly #summary: string;
+
+  /** `rows` must have been opened before the SQL process began to read the rows of which `typing` tells. */
+  constructor(name: string, rows: FollowedRows, facts: FeedFacts, typing: TableTyping) {
+    const reader = new RowReader(facts);
+    reader.typing = typing;
+    const { columns, widened } = reader;
+    const contents = reader.contentsOf(name, facts.unfilledFields);
+    this.rows = rows;
+    this.#reader = reader;
+    this.#unfilledFields = facts.unfilledFields;
+    this.shape = { name, columns, contents };
+    this.notices = reader.noticesFor(name);
+    this.columns = columns.map((column) => {
+      const family = familyOfColumn(column.type);
+      const { field = '', isRounded } = contents.fieldIn(column.name) ?? {};
+      // A filter reads dots and a leading `$` in a name, and a sort a leading `-`. A UUID has several spellings.
+      const isPlain = /^[^$.-][^.]*$/.test(field) && family !== undefined && family !== 'uuid';
+      const isAlike = isPlain && !reader.unfitPaths.has(field) && !widened.some((each) => each.name === column.name);
+      const form = cellFormOf(column.cellType ?? column.type);
+      return isRounded
+        ? { ...column, ...form, read: () => decline('A column has rounded its numbers.'), family, field: undefined }
+        : { ...column, ...form, family, field: isAlike ? field : undefined };
+    });
+    this.#summary = this.#summarise();
+    this.fingerprint = createHash('sha256').update(`${this.#summary}${facts.unfilledFields}`).digest('base64');
+  }
+
+  /** Types the rows that have changed, a few in each turn. Resolves with whether the columns are still the same. */
+  async catchUp({ unfilledFields }: FeedFacts): Promise<boolean> {
+    const { rows } = this;
+    if (`${unfilledFields}` !== `${this.#unfilledFields}`) rows.close();
+    while (rows.isOpen && rows.hasChanges) {
+      if (!this.#takeChanges()) rows.close();
+      else if (rows.hasChanges) await nextQueryTurn();
+    }
+    return rows.isOpen;
+  }
+
+  /** Returns some columns of the rows. Call `catchUp` after fetching the rows, so that they surely fit the columns. */
+  read(batch: RowBatch, places: readonly number[]): Row[] {
+    const rows = batch.ids.map((id): Row => ({ id, values: [] }));
+    if (rows.length === 0) return rows;
+    try {
+      // The reader has counted these rows already, so they pass without their ids.
+      if (!this.#read({ ...batch, ids: rows.map(() => noRowId) }, true)) decline('A row cannot be decoded.');
+      for (const place of places) {
+        const { cells, read } = this.columns[place]!;
+        const texts = textsOf(cells.take(rows.length));
+        for (let i = 0; i < rows.length; i += 1) rows[i]!.values[place] = texts[i] === null ? null : read(texts[i]!);
+      }
+      return rows;
+    } finally {
+      for (const { cells } of this.columns) cells.clear();
+    }
+  }
+
+  #takeChanges(): boolean {
+    const reader = this.#reader;
+    const changes = this.rows.takeChanges();
+    for (const id of changes?.ids ?? []) reader.forget(id);
+    if (changes === undefined || !this.#read(changes.rows, false)) return false;
+    if (!this.rows.hasChanges) reader.narrow();
+    return this.#summarise() === this.#summary;
+  }
+
+  /** Returns false if a row cannot be decoded. */
+  #read(batch: RowBatch, keepsCells: boolean): boolean {
+    const bytes = Buffer.from(batch.bytes.buffer, batch.bytes.byteOffset, batch.bytes.length);
+    return batch.forms.every((form, i) => {
+      const isRead = form !== 'partial' && this.#reader.read(batch, bytes, i, keepsCells ? i : -1);
+      this.#reader.forget(noRowId);
+      return isRead;
+    });
+  }
+
+  /** Returns a text with all that a plan or its notices take from the reader, apart from the sample of values. */
+  #summarise(): string {
+    const reader = this.#reader;
+    const { name, contents } = this.shape;
+    const columns = reader.columns.map((column) => [column.name, column.type, contents!.fieldIn(column.name)]);
+    const widened = reader.widened.map((column) => column.name);
+    return JSON.stringify([columns, widened, reader.noticesFor(name), [...reader.unfitPaths]]);
+  }
+}

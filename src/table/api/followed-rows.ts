@@ -1,0 +1,189 @@
+import { parseQuery, type QueryTexts, typedQuery } from '../../query/query.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import { stretchesOf } from '../execute/paths/stretches.ts';
+import { pageBytesMax, type QueryResult } from '../execute/result.ts';
+import { rowOf } from '../execute/search.ts';
+import type { Table } from '../table.ts';
+import type { View } from '../view.ts';
+import { ApiGroup } from './api-group.ts';
+import { RowFeed } from './feeds.ts';
+import { BatchWriter, type RowBatch, type StoredRow } from './row-batch.ts';
+
+/** Some rows of one moment. */
+export interface RowPage {
+  readonly rows: RowBatch;
+  readonly positions: readonly number[];
+  /** Whether the page has all matches. */
+  readonly isWhole: boolean;
+  readonly index: string | undefined;
+}
+
+export interface RowChanges {
+  /** The ids of the rows that have changed, or are gone. */
+  readonly ids: readonly number[];
+  /** The values that the rows have had since. A value that has already been replaced has the id `noRowId`. */
+  readonly rows: RowBatch;
+}
+
+export const noRowId = -1;
+
+/** `FollowedRows` closes itself if more changes than this wait, or if the replaced values take more memory. */
+const changesMax = 10_000;
+const replacedBytesMax = 1024 * 1024;
+const replacedRowBytes = 128;
+/** One call of `takeChanges` ends at the first of these limits. */
+const takenRowsMax = 256;
+const takenBytesMax = 128 * 1024;
+
+/** Serves a reader in the node that looks up a few rows at a time, and has to see every value that is written. */
+export class FollowApi extends ApiGroup {
+  /** Call `FeedApi.reach` first. The caller has to close the result. */
+  open(): FollowedRows {
+    return new FollowedRows(this.table, this.rights.readable);
+  }
+
+  /** Whether `rows` is open, and has the rows that this client may read. */
+  isServedBy(rows: FollowedRows): boolean {
+    return rows.serves(this.table, this.rights.readable);
+  }
+
+  hasIndexOn(fields: readonly string[]): boolean {
+    return this.table.indexes?.all.some((index) => index.fields.some((field) => fields.includes(field))) ?? false;
+  }
+}
+
+/** Finds rows of a view by their key or through an index, and collects their changes. A write only marks its row. */
+export class FollowedRows {
+  /** The table, or undefined once this object is closed. */
+  #table: Table | undefined;
+  readonly #view: View;
+  /** The feed finds rows by their keys, and knows when the table shows its rows in another way. It sends no passes. */
+  readonly #feed: RowFeed;
+  readonly #stopListening: () => void;
+  readonly #changed = new Set<number>();
+  /** The values that were written and replaced again before `takeChanges` came to them. */
+  #replaced: (readonly [row: StoredRow, contentType: string | undefined])[] = [];
+  #replacedBytes = 0;
+
+  constructor(table: Table, view: View) {
+    const close = (): void => this.close();
+    this.#table = table;
+    this.#view = view;
+    this.#feed = new RowFeed(table, view);
+    this.#stopListening = table.store.listeners.add({
+      rowChanging: (id) => void (this.#changed.has(id) && this.#keepReplaced(id)),
+      rowChanged: (id) => void (this.#changed.add(id).size > changesMax && close()),
+      invalidated: close,
+      cleared: close,
+      withdrawn: close,
+    });
+  }
+
+  serves(table: Table, view: View): boolean {
+    return this.#feed.serves(table, view);
+  }
+
+  get isOpen(): boolean {
+    return this.#table !== undefined && this.serves(this.#table, this.#view);
+  }
+
+  get hasChanges(): boolean {
+    return this.#changed.size > 0 || this.#replaced.length > 0;
+  }
+
+  close(): void {
+    if (this.#table === undefined) return;
+    this.#table = undefined;
+    this.#stopListening();
+    this.#feed.close();
+    this.#changed.clear();
+    this.#replaced = [];
+  }
+
+  /** Returns the next few changes. Returns undefined if a row is very large, or if its schema has yet to be fetched. */
+  takeChanges(): RowChanges | undefined {
+    if (this.#table === undefined) return undefined;
+    const writer = new BatchWriter(this.#table.format, this.#view);
+    const ids: number[] = [];
+    for (let count = 0; count < takenRowsMax && writer.byteLength < takenBytesMax && this.hasChanges; count += 1) {
+      const replaced = this.#replaced.pop();
+      if (replaced !== undefined) {
+        this.#replacedBytes -= replacedRowBytes + replaced[0].valueEnd;
+        if (!add(writer, noRowId, ...replaced)) return undefined;
+        continue;
+      }
+      const id = this.#changed.values().next().value!;
+      this.#changed.delete(id);
+      ids.push(id);
+      const entry = this.#rowOf(id);
+      if (entry !== undefined && !add(writer, id, entry, contentTypeOf(entry))) return undefined;
+    }
+    return { ids, rows: writer.batch };
+  }
+
+  /** Returns the rows whose key, as responses show it, is `text`. Returns undefined if this object is closed. */
+  async withKey(text: string): Promise<RowPage | undefined> {
+    const found = await this.#feed.find(text);
+    return found && { rows: found.rows, positions: found.moment.positions, isWhole: true, index: undefined };
+  }
+
+  /**
+   * Runs a query on this node's memory as it is, and rejects as a query does. Returns `no index` without reading a row
+   * if no index helps, and `too many` if `needsAll` is set and one page cannot hold the matches. Returns undefined if
+   * the rows of the page cannot be decoded at once.
+   */
+  async matching(
+    texts: QueryTexts,
+    needsAll: boolean,
+    signal: AbortSignal,
+  ): Promise<RowPage | 'no index' | 'too many' | undefined> {
+    const table = this.#table;
+    if (table === undefined) return undefined;
+    const format = table.format.value;
+    const query = this.#view.ask(typedQuery(parseQuery(texts), format.types));
+    let result = table.kind.hasRecords ? undefined : table.queryAtOnce(query);
+    if (result === undefined && stretchesOf(query, format, table.indexes!.all) === undefined) return 'no index';
+    result ??= await table.query(query, { level: 'local', signal });
+    return needsAll && result.after !== undefined ? 'too many' : this.#pageOf(result);
+  }
+
+  #pageOf({ entries, after, positions, index }: QueryResult): RowPage | undefined {
+    if (this.#table === undefined) return undefined;
+    const { store, format } = this.#table;
+    const writer = new BatchWriter(format, this.#view);
+    for (const [key, { partition, offset }] of entries) {
+      const found = store.keysWithHash(store.hashOf(key, 0, key.length), 0).find((each) => each.key.equals(key));
+      const entry = found && this.#rowOf(found.id);
+      if (entry?.offset !== offset || entry.partition !== partition) return undefined;
+      if (!add(writer, found!.id, entry, contentTypeOf(entry))) return undefined;
+    }
+    return { rows: writer.batch, positions, isWhole: after === undefined, index };
+  }
+
+  /** Returns the row even if it has expired meanwhile. */
+  #rowOf(id: number): EntryCursor | undefined {
+    return this.#table && rowOf(this.#table.store.rows!, this.#view, id, 0);
+  }
+
+  #keepReplaced(id: number): void {
+    const entry = this.#rowOf(id);
+    if (entry === undefined) return;
+    const { keyText, valueStart, valueEnd, partition, offset, timestampMs, droppableAtMs } = entry;
+    this.#replacedBytes += replacedRowBytes + valueEnd - valueStart;
+    if (this.#replacedBytes > replacedBytesMax) return void this.close();
+    const chunk = { bytes: Buffer.from(entry.chunk.bytes.subarray(valueStart, valueEnd)) };
+    const place = { partition, offset, timestampMs, droppableAtMs };
+    const row = { keyText, chunk, valueStart: 0, valueEnd: chunk.bytes.length, ...place };
+    this.#replaced.push([row, contentTypeOf(entry)]);
+  }
+}
+
+/** Returns false if the row is very large, or if its schema has yet to be fetched. */
+function add(writer: BatchWriter, id: number, row: StoredRow, contentType: string | undefined): boolean {
+  if (row.valueEnd - row.valueStart > pageBytesMax) return false;
+  return typeof writer.add(id, row, contentType) === 'boolean' && writer.byteLength <= 4 * pageBytesMax;
+}
+
+function contentTypeOf({ chunk, hasContentType, contentTypeStart, contentTypeEnd }: EntryCursor): string | undefined {
+  return hasContentType ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd) : undefined;
+}

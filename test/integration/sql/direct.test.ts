@@ -1,0 +1,331 @@
+import { expect } from 'chai';
+import { NamedView } from '../../../src/query/named-view.ts';
+import { Metrics } from '../../../src/runtime/metrics.ts';
+import { binaryForms } from '../../../src/sql/binary-forms.ts';
+import { Pins, type RunOptions, type SqlClient, SqlService } from '../../../src/sql/service.ts';
+import { SqlError } from '../../../src/sql/sql-error.ts';
+import type { Statement } from '../../../src/sql/statement.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
+import { linearizable } from '../../../src/table/consistency.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { runCount } from '../../support/generators/counts.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
+import { sqlProcessesOf } from '../../support/nodes/sql-processes.ts';
+import { Random } from '../../support/protocol/mutations.ts';
+import { CopiedTopic, readerOf, type TopicOptions } from '../../support/rigs/copy-rig.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
+import { wrapped } from '../../support/samples/connect-records.ts';
+import { until } from '../../support/until.ts';
+
+describe('statements that the node answers itself', function () {
+  this.timeout(120_000);
+  const idleMs = 600_000;
+  const clock = new FakeClock();
+  const { signal } = new AbortController();
+  const topics = new Map<string, CopiedTopic>();
+  const started: CopiedTopic[] = [];
+  let sql: SqlService;
+  let prefix = '';
+
+  const apiOf = (name: string): TableApi => {
+    const { table } = topics.get(name)!;
+    return new TableApi(table, prefix ? readerOf(prefix) : undefined, undefined, undefined, table.views.get(name));
+  };
+  /** Without `openTable`, every statement on a table takes DuckDB's way. */
+  const viaDuck: SqlClient = {
+    rights: () => `prefix ${prefix}`,
+    view: (name) => (topics.get(name)?.table.views.has(name) ? apiOf(name) : undefined),
+    tables: async () => [...topics.keys()].map((name) => ({ name, isOpen: true })),
+    table: async (name) => apiOf(name),
+  };
+  const viaNode: SqlClient = { ...viaDuck, openTable: apiOf };
+
+  async function open(name: string, indexes: string[][], options: TopicOptions = {}): Promise<CopiedTopic> {
+    const topic = new CopiedTopic(name, { ...options, table: { ...options.table, indexes } });
+    started.push(topic);
+    topics.set(name, topic);
+    await topic.table.run();
+    await until(() => topic.table.isReadyHere && topic.table.indexes!.all.every(({ isBuilt }) => isBuilt));
+    return topic;
+  }
+
+  async function outcomeOf(client: SqlClient, statement: Statement, more: Partial<RunOptions> = {}) {
+    try {
+      const result = await sql.run(client, statement, { signal, consistency: () => linearizable, ...more });
+      const rows = [];
+      for (let batch = await result.next(); batch; batch = await result.next()) rows.push(...batch);
+      const { columns, notices, tables, isWhole = false } = result;
+      return { isDirect: isWhole, seen: { columns, notices, tables, rows } };
+    } catch (error) {
+      if (!(error instanceof SqlError)) throw error;
+      return { isDirect: false, seen: { fault: error.fault } };
+    }
+  }
+
+  /** Asserts that both ways give the same, and returns whether the node has answered. */
+  async function compare(text: string, more: Partial<Statement> = {}): Promise<boolean> {
+    const statement = { text, ...more };
+    const ours = await outcomeOf(viaNode, statement);
+    const theirs = await outcomeOf(viaDuck, statement);
+    if (!text.includes('order by')) for (const { seen } of [ours, theirs]) seen.rows?.sort();
+    expect(ours.seen, JSON.stringify(statement)).to.deep.equal(theirs.seen);
+    return ours.isDirect;
+  }
+  const rowsOf = async (text: string, ...parameters: string[]) =>
+    (await outcomeOf(viaNode, { text, parameters })).seen.rows;
+
+  before(async () => {
+    const limits = { processesMax: 2, bytesMax: undefined, tablesBytesMax: 0, timeoutMs: 60_000, idleMs };
+    sql = new SqlService({ ...limits, clock, logger: silentLogger, metrics: new Metrics({ process: false }) });
+    const topic = await open('t', [['n'], ['s'], ['at']], { types: { at: 'time' } });
+    for (let n = 0; n < 1_200; n += 1) topic.write(`k${n}`, `{"n":${n},"s":"a","at":"2026-01-01T00:00:00Z"}`);
+    topic.write('none', '{"s":"b"}');
+  });
+
+  after(async () => {
+    await sql?.stop();
+    for (const { table } of started) await table.stop();
+  });
+
+  it(`equal those of DuckDB under writes, new columns, views and changes of rights, with TEST_SEED=${testSeed}`, async () => {
+    const random = new Random(testSeed);
+    const samples: Record<string, string[]> = {
+      n: ['0', '-0', '1', '2', '3', '-4', '70000'],
+      price: ['0', '1.5', '1.50', '-0.25', '2', '99.9'],
+      s: ['""', '"a"', '"A"', '"it\'s"', '"é"', '"\\u0001x"', '"😀"', '"\uffee"', '"5"', '"2026-01-01"', '"b c"'],
+      at: ['"2026-01-01"', '"2026-01-01T00:00:00Z"', '"2026-01-01T00:00:00.0000005Z"', '"2026-01-02T03:04:05.12+02:00"'],
+      ok: ['true', 'false'],
+      doc: ['{"a": [1, null]}', '[]'],
+    };
+    const operands: Record<string, string[]> = {
+      n: ['0', '1', '2', '-4', '3000000000'],
+      price: ['1.5', '2', '0', '-0.250', '50.123'],
+      s: ['', 'a', "it's", 'é', '😀', '\uffee', '5', '2026-01-01'],
+      at: ['2026-01-01', '2026-01-01 00:00:00.000001+00', '2026-01-02T01:04:05.12Z'],
+      ok: ['true', 'f'],
+      _key: ['a1', 'a2', 'b3', 'a4', 'none'],
+    };
+    const surprises = ['"n":5000000000', '"price":0.125', '"fresh":1', '"n":0.5', '"ok":"yes"', '"n":[1]', '"at":""'];
+    const indexes = [['n', 'at'], ['price'], ['s'], ['at'], ['ok']];
+    const topic = await open('g', indexes, { types: { at: 'time' } });
+    topics.set('v', topic);
+    const define = (where: string): void => {
+      const view = new NamedView({ name: 'v', where, fields: ['n', 'price', 's', 'at', 'ok'], relations: [] });
+      topic.table.views = new Map([['v', view]]);
+    };
+    const write = (key: string): void => {
+      const fields = Object.entries(samples).filter(() => random.below(8) > 0);
+      const members = fields.map(([name, all]) => `"${name}":${random.below(9) === 0 ? 'null' : random.pick(all)}`);
+      topic.write(key, random.below(10) === 0 ? null : `{${members}}`);
+    };
+    const draw = (): Statement => {
+      const parameters: (string | null)[] = [];
+      const operand = (name: string): string => {
+        const value = random.below(25) === 0 ? null : random.pick(operands[name]!);
+        if (random.below(2) === 0 && value !== '3000000000') return `$${parameters.push(value)}`;
+        return value === null || /^(n|price)$/.test(name) ? `${value}` : `'${value.replaceAll("'", "''")}'`;
+      };
+      const test = (names: string[], forms: number): string => {
+        const name = random.pick(names);
+        const form = random.below(forms);
+        if (form < 2) return `${name} = ${operand(name)}`;
+        if (form === 2) return `${name} in (${operand(name)}, ${operand(name)})`;
+        if (form === 3) return `${name} = any($${parameters.push(`{"${random.pick(operands[name]!)}"}`)})`;
+        if (form < 7) return `${name} ${random.pick(['<', '<=', '>', '>='])} ${operand(name)}`;
+        if (form === 7) return `${name} ${random.pick(['is null', 'is not null'])}`;
+        return form === 8 ? `${name} <> ${operand(name)}` : `(${test(names, 9)} or ${test(names, 9)})`;
+      };
+      const fields = ['n', 'price', 's', 'at', 'ok'];
+      const tests = [random.below(5) === 0 ? test(['_key'], 4) : test(fields, 7)];
+      if (random.below(2) === 0) tests.push(test([...fields, '_key'], 11));
+      const way = (): string => random.pick(['', ' desc', ' nulls first', ' desc nulls last']);
+      const order = `order by ${random.pick(fields)}${way()}, _key${way()}`;
+      const rest = random.pick(['', order, `${order} limit ${random.below(4)}`, `${order} limit 2 offset 1`]);
+      const list = random.pick(['*', '*', '_key, s as text, price', 'at, _timestamp, n, n']);
+      return { text: `select ${list} from ${random.pick(['g', 'g', 'v'])} where ${tests.join(' and ')} ${rest}`, parameters };
+    };
+    const key = (): string => `${random.pick(['a', 'b'])}${random.below(40)}`;
+    define('{"ok":{"$ne":false}}');
+    for (let i = 0; i < 120; i += 1) write(key());
+    const count = runCount(120);
+    const drawn: Statement[] = [];
+    let direct = 0;
+    try {
+      for (let i = 0; i < count; i += 1) {
+        if (random.below(3) === 0) write(key());
+        if (i % 15 === 10) topic.write('a-odd', `{${surprises[Math.floor(i / 15) % surprises.length]}}`);
+        if (i % 15 === 13) topic.write('a-odd', null);
+        if (i % 50 === 49) define(random.pick(['{}', '{"s":{"$gte":"a"}}']));
+        prefix = i % 40 < 28 ? '' : 'a';
+        // Half of the statements have run before, so that their plans meet the changes.
+        if (i < 5 || random.below(2) === 0) drawn.push(draw());
+        const { text, parameters } = random.pick(drawn.slice(-6));
+        if (await compare(text, { parameters })) direct += 1;
+      }
+    } finally {
+      prefix = '';
+    }
+    expect(direct / count).to.be.above(0.6);
+  });
+
+  it('put NULL where PostgreSQL does, which no comparison matches', async () => {
+    expect(await rowsOf('select n from t order by n desc nulls last limit 2')).to.deep.equal([['1199'], ['1198']]);
+    expect(await compare('select n from t order by n desc nulls last limit 2')).to.equal(true);
+    expect(await compare('select n from t order by n nulls first limit 2')).to.equal(true);
+    expect(await compare('select n from t order by n desc limit 2')).to.equal(false);
+    expect(await compare('select n from t order by n limit 2')).to.equal(false);
+    expect(await compare("select n from t where s = 'a' order by n desc limit 2")).to.equal(true);
+    expect(await compare("select n from t where s = 'b' and n <> 1")).to.equal(true);
+  });
+
+  it('leave to DuckDB what one page cannot hold, what reshapes rows, and pinned tables', async () => {
+    for (const text of [
+      "select n from t where s = 'a'",
+      "select n from t where s = 'a' order by s, _key desc limit 1",
+      'select distinct s from t where n < 5 order by s limit 2',
+      'select n from t where n < 50 and n % 7 = 6 order by n limit 2',
+      'select n from t where n in (1, 2) and n not in (1)',
+    ]) {
+      expect(await compare(text), text).to.equal(false);
+    }
+    const pins = new Pins();
+    const { isDirect } = await outcomeOf(viaNode, { text: "select n from t where _key = 'k1'" }, { pins });
+    pins.close();
+    expect(isDirect).to.equal(false);
+  });
+
+  it('take a literal for a parameter only where it is one, and keep a plan for its zone and types', async () => {
+    for (const [text, isDirect, more] of [
+      ['select n, _key from t where n in (9, 10) order by 1', true],
+      ['select n, _key from t where n in (9, 10) order by 2', true],
+      ['select n, _key from t where n in (9, 10) order by 3', false],
+      ['select n from t where n = 5', true],
+      ['select n from t where n = 5000000000', true],
+      ['select n from t where n = 5.0', true],
+      ['select n from t where n = - 5', true],
+      ["select n from t where n = '5'", true],
+      ["select n from t where n = '5000000000'", false],
+      ["select n from t where n = 'five'", false],
+      ['select n from t where n!=5 and n < 3', true],
+      ['select n from t where n!=-5 and n < 3', false],
+      ["select /* é 1 */ n from t where _key = 'k'\n'1'", true],
+      ["select /* é 1 */ n from t where _key = 'k2'", true],
+      ["select /* é 1 */ n from t where _key = 'k3'", true],
+      ["select n from t where _key = E'k\\x31'", true],
+      ['select n from t where n < 5 order by n limit 2', true],
+      ['select n from t where n < 5 order by n limit -2', false],
+      ["select n from t where n = 1 and at < '2026-01-02'", true],
+      ["select n from t where n = 1 and at < 'today'", false],
+      ["select n from t where n = 1 and at < '2026-02-30'", false],
+      ["select n from t where n = 1 and at = '2026-01-01'", false, { settings: { timezone: 'Asia/Tokyo' } }],
+      ['select at from t where n = 1', true],
+      ['select at from t where n = 1', false, { settings: { timezone: 'Asia/Tokyo' } }],
+      ['select n from t where n = $1', true, { parameters: [Buffer.of(0, 7)], parameterTypes: [21] }],
+      ['select n from t where n = $1', false, { parameters: [Buffer.of(0, 7)], parameterTypes: [23] }],
+      ['select n from t where n = $1', false, { parameters: [] }],
+      ['select n from t where n = any($1)', true, { parameters: [Buffer.from('00000001000000000000001700000001000000010000000400000007', 'hex')] }],
+      ['select n from t where _key = $1', true, { parameters: ['k7'], parameterTypes: [1043] }],
+      ['select n from t where n = 1 and at = $1', true, { parameters: [binaryForms.get(1184)!('2026-01-01 00:00:00+00')] }],
+      ['select nothing from t where n = 1', false],
+    ] as [string, boolean, Partial<Statement>?][]) {
+      expect(await compare(text, more), text).to.equal(isDirect);
+    }
+  });
+
+  it('print the types of a schema and of records, and give the same notices', async () => {
+    const fields = [
+      { field: 'n', type: 'int64' },
+      { field: 'f', type: 'double' },
+      { field: 'b', type: 'bytes' },
+      { field: 'id', type: 'string', name: 'io.debezium.data.Uuid' },
+      { field: 'day', type: 'int32', name: 'io.debezium.time.Date' },
+      { field: 'made', type: 'int64', name: 'io.debezium.time.MicroTimestamp' },
+      { field: 'opens', type: 'int64', name: 'io.debezium.time.MicroTime' },
+      { field: 'zip', type: 'string' },
+    ];
+    const typed = await open('typed', [['n'], ['day']], { value: 'connect' });
+    const id = 'AB0E8400-e29b-41d4-a716-446655440000';
+    const row = { n: 1, f: 0.1, b: 'AAE=', id, day: 20_000, made: 1_700_000_000_000_100, opens: 36e9, zip: '12' };
+    typed.write('{"id":1}', wrapped(fields, JSON.stringify(row)));
+    const records = await open('records', [['n']], { table: { records: { sinceMs: undefined, bytesMax: undefined } } });
+    records.write('k', '{"n":1}');
+    for (const text of [
+      'select * from typed where n = 1',
+      `select n from typed where day = '2024-10-04' and id = '${id.toLowerCase()}' and zip > '1' order by made limit 1`,
+      "select n from typed where _key = '1'",
+      `select n from typed where _key = '{"id":1}'`,
+      'select * from records where n = 1 order by _timestamp desc limit 1',
+    ]) {
+      expect(await compare(text), text).to.equal(true);
+    }
+    typed.write('bad', '{');
+    expect(await compare('select * from typed where n = 1')).to.equal(false);
+  });
+
+  it('notice a wide value that only DuckDB has seen before it was replaced', async () => {
+    const topic = await open('w', []);
+    topic.write('k', '{"n":1}');
+    expect(await compare("select n from w where _key = 'k'")).to.equal(true);
+    topic.write('k', '{"n":5000000000}');
+    await rowsOf('select count(*) from w');
+    topic.write('k', '{"n":1}');
+    expect(await compare("select n from w where _key = 'k'")).to.equal(true);
+  });
+
+  it('withhold their rows once the rights have changed', async () => {
+    const result = await sql.run(viaNode, { text: 'select n from t where n = 5' }, { signal });
+    prefix = 'a';
+    const outcome = await result.next().catch(String);
+    prefix = '';
+    expect(outcome).to.include('access_denied');
+  });
+
+  it('are explained, as other statements are', async () => {
+    expect((await rowsOf('explain (costs off) select s from t where n = $1', '3'))!.flat()).to.deep.equal([
+      'Way: the node, by the index on n',
+      'Why: The statement selects columns of a few rows of one table.',
+      'Table "t"',
+      '  Columns: "n", "s"',
+      '  Condition: "n" = $1',
+    ]);
+    expect((await rowsOf('/* a */ EXPLAIN VERBOSE select count(*) from t where n > 1 or s is null'))!.flat()).to.deep.equal([
+      'Way: DuckDB, on a copy',
+      'Why: The statement does more than select, compare and sort columns.',
+      'Table "t"',
+      '  Columns: "n", "s"',
+      '  Condition: ("n" > 1 OR "s" IS NULL)',
+    ]);
+    expect((await rowsOf('explain select now()'))![0]).to.deep.equal(['Way: PostgreSQL, in the SQL process']);
+    const faultOf = async (text: string) => (await outcomeOf(viaNode, { text })).seen.fault;
+    expect(await faultOf('explain analyze select 1')).to.include({ state: '0A000' });
+    expect(await faultOf('explain (format json) select 1')).to.include({ state: '0A000' });
+    expect(await faultOf('explain delete from t')).to.include({ state: '25006' });
+    expect(await faultOf('explain select nothing from t')).to.include({ state: '42703', position: 16 });
+  });
+
+  it('go on after the process has ended, until a write brings a wider value or a new field', async () => {
+    const topic = await open('idle', []);
+    const lookUp = async (key: string) => {
+      const [parsed] = await sql.split(viaNode, ` select * from idle where _key = '${key}';`, signal);
+      return (await rowsOf(parsed!.text))![0]!.slice(0, -3);
+    };
+    const pool = async () => [
+      await sql.split(viaNode, 'DISCARD ALL', signal),
+      await sql.setting(viaNode, 'timezone', 'utc', signal),
+      await rowsOf('select 1'),
+      await rowsOf('select 2'),
+    ];
+    topic.write('a', '{"n":1.5}');
+    const answers = [await lookUp('a'), await pool()];
+    await clock.pass(idleMs);
+    await until(() => sqlProcessesOf(process.pid).length === 0);
+    topic.write('other', '{"n":2}');
+    expect([await lookUp('a'), await pool()]).to.deep.equal(answers);
+    expect([await lookUp('other'), await rowsOf('select 2')]).to.deep.equal([['2.0'], [['2']]]);
+    expect(sqlProcessesOf(process.pid)).to.deep.equal([]);
+    topic.write('other', '{"n":2.25}');
+    expect(await lookUp('a')).to.deep.equal(['1.50']);
+    topic.write('other', '{"n":2,"fresh":true}');
+    expect(await lookUp('a')).to.deep.equal(['1.50', null]);
+  });
+});
