@@ -184,7 +184,7 @@ describe('statements that the node answers itself', function () {
       "select n from t where s = 'a' order by s, _key desc limit 1",
       'select distinct s from t where n < 5 order by s limit 2',
       'select n from t where n < 50 and n % 7 = 6 order by n limit 2',
-      'select n from t where n in (1, 2) and n not in (1)',
+      'select n from t where n in (1, 2) and n not in (1, 3)',
     ]) {
       expect(await compare(text), text).to.equal(false);
     }
