@@ -75,7 +75,8 @@ const givesWayAfterMs = 10_000;
 
 /**
  * Runs SQL in child processes, one for each set of read rights, and simple statements in the node itself. Every door
- * uses only this class. Its methods reject with a `SqlError`, or with the `BitacoraError` of a table or of the client's rights. See docs/adr/0045-sql.md.
+ * uses only this class. Its methods reject with a `SqlError`, or with the `BitacoraError` of a table or of the client's
+ * rights. See docs/adr/0045-sql.md.
  */
 export class SqlService {
   readonly #options: SqlServiceOptions;
@@ -179,8 +180,8 @@ export class SqlService {
   }
 
   /**
-   * Runs one SELECT, VALUES, TABLE, SHOW or EXPLAIN. Batches are fetched only on request, so the node holds at most one batch
-   * for a slow reader.
+   * Runs one SELECT, VALUES, TABLE, SHOW or EXPLAIN. Batches are fetched only on request, so the node holds at most one
+   * batch for a slow reader.
    */
   async run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
     const release = client.hold?.();

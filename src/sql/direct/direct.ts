@@ -4,7 +4,14 @@ import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
 import { firstNotices } from '../limits.ts';
-import { definitionOf, type ReadTable, rightsChanged, type SqlClient, type StatementOptions, viewChanged } from '../parent/job.ts';
+import {
+  definitionOf,
+  type ReadTable,
+  rightsChanged,
+  type SqlClient,
+  type StatementOptions,
+  viewChanged,
+} from '../parent/job.ts';
 import type { Cell, NamedColumn, NamedDescription, Settings, Statement } from '../statement.ts';
 import { type Scanned, scan } from './literals.ts';
 import { type Constant, Declined, decline, type Outline, type Plan, type Planned, type Selection } from './plan.ts';
@@ -253,6 +260,9 @@ function noticesOf({ uses }: Selection, { shape, notices }: TypedTable, inputs: 
   const tableNames = new Map(uses.map(({ tableOid }) => [tableOid, shape.name]));
   // Only texts cause notices, and their binary form is the text itself.
   const parameters = inputs.map((cell) => (cell instanceof Uint8Array ? Buffer.from(cell).toString() : cell));
-  const aboutUses = noticesAbout({ ofColumns: uses, keywords: noKeywords }, { tables: [shape], tableNames, parameters });
+  const aboutUses = noticesAbout(
+    { ofColumns: uses, keywords: noKeywords },
+    { tables: [shape], tableNames, parameters },
+  );
   return [...aboutUses, ...firstNotices(notices, noticesMax)];
 }

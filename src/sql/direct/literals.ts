@@ -23,8 +23,9 @@ const joining = /[\w$&.\x80-\uffff]/;
 const continuation = /\s*(?:'|--)/y;
 
 /**
- * Finds the plain numbers and texts of a statement. If it has a rarer form, such as `E'\n'`, `$$a$$` or `1e3`, it counts
- * as having no literals. Returns undefined for a text that is too long to keep, or that could pass for a template.
+ * Finds the plain numbers and texts of a statement. If it has a rarer form, such as `E'\n'`, `$$a$$` or `1e3`, it
+ * counts as having no literals. Returns undefined for a text that is too long to keep, or that could pass for a
+ * template.
  */
 export function scan(text: string): Scanned | undefined {
   if (text.length > keptLengthMax || text.includes('\0')) return undefined;

@@ -53,7 +53,9 @@ export class Planner {
   needs(statement: Statement, shapes: readonly TableShape[]): string[] {
     const postgres = this.#postgres;
     return needsOf(parseTree(postgres.analyse(statement).tree), this.#definitions).flatMap((need) => {
-      const [[name]] = postgres.rows({ text: `select relname from pg_class where oid = ${need.tableOid}` }) as [[string]];
+      const [[name]] = postgres.rows({ text: `select relname from pg_class where oid = ${need.tableOid}` }) as [
+        [string],
+      ];
       const { columns } = shapes.find((shape) => shortName(shape.name) === name)!;
       const nameOf = (column: number): string => quoted(columns[column]!.name);
       const shown = (condition: Condition, isInner = true): string => {
@@ -218,7 +220,8 @@ class Operands {
     if (node.kind !== 'FUNCEXPR' || node.list('args').length !== 1) return node;
     const { name, argumentTypes } = this.#definitions.function(node.number('funcid'));
     const widths = [...integerTypes, 'numeric'];
-    const isWidening = integerTypes.includes(argumentTypes[0]!) && widths.indexOf(name) > widths.indexOf(argumentTypes[0]!);
+    const isWidening =
+      integerTypes.includes(argumentTypes[0]!) && widths.indexOf(name) > widths.indexOf(argumentTypes[0]!);
     return isWidening ? this.#withoutCasts(node.list('args')[0]!) : node;
   }
 }

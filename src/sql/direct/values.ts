@@ -189,7 +189,8 @@ export interface CellForm {
 }
 
 const same = (text: string): string => text;
-const withoutZeros = (clock: string): string => (clock.endsWith('.000000') ? clock.slice(0, -7) : clock.replace(/0+$/, ''));
+const withoutZeros = (clock: string): string =>
+  clock.endsWith('.000000') ? clock.slice(0, -7) : clock.replace(/0+$/, '');
 const printTime = (value: string): string => `${value.slice(0, 10)} ${withoutZeros(value.slice(11))}`;
 const printZoned = (value: string): string => `${printTime(value)}+00`;
 

@@ -27,12 +27,18 @@ export function outlineOf({ text, relations, hasBrokenName }: Route): Outline | 
   if ((relation.schema ?? 'public') !== 'public' || /^pg_|~/.test(relation.name)) {
     return refusal('The statement reads the catalogue, or a table with a very long name.');
   }
-  if (!isPlain || !selects('ColumnRef') || membersIn(select).some(([name]) => /^[A-Z]/.test(name) && !simpleNodes.test(name))) {
+  if (
+    !isPlain ||
+    !selects('ColumnRef') ||
+    membersIn(select).some(([name]) => /^[A-Z]/.test(name) && !simpleNodes.test(name))
+  ) {
     return refusal('The statement does more than select, compare and sort columns.');
   }
   // ORDER BY may name a selected column by its place or its alias.
   const leading = [whereClause, limitCount && sortClause && [sortClause, targetList]];
-  const names = membersIn(leading).flatMap(([name, value]) => (name === 'sval' && typeof value === 'string' ? value : []));
+  const names = membersIn(leading).flatMap(([name, value]) =>
+    name === 'sval' && typeof value === 'string' ? value : [],
+  );
   return { kind: 'outline', table: relation.name, names: [...new Set(names)] };
 }
 

@@ -93,7 +93,12 @@ describe('statements that the node answers itself', function () {
       n: ['0', '-0', '1', '2', '3', '-4', '70000'],
       price: ['0', '1.5', '1.50', '-0.25', '2', '99.9'],
       s: ['""', '"a"', '"A"', '"it\'s"', '"é"', '"\\u0001x"', '"😀"', '"\uffee"', '"5"', '"2026-01-01"', '"b c"'],
-      at: ['"2026-01-01"', '"2026-01-01T00:00:00Z"', '"2026-01-01T00:00:00.0000005Z"', '"2026-01-02T03:04:05.12+02:00"'],
+      at: [
+        '"2026-01-01"',
+        '"2026-01-01T00:00:00Z"',
+        '"2026-01-01T00:00:00.0000005Z"',
+        '"2026-01-02T03:04:05.12+02:00"',
+      ],
       ok: ['true', 'false'],
       doc: ['{"a": [1, null]}', '[]'],
     };
@@ -142,7 +147,10 @@ describe('statements that the node answers itself', function () {
       const order = `order by ${random.pick(fields)}${way()}, _key${way()}`;
       const rest = random.pick(['', order, `${order} limit ${random.below(4)}`, `${order} limit 2 offset 1`]);
       const list = random.pick(['*', '*', '_key, s as text, price', 'at, _timestamp, n, n']);
-      return { text: `select ${list} from ${random.pick(['g', 'g', 'v'])} where ${tests.join(' and ')} ${rest}`, parameters };
+      return {
+        text: `select ${list} from ${random.pick(['g', 'g', 'v'])} where ${tests.join(' and ')} ${rest}`,
+        parameters,
+      };
     };
     const key = (): string => `${random.pick(['a', 'b'])}${random.below(40)}`;
     define('{"ok":{"$ne":false}}');
@@ -223,9 +231,17 @@ describe('statements that the node answers itself', function () {
       ['select n from t where n = $1', true, { parameters: [Buffer.of(0, 7)], parameterTypes: [21] }],
       ['select n from t where n = $1', false, { parameters: [Buffer.of(0, 7)], parameterTypes: [23] }],
       ['select n from t where n = $1', false, { parameters: [] }],
-      ['select n from t where n = any($1)', true, { parameters: [Buffer.from('00000001000000000000001700000001000000010000000400000007', 'hex')] }],
+      [
+        'select n from t where n = any($1)',
+        true,
+        { parameters: [Buffer.from('00000001000000000000001700000001000000010000000400000007', 'hex')] },
+      ],
       ['select n from t where _key = $1', true, { parameters: ['k7'], parameterTypes: [1043] }],
-      ['select n from t where n = 1 and at = $1', true, { parameters: [binaryForms.get(1184)!('2026-01-01 00:00:00+00')] }],
+      [
+        'select n from t where n = 1 and at = $1',
+        true,
+        { parameters: [binaryForms.get(1184)!('2026-01-01 00:00:00+00')] },
+      ],
       ['select nothing from t where n = 1', false],
     ] as [string, boolean, Partial<Statement>?][]) {
       expect(await compare(text, more), text).to.equal(isDirect);
@@ -288,7 +304,9 @@ describe('statements that the node answers itself', function () {
       '  Columns: "n", "s"',
       '  Condition: "n" = $1',
     ]);
-    expect((await rowsOf('/* a */ EXPLAIN VERBOSE select count(*) from t where n > 1 or s is null'))!.flat()).to.deep.equal([
+    expect(
+      (await rowsOf('/* a */ EXPLAIN VERBOSE select count(*) from t where n > 1 or s is null'))!.flat(),
+    ).to.deep.equal([
       'Way: DuckDB, on a copy',
       'Why: The statement does more than select, compare and sort columns.',
       'Table "t"',
