@@ -60,7 +60,8 @@ export class Copy {
   }
 
   get shape(): TableShape {
-    return this.#reader.shapeOf(this.name, this.#opened!.unfilledFields);
+    const typing = () => (this.moment && this.#undecodedCount === 0 ? this.#reader.typing : undefined);
+    return { ...this.#reader.shapeOf(this.name, this.#opened!.unfilledFields), typing };
   }
 
   /** Returns the copy's columns, for a statement that goes on to read older records. */

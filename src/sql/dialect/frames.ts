@@ -30,7 +30,8 @@ export function overFrames(
   { collection, item, compute }: Delegation,
 ): Value {
   const over = `over (${window.rows} ${window.frame})`;
-  if (window.frameRowsMax <= valuesPerRowMax) return compute(`(${collection}${suffix()} ${over})`);
+  // With frames of a fixed size, the work grows only as the rows do.
+  if (Number.isFinite(window.frameRowsMax)) return compute(`(${collection}${suffix()} ${over})`);
   const column = (layer: number, sql: string) => {
     const name = freshName('c');
     scope.layers[layer] = [...(scope.layers[layer] ?? []), `${sql} as ${name}`];
