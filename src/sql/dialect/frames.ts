@@ -12,6 +12,8 @@ import type { Window } from './windows.ts';
 /** The lists of one aggregate may have this many values in all, and `valuesPerRowMax` more for each row. */
 const valuesMax = 10_000_000;
 const valuesPerRowMax = 100;
+/** The limit does not hold for frames that can have at most this many rows. */
+const fixedRowsMax = 1_000;
 
 const tooMuchWork = new SqlError({
   state: '54000',
@@ -30,8 +32,7 @@ export function overFrames(
   { collection, item, compute }: Delegation,
 ): Value {
   const over = `over (${window.rows} ${window.frame})`;
-  // With frames of a fixed size, the work grows only as the rows do.
-  if (Number.isFinite(window.frameRowsMax)) return compute(`(${collection}${suffix()} ${over})`);
+  if (window.frameRowsMax <= fixedRowsMax) return compute(`(${collection}${suffix()} ${over})`);
   const column = (layer: number, sql: string) => {
     const name = freshName('c');
     scope.layers[layer] = [...(scope.layers[layer] ?? []), `${sql} as ${name}`];

@@ -40,7 +40,7 @@ export class TypedTable {
     const reader = new RowReader(facts);
     reader.typing = typing;
     const { columns, widened } = reader;
-    const contents = reader.contentsOf(name, facts.unfilledFields);
+    const contents = reader.shapeOf(name, facts.unfilledFields).contents!;
     this.rows = rows;
     this.#reader = reader;
     this.#unfilledFields = facts.unfilledFields;
