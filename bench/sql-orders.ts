@@ -13,7 +13,8 @@ import { alternate, ratio } from './rounds.ts';
 
 export const sqlOrders: Bench = {
   name: 'sql-orders',
-  about: 'look-ups with pgbench, and scans with psql, on a million orders beside PostgreSQL; BENCH_ROWS sets their number',
+  about:
+    'look-ups with pgbench, and scans with psql, on a million orders beside PostgreSQL; BENCH_ROWS sets their number',
   async run(context) {
     const folder = mkdtempSync(join(tmpdir(), 'bitacora-sql-orders-'));
     const stops: (() => unknown)[] = [() => rmSync(folder, { recursive: true })];
@@ -31,7 +32,9 @@ const seconds = 2;
 const byKey = 'select id, status, total from orders where _key = :key';
 const newest = 'select id, total, at from orders where customer = :customer order by at desc limit 20';
 
-/** Each item has a name, a statement, pgbench's protocol, and the aim for the node's speed as a share of PostgreSQL's. */
+/**
+ * Each item has a name, a statement, pgbench's protocol, and the aim for the node's speed as a share of PostgreSQL's.
+ */
 const lookUps = [
   ['select 1', 'select 1', 'prepared', 0.7],
   ['one row by _key', byKey, 'prepared', 0.6],
@@ -49,10 +52,13 @@ const scans = [
 
 async function measure(context: BenchContext, folder: string, stops: (() => unknown)[]): Promise<Measure[]> {
   const rows = Number(process.env.BENCH_ROWS ?? (context.quick ? 100_000 : 1_000_000));
-  const [records, cells, script, config] = ['records', 'cells', 'script', 'config.json'].map((name) => join(folder, name));
+  const [records, cells, script, config] = ['records', 'cells', 'script', 'config.json'].map((name) =>
+    join(folder, name),
+  );
   for (let batch = 0; batch * batchRecords < rows; batch += 1) {
     const orders = ordersOf(0, batch);
-    const cellsOf = (order: (typeof orders)[number]) => Object.values({ ...order, address: JSON.stringify(order.address) });
+    const cellsOf = (order: (typeof orders)[number]) =>
+      Object.values({ ...order, address: JSON.stringify(order.address) });
     appendFileSync(records!, orders.map((order) => `${order.id}\t${JSON.stringify(order)}\n`).join(''));
     appendFileSync(cells!, orders.map((order) => `${[order.id, ...cellsOf(order)].join('\t')}\n`).join(''));
   }
@@ -67,10 +73,20 @@ async function measure(context: BenchContext, folder: string, stops: (() => unkn
       at timestamptz, address json, trace text, note text);\n\\copy orders from '${cells}'
       alter table orders add primary key (_key); create index on orders (customer, at); analyze orders`),
   ]);
-  const orders = { topic, keyFormat: 'string', valueFormat: 'json', types: { at: 'time' }, indexes: [['customer', 'at']] };
+  const orders = {
+    topic,
+    keyFormat: 'string',
+    valueFormat: 'json',
+    types: { at: 'time' },
+    indexes: [['customer', 'at']],
+  };
   writeFileSync(config!, JSON.stringify({ tables: { orders } }));
   const ports = { node: await freePort(), postgres: postgres.port };
-  const node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE: config!, BITACORA_SQL_PORT: `${ports.node}` });
+  const node = await NodeProcess.start({
+    BROKER_LIST: kafka.brokerList,
+    CONFIG_FILE: config!,
+    BITACORA_SQL_PORT: `${ports.node}`,
+  });
   stops.push(() => node.stop());
   await node.ready();
 
@@ -84,21 +100,30 @@ async function measure(context: BenchContext, folder: string, stops: (() => unkn
   const onBoth = (work: (port: number) => Promise<number>) =>
     alternate(rounds, { node: () => work(ports.node), postgres: () => work(ports.postgres) });
   const firstMs = await msOf(ports.node, 'select * from orders limit 5');
-  const measures: Measure[] = [{ what: 'the first select * … limit 5', unit: 'ms', rounds: [firstMs], aim: { atMost: 3_000 } }];
+  const measures: Measure[] = [
+    { what: 'the first select * … limit 5', unit: 'ms', rounds: [firstMs], aim: { atMost: 3_000 } },
+  ];
   for (const [what, statement, atLeast] of scans) {
     const { node: ours, postgres: theirs } = await onBoth((port) => msOf(port, statement));
-    measures.push({ what, unit: 'ms', rounds: ours }, ratio(`${what}: speed ÷ PostgreSQL's`, theirs, ours, { atLeast }));
+    measures.push(
+      { what, unit: 'ms', rounds: ours },
+      ratio(`${what}: speed ÷ PostgreSQL's`, theirs, ours, { atLeast }),
+    );
   }
   for (const [what, statement, protocol, atLeast] of lookUps) {
     writeFileSync(script!, `\\set key random(0, ${rows - 1})\n\\set customer random(0, 19999)\n${statement}\n`);
-    const pgbench = (port: number, ...length: string[]) => client('pgbench', port, '-n', '-M', protocol, '-f', script!, ...length);
+    const pgbench = (port: number, ...length: string[]) =>
+      client('pgbench', port, '-n', '-M', protocol, '-f', script!, ...length);
     // The node analyses the statement in its first runs.
     await pgbench(ports.node, '-t', '20');
     const { node: ours, postgres: theirs } = await onBoth(async (port) => {
       const { stdout } = await pgbench(port, '-c', '8', '-T', `${seconds}`);
       return Number(/tps = ([\d.]+)/.exec(stdout)![1]);
     });
-    measures.push({ what, unit: 'per second', rounds: ours }, ratio(`${what}: speed ÷ PostgreSQL's`, ours, theirs, { atLeast }));
+    measures.push(
+      { what, unit: 'per second', rounds: ours },
+      ratio(`${what}: speed ÷ PostgreSQL's`, ours, theirs, { atLeast }),
+    );
   }
   return measures;
 }

@@ -135,6 +135,8 @@ export function rowDescription(columns: readonly ResultColumn[] | undefined, for
   return bytes;
 }
 
+const shortLength = 48;
+
 /**
  * Encodes a DataRow message for each row, or with the kind `d` a row of a binary COPY, which has the same body. Text
  * cells that the client wants in binary form are converted in place.
@@ -152,7 +154,10 @@ export function dataRows(
   let size = 0;
   for (const row of rows) {
     size += 7 + 4 * row.length;
-    for (const cell of row) if (cell !== null) size += Buffer.byteLength(cell);
+    // Measuring a short text would cost more than the room for its longest UTF-8.
+    for (const cell of row) {
+      if (cell !== null) size += cell.length <= shortLength ? 3 * cell.length : Buffer.byteLength(cell);
+    }
   }
   const bytes = Buffer.allocUnsafe(size);
   let at = 0;
@@ -162,10 +167,23 @@ export function dataRows(
     at = bytes.writeUInt16BE(row.length, start + 5);
     for (const cell of row) {
       if (cell instanceof Uint8Array) bytes.set(cell, at + 4);
-      const length = typeof cell === 'string' ? bytes.write(cell, at + 4) : (cell?.length ?? -1);
+      const length = typeof cell === 'string' ? writeText(cell, bytes, at + 4) : (cell?.length ?? -1);
       at = bytes.writeInt32BE(length, at) + Math.max(length, 0);
     }
     bytes.writeInt32BE(at - start - 1, start + 1);
   }
-  return bytes;
+  return bytes.subarray(0, at);
+}
+
+/**
+ * Writes a text as UTF-8, and returns its bytes. For short ASCII, a loop is several times faster than `Buffer.write`.
+ */
+function writeText(text: string, to: Buffer, start: number): number {
+  if (text.length > shortLength) return to.write(text, start);
+  for (let i = 0; i < text.length; i += 1) {
+    const code = text.charCodeAt(i);
+    if (code > 0x7f) return to.write(text, start);
+    to[start + i] = code;
+  }
+  return text.length;
 }
