@@ -13,6 +13,13 @@ export interface ResultColumn {
   readonly typeSize: number;
 }
 
+/** Whether a client that has been told one list can decode rows of the other. A decimal's precision does not count. */
+export function areSameColumns(a: readonly ResultColumn[], b: readonly ResultColumn[]): boolean {
+  const textFor = (list: readonly ResultColumn[]): string =>
+    JSON.stringify(list.map(({ name, typeOid, typeModifier }) => [name, typeOid, typeModifier & 0xffff]));
+  return textFor(a) === textFor(b);
+}
+
 export interface Description {
   readonly parameterTypes: readonly number[];
   readonly columns: readonly ResultColumn[];
@@ -54,6 +61,8 @@ export interface Statement {
   readonly ownSettings?: Settings | undefined;
   /** The client decodes the rows by these types. The statement fails if it names a column that has another type now. */
   readonly listedTypes?: ListedTypes | undefined;
+  /** The columns of the result, if the client has been told them before the run, and cannot take others. */
+  readonly toldColumns?: readonly ResultColumn[] | undefined;
   /** `SqlService` sets this member to the result of `recordsModeOf`. */
   readonly records?: RecordsMode | undefined;
 }

@@ -196,7 +196,7 @@ export class TableLog {
       !this.sort &&
         !place.sort.startsWith(encodeURIComponent(`-${recordTime},`)) &&
         'The last written rows come first.',
-      'Cards and SQL cover only memory.',
+      host.explore() ? 'Cards cover only memory.' : 'Cards and SQL cover only memory.',
     ];
     return [
       h(

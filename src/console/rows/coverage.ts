@@ -32,6 +32,7 @@ export function memoryNotice(page: PageWithCoverage, sinceMs: number, readLog: (
   const refusal = table?.view
     ? ' A view cannot read older ones.'
     : ' To read older ones, you need the right “history”.';
+  const partial = host.explore() ? 'Counts, cards and CSV' : 'Counts, cards, CSV and SQL';
   return h(
     'div',
     { id: 'coverage', class: isEmpty ? 'partial alone' : 'partial', tabindex: -1, 'data-keeps-focus': true },
@@ -39,7 +40,7 @@ export function memoryNotice(page: PageWithCoverage, sinceMs: number, readLog: (
       'p',
       h('strong', isEmpty ? 'No row in memory matches.' : 'Older records may match too.'),
       `Memory is complete only since ${host.zone.text(sinceMs)}.`,
-      isEmpty ? ' An older record may match.' : ' Counts, cards, CSV and SQL cover only memory.',
+      isEmpty ? ' An older record may match.' : ` ${partial} cover only memory.`,
       !mayReadLog(table) && refusal,
     ),
     mayReadLog(table) && button('Search the whole log', readLog, { id: 'log-action', class: 'primary' }),

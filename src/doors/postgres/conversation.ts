@@ -1,7 +1,7 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Parsed } from '../../sql/service.ts';
 import type { SqlError } from '../../sql/sql-error.ts';
-import type { ResultColumn } from '../../sql/statement.ts';
+import { areSameColumns, type ResultColumn } from '../../sql/statement.ts';
 import type { Channel } from './channel.ts';
 import { CopyOut } from './copy-out.ts';
 import {
@@ -233,9 +233,7 @@ export class Conversation {
  * but not the precision.
  */
 function checkColumns({ told }: Prepared, columns: readonly ResultColumn[] = []): void {
-  const textFor = (list: readonly ResultColumn[]): string =>
-    JSON.stringify(list.map(({ name, typeOid, typeModifier }) => [name, typeOid, typeModifier & 0xffff]));
-  if (told === undefined || textFor(told) === textFor(columns)) return;
+  if (told === undefined || areSameColumns(told, columns)) return;
   throw failure(
     '0A000',
     changedResult,

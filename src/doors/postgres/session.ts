@@ -221,7 +221,13 @@ export class Session {
       const columns = [{ name: parsed.name, ...textColumn }];
       portal.rows ??= new Rows({ columns, next: async () => undefined }, [[this.transaction.own(parsed.name)]]);
     } else {
-      portal.rows ??= await this.#run(parsed, { parameterTypes, parameters, binary }, signal, this.#pinsFor(parsed));
+      const more = {
+        parameterTypes,
+        parameters,
+        binary,
+        toldColumns: prepared.isDescribed ? prepared.told : undefined,
+      };
+      portal.rows ??= await this.#run(parsed, more, signal, this.#pinsFor(parsed));
     }
     return portal.rows;
   }

@@ -6,7 +6,7 @@ import type { CopiedTable, TableShape } from '../copy/shape.ts';
 import type { Dialect } from '../dialect/dialect.ts';
 import { firstNotices } from '../limits.ts';
 import { SqlError } from '../sql-error.ts';
-import type { Statement } from '../statement.ts';
+import { areSameColumns, type Statement } from '../statement.ts';
 import type { Coverages, LogAsk } from './answers.ts';
 import { allTime, lacksRecords, type TimeRange, whyLog } from './coverage.ts';
 import { LogFailure, LogTable, narrowing } from './log-table.ts';
@@ -84,6 +84,10 @@ export class LogReading {
   define(define: Define, shape: TableShape): void {
     try {
       define(shape);
+    } catch (error) {
+      // The catalogue has only the columns of memory, so it would not help the client to list them again.
+      const isOfLog = this.fromLog.has(shape.name) && this.#lacking.get(shape.name)!.hasOtherColumns;
+      throw isOfLog && error instanceof SqlError && error.fault.state === '0A000' ? otherColumns(shape.name) : error;
     } finally {
       if (this.fromLog.has(shape.name)) define(this.#lacking.get(shape.name)!.inMemory, true);
     }
@@ -169,7 +173,7 @@ export class LogReading {
         const cause = error instanceof BitacoraError ? error.detail : error.message;
         detail = `Not all older records of "${name}" were searched for columns. ${cause}`;
       }
-      if (JSON.stringify(table.table.columns) === JSON.stringify(table.inMemory.columns)) this.fromLog.delete(name);
+      if (!table.hasOtherColumns) this.fromLog.delete(name);
       if (isFound()) return;
     }
     const { fault } = outcome() as SqlError;
@@ -243,6 +247,9 @@ export class LogReading {
   /** Joins the tables from the log to those from memory. Throws if the statement must be complete, and is not. */
   #joined(open: OpenTables, plan: Plan | undefined): OpenTables {
     const fromLog = [...this.#lacking].filter(([name]) => this.fromLog.has(name));
+    const { toldColumns } = this.#parts.statement;
+    const [widened] = fromLog.find(([, table]) => table.hasOtherColumns) ?? [];
+    if (widened && toldColumns && !areSameColumns(toldColumns, this.#planner.columns)) throw otherColumns(widened);
     const gaps = fromLog.flatMap(([, table]) => table.gaps);
     let notices = open.notices;
     for (const { name } of open.tables) {
@@ -274,6 +281,14 @@ export class LogReading {
   async #drop(): Promise<void> {
     for (const table of this.#lacking.values()) await table.drop();
   }
+}
+
+function otherColumns(table: string): LogFailure {
+  return new LogFailure({
+    state: '0A000',
+    message: `Older records of "${table}" have further fields or wider types than the client has been told.`,
+    hint: 'Name the columns of the result, and cast them to types that hold all values, as in amount::numeric.',
+  });
 }
 
 /** Returns the table with only the records in the range. A record without a timestamp counts as the oldest. */

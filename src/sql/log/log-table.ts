@@ -55,6 +55,11 @@ export class LogTable {
     return { ...reader.shapeOf(table.name, unfilledFields), storedNames, relation: this.#stored?.relation ?? 'unread' };
   }
 
+  /** Whether records of the log have added a column, or widened a type. */
+  get hasOtherColumns(): boolean {
+    return JSON.stringify(this.table.columns) !== JSON.stringify(this.inMemory.columns);
+  }
+
   /** Estimates the memory of the rows, which only this statement uses. */
   get bytes(): number {
     return (this.#stored?.insertedCount ?? 0) * this.#options.fork.reader.emptyRowBytes;

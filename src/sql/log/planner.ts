@@ -3,7 +3,7 @@ import type { ColumnType, CopiedTable, TableShape } from '../copy/shape.ts';
 import type { Dialect } from '../dialect/dialect.ts';
 import { shortName } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
-import type { Statement } from '../statement.ts';
+import type { ResultColumn, Statement } from '../statement.ts';
 import { type Wanted, wantedOf } from './wanted.ts';
 
 /** Holds what a statement wants of each table, by the table's name. */
@@ -28,6 +28,8 @@ export function concernsColumns(error: unknown): error is SqlError {
 
 /** Analyses one statement again whenever the columns of its tables have changed. */
 export class Planner {
+  /** The columns of the statement's result in the last plan. */
+  columns: readonly ResultColumn[] = [];
   readonly #parts: PlannerParts;
   #last: { readonly key: string; readonly outcome: Plan | SqlError } | undefined;
 
@@ -71,7 +73,7 @@ export class Planner {
       return defining(tables, () => {
         const foreseen = dialect.foresee(statement, named);
         // A statement that the dialect refuses should fail before the log is read.
-        dialect.translate(statement, named);
+        this.columns = dialect.translate(statement, named).columns;
         return new Map(wantedOf(foreseen, named, postgres).map((wanted, i) => [tables[i]!.name, wanted]));
       });
     } catch (error) {

@@ -1,25 +1,49 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { deferred } from '../../../src/runtime/promises.ts';
+import { int32, lengthPrefixed, long } from '../../support/avro/avro-bytes.ts';
+import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
+import { testCount } from '../../support/generators/counts.ts';
 import { testSeed } from '../../support/generators/seeds.ts';
 import { type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, keepsOldRecords, produceRaw } from '../../support/kafka/topics.ts';
-import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
+import { AccessFile, linesOf, tokenOf } from '../../support/nodes/access-file.ts';
 import { runCli } from '../../support/nodes/cli-process.ts';
+import { Explored } from '../../support/nodes/explored.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { Random } from '../../support/protocol/mutations.ts';
+import { until } from '../../support/until.ts';
 
 interface PgClient {
+  readonly processID: number;
+  readonly secretKey: number;
   connect(): Promise<void>;
   end(): Promise<void>;
   on(event: 'notice', listener: (notice: { message: string }) => void): void;
   query(query: object): Promise<{ rows: (string | null)[][] }>;
 }
 
+interface PgConnection {
+  parse(statement: { text: string }): void;
+  describe(target: { type: 'S' }): void;
+  bind(portal: object): void;
+  execute(portal: object): void;
+  sync(): void;
+}
+
 const pg: { Client: new (options: object) => PgClient } = createRequire(import.meta.url)('pg');
+const rights = {
+  ana: ['read', 'sql', 'history'],
+  leaver: ['read', 'sql', 'history'],
+  reader: ['read', 'sql'],
+  narrow: ['read', 'sql', 'history:events/eu:'],
+  eu: ['read:events/eu:', 'sql', 'history'],
+};
 const count = 3_000;
 const minuteMs = 60_000;
 const firstMs = Math.floor(Date.now() / minuteMs - 3 * count - 60) * minuteMs;
@@ -42,6 +66,31 @@ function recordOf(i: number) {
   return { key: `${i % 4 === 0 ? 'eu' : 'us'}:${i}`, value: JSON.stringify(value), partition: i % 3, timestamp };
 }
 
+/** Runs a statement as pgx and asyncpg do, which ask for its columns before they bind it. */
+function describedRows(client: PgClient, text: string): Promise<string[][]> {
+  const rows: string[][] = [];
+  return new Promise((resolve, reject) => {
+    void client.query({
+      submit(connection: PgConnection) {
+        connection.parse({ text });
+        connection.describe({ type: 'S' });
+        connection.bind({});
+        connection.execute({});
+        connection.sync();
+      },
+      handleRowDescription() {},
+      handleDataRow: ({ fields }: { fields: string[] }) => rows.push(fields),
+      handleCommandComplete() {},
+      handleReadyForQuery: () => resolve(rows),
+      handleError: reject,
+    });
+  });
+}
+
+function shownError(error: { code: string; message: string; hint: string }): string {
+  return `${error.code} ${error.message} ${error.hint}`;
+}
+
 describe('SQL over the whole log', function () {
   this.timeout(60_000);
   const folder = mkdtempSync(join(tmpdir(), 'bitacora-whole-log-'));
@@ -51,9 +100,9 @@ describe('SQL over the whole log', function () {
   let node: InProcessNode;
   let port: number;
 
-  async function session(user: string, mode?: string) {
+  async function session(user: string, mode?: string, login = { port, password: tokenOf(user) }) {
     const options = mode && `-c bitacora.records=${mode}`;
-    const client = new pg.Client({ host: '127.0.0.1', port, user, password: tokenOf(user), options });
+    const client = new pg.Client({ host: '127.0.0.1', user, ...login, options });
     const notices: string[] = [];
     client.on('notice', ({ message }) => notices.push(message));
     await client.connect();
@@ -61,9 +110,22 @@ describe('SQL over the whole log', function () {
     const types = { getTypeParser: () => (text: string) => text };
     const rows = async (text: string, values?: unknown[]) =>
       (await client.query({ text, values, rowMode: 'array', types })).rows;
-    const failure = (text: string) =>
-      rows(text).then(String, (error) => `${error.code} ${error.message} ${error.hint}`);
-    return { rows, failure, notices };
+    const failure = (text: string) => rows(text).then(String, shownError);
+    return { client, rows, failure, notices };
+  }
+
+  /** Keeps the node from fetching the log until `release`. `isReading` resolves when a read waits for that. */
+  function holdLog() {
+    const limits = node.openTables.logLimits!;
+    const { isLagging } = limits.options;
+    const reading = deferred();
+    limits.restUntilMs = Number.POSITIVE_INFINITY;
+    Object.assign(limits.options, { isLagging: () => void reading.resolve() });
+    const release = (): void => {
+      limits.restUntilMs = 0;
+      Object.assign(limits.options, { isLagging });
+    };
+    return { isReading: reading.promise, release };
   }
 
   async function fill(topic: string, total: number): Promise<void> {
@@ -76,8 +138,12 @@ describe('SQL over the whole log', function () {
 
   before(async function () {
     kafka = await ownKafka(this);
-    await Promise.all(['whole', 'events', 'moving'].map((topic) => fill(topic, count)));
-    await Promise.all(['huge', 'huge2', 'huge3'].map((topic) => fill(topic, 3 * count)));
+    await Promise.all([
+      fill('whole', count),
+      fill('events', count),
+      fill('moving', count / 2),
+      fill('huge', 3 * count),
+    ]);
     await createTopic(kafka, 'customers', { config: { 'cleanup.policy': 'compact' } });
     const customers = [0, 1, 2, 3].map((i) => ({
       key: `c${i}`,
@@ -85,12 +151,7 @@ describe('SQL over the whole log', function () {
       timestamp: String(firstMs),
     }));
     await produceRaw(kafka, 'customers', customers);
-    access = new AccessFile({
-      ana: ['read', 'sql', 'history'],
-      reader: ['read', 'sql'],
-      narrow: ['read', 'sql', 'history:events/eu:'],
-      eu: ['read:events/eu:', 'sql', 'history'],
-    });
+    access = new AccessFile(rights);
     const small = { rows: 'records', memoryMax: '1MiB' };
     const tables = {
       whole: { rows: 'records', memoryMax: '32MiB' },
@@ -121,8 +182,28 @@ describe('SQL over the whole log', function () {
     rmSync(folder, { recursive: true });
   });
 
-  it('gives the results of a table that holds everything', async () => {
+  /** Runs each statement with `T` as a table that memory holds whole, and as one that needs the log. */
+  async function compare(statements: readonly string[]): Promise<void> {
     const { rows, notices } = await session('ana', 'complete');
+    for (const text of statements) {
+      const expected = await rows(text.replace(/\bT\b/g, 'whole'));
+      expect(await rows(text.replace(/\bT\b/g, 'events')), text).to.deep.equal(expected);
+    }
+    expect(notices.join()).to.not.include('lacks records');
+  }
+
+  it('gives the results of a table that holds everything', () =>
+    compare([
+      `select count(*) from T where _timestamp >= '${at(100)}' and _timestamp < '${at(160)}'`,
+      `select sum(old) from T where _timestamp between '${at(990)}' and '${at(1_005)}'`,
+      'select sum(n / 2), pg_typeof(min(n)), count(distinct code::text) from T',
+      'select id, _key, _record_key from T order by _timestamp desc nulls last, id limit 3',
+      'select id from T where id < 20 order by _timestamp desc nulls last limit 3',
+      `select count(*), count(name), sum(b.id) from T a left join T b on b.id = a.id + 1 and not b.ok
+        left join customers c on c._key = a.customer where a.level in ('error', 'warn')`,
+    ]));
+
+  it('gives those results for further and for generated statements [nightly]', async () => {
     const random = new Random(testSeed);
     const test = (t: string): string =>
       random.pick([
@@ -144,26 +225,19 @@ describe('SQL over the whole log', function () {
       () =>
         `select name, count(*) from T a join customers c on c._key = customer where ${where('a')} group by 1 order by 1`,
     ];
-    const statements = [
+    await compare([
       'select count(*) from T',
-      `select count(*) from T where _timestamp >= '${at(100)}' and _timestamp < '${at(160)}'`,
       `select count(*) from T where _timestamp < '${at(1_500)}'::date`,
-      `select sum(old) from T where _timestamp between '${at(990)}' and '${at(1_005)}'`,
-      'select sum(n / 2), pg_typeof(min(n)) from T',
       'select code::text, count(*) from T group by 1 order by 1',
       'select distinct customer from T order by 1 limit 5',
       'select count(*) from (select id from T where n = 3 limit 100) s',
-      'select id, _key, _record_key from T order by _timestamp desc nulls last, id limit 3',
-      'select id from T where id < 20 order by _timestamp desc nulls last limit 3',
       `select to_jsonb(a) - 'pad' from T a where id = 1001`,
+      'select count(*), count(a.id), count(b.id) from (select id from T where n = 3) a full join T b on b.id = a.id + 1 and b.ok',
+      'select count(*) from customers c left join (select customer, ok from T where id < 3) a on customer = c._key where ok is null',
+      `select level, count(*) from T where _timestamp > '0001-01-01' group by rollup (1) having level is null`,
+      'select name, id from customers c, lateral (select id from T where customer = c._key order by id limit 1) a order by 1',
       ...Array.from({ length: 8 }, (_, i) => forms[i % forms.length]!()),
-    ];
-    for (const text of statements) {
-      const expected = await rows(text.replace(/\bT\b/g, 'whole'));
-      expect(await rows(text.replace(/\bT\b/g, 'events')), text).to.deep.equal(expected);
-    }
-    expect(await rows('select count(*) from events where level = $1', ['error'])).to.deep.equal([['1000']]);
-    expect(notices.join()).to.not.include('lacks records');
+    ]);
   });
 
   it('has one now() in the read and in the statement', async () => {
@@ -171,7 +245,7 @@ describe('SQL over the whole log', function () {
     const oldest = `'${at(0)}'::timestamptz + (now() - statement_timestamp())`;
     const isEven = `(extract(milliseconds from now())::int % 2)`;
     expect(await rows(`select count(*) from events where _timestamp >= ${oldest}`)).to.deep.equal([[`${count}`]]);
-    for (let i = 0; i < 3; i += 1) {
+    for (let i = 0; i < testCount(10); i += 1) {
       expect(await rows(`select id - ${isEven} from events where id = ${isEven}`)).to.deep.equal([['0']]);
     }
   });
@@ -205,11 +279,11 @@ describe('SQL over the whole log', function () {
     const { rows } = await session('ana', 'complete');
     await rows(`set bitacora.consistency = 'linearizable'`);
     await rows('begin isolation level repeatable read');
-    expect(await rows('select count(*) from moving')).to.deep.equal([[`${count}`]]);
+    expect(await rows('select count(*) from moving')).to.deep.equal([[`${count / 2}`]]);
     await produceRaw(kafka, 'moving', [recordOf(count)]);
-    expect(await rows('select count(*) from moving')).to.deep.equal([[`${count}`]]);
+    expect(await rows('select count(*) from moving')).to.deep.equal([[`${count / 2}`]]);
     await rows('commit');
-    expect(await rows('select count(*) from moving')).to.deep.equal([[`${count + 1}`]]);
+    expect(await rows('select count(*) from moving')).to.deep.equal([[`${count / 2 + 1}`]]);
   });
 
   it('needs the right to the history of all that the token may read, and refuses a view', async () => {
@@ -224,7 +298,90 @@ describe('SQL over the whole log', function () {
     expect(await rows('select count(*), max(left(_record_key, 2)) from events')).to.deep.equal([['750', 'eu']]);
   });
 
-  it('answers over three large topics with a broker, within --since and --until', async () => {
+  it('frees the place of a read that is canceled', async () => {
+    const { client, rows, failure } = await session('ana', 'complete');
+    // The node has places for four reads of the log.
+    for (let i = 0; i < 4; i += 1) {
+      const { isReading, release } = holdLog();
+      const outcome = failure('select count(*) from moving');
+      await isReading;
+      connect(port, '127.0.0.1').end(Buffer.concat([16, 80_877_102, client.processID, client.secretKey].map(int32)));
+      expect(await outcome.finally(release)).to.match(/^57014/);
+    }
+    expect(await rows('select count(*) from events')).to.deep.equal([[`${count}`]]);
+  });
+
+  it('ends a read if the token loses the right to the history meanwhile', async () => {
+    const { isReading, release } = holdLog();
+    const outcome = (await session('leaver', 'log')).failure('select count(*) from events');
+    await isReading;
+    access.write(linesOf({ ...rights, leaver: rights.reader }));
+    node.token = tokenOf('leaver');
+    const request = { method: 'POST', body: '{"tables":["events"],"since":"1s"}' };
+    await until(async () => (await node.fetch('/rpc/log', request)).status === 403).finally(release);
+    expect(await outcome).to.match(/^42501/);
+  });
+
+  describe('under explore', () => {
+    const id = { name: 'id', type: 'int' };
+    const pad = { name: 'pad', type: 'string' };
+    const schemaOf = (...fields: object[]) => registered({ type: 'record', name: 'Event', fields });
+    const login = { port: 0, password: '' };
+    let registry: ScriptedRegistry;
+    let explored: Explored;
+
+    before(async () => {
+      registry = await scriptedRegistry({
+        'schemas/ids/1': schemaOf(id, pad, { name: 'old', type: 'long' }),
+        'schemas/ids/2': schemaOf(id, pad),
+      });
+      const avro = Array.from({ length: 270 }, (_, i) => {
+        const fields = [long(i), lengthPrefixed('x'.repeat(10_000)), ...(i < 10 ? [long(5)] : [])];
+        const value = Buffer.concat([Buffer.of(0), int32(i < 10 ? 1 : 2), ...fields]);
+        return { value: i === 20 ? value.subarray(0, 9) : value, partition: i % 3, timestamp: recordOf(i).timestamp };
+      });
+      await createTopic(kafka, 'avro', { partitions: 3, config: keepsOldRecords });
+      await produceRaw(kafka, 'avro', avro);
+      login.port = await freePort();
+      const flags = ['--port', '0', '--sql-port', `${login.port}`, '--schema-registry-url', registry.url];
+      const range = ['--since', `whole:${at(100)}`, '--until', `whole:${at(200)}`];
+      explored = await Explored.start([kafka.brokerList, ...flags, ...range, '--memory-max', '4MiB']);
+      login.password = explored.token;
+    });
+
+    after(async () => {
+      await Promise.all(clients.splice(0).map((client) => client.end()));
+      await explored?.stop();
+      await registry?.stop();
+    });
+
+    it('reads the log by default, within --since and --until', async () => {
+      const { rows } = await session('explore', undefined, login);
+      await rows('discard all');
+      expect(await rows('select count(*) from events where id >= $1', [10])).to.deep.equal([[`${count - 10}`]]);
+      expect(await rows('select count(*) from whole')).to.deep.equal([['102']]);
+    });
+
+    it('decodes records of an older schema, and counts those that it cannot decode', async () => {
+      const { rows, notices } = await session('explore', 'complete', login);
+      expect(await rows('select count(*), count(id), sum(old) from avro')).to.deep.equal([['270', '269', '50']]);
+      expect(notices.join()).to.include('1 record of "avro" cannot be decoded');
+    });
+
+    it('keeps the columns that a client has been told, with a warning or an error if the log has others', async () => {
+      const { client, rows, notices } = await session('explore', undefined, login);
+      const widened = 'select max(n) from events';
+      expect((await client.query({ name: 'named', text: widened })).rows).to.deep.equal([{ max: '5000000000.0' }]);
+      expect(await describedRows(client, 'select max(n)::int8 from events')).to.deep.equal([['5000000000']]);
+      expect(await describedRows(client, widened)).to.deep.equal([['16']]);
+      expect(notices.join()).to.match(/only the records in memory.* Older records of "events" .* cast/);
+      await rows(`set bitacora.records = 'complete'`);
+      expect(await describedRows(client, widened).catch(shownError)).to.match(/^0A000 Older records .* cast/);
+    });
+  });
+
+  it('answers over three large topics in a command [nightly]', async () => {
+    await Promise.all(['huge2', 'huge3'].map((topic) => fill(topic, 3 * count)));
     const total = (topic: string): string => `(select count(*) from ${topic}) as ${topic}`;
     const script = `select ${['huge', 'huge2', 'huge3', 'events', 'whole', 'customers'].map(total)}`;
     const flags = ['--since', `events:${at(100)},whole:${at(2_900)}`, '--until', `${at(9_000)},events:${at(200)}`];
