@@ -248,13 +248,15 @@ export class SqlService {
   }
 
   /** The node tries the query, because its way may depend on the rows. DuckDB does not run it. */
-  async #explain({ client, rights, statement, signal }: Asked, options: RunOptions): Promise<Answered> {
+  async #explain(asked: Asked, options: RunOptions): Promise<Answered> {
+    const { client, rights, signal } = asked;
+    const statement = { ...asked.statement, records: recordsModeOf(client, asked.statement) };
     const explained = await this.#once(client, { kind: 'explain', statement }, { signal });
     const way = await this.#direct.run(this.#asked(client, { ...statement, text: explained.text }, options));
     const checkRights = (): void => {
       if (client.rights() !== rights) throw rightsChanged();
     };
-    const rows = explanationOf(way, explained);
+    const rows = await explanationOf({ ...asked, statement }, way, explained, this.#options.clock.nowMs());
     return { columns: explainColumns, rows, tables: [], notices: [], index: undefined, checkRights };
   }
 

@@ -1,4 +1,5 @@
 import type { Clock } from '../../runtime/clock.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { Parsed } from '../../sql/service.ts';
 import type { SqlError } from '../../sql/sql-error.ts';
 import type { ResultColumn, Settings } from '../../sql/statement.ts';
@@ -101,7 +102,8 @@ export class Conversation {
     if (timeout === '0') return work(running.signal);
     const timeOut = (): void => running.abort(failure('57014', 'canceling statement due to statement timeout'));
     const stopTimer = this.#clock.after(millisecondsOf(timeout), timeOut);
-    return work(running.signal).finally(stopTimer);
+    // `work` may throw at once, and a timer that is left behind would cancel a later statement.
+    return (async () => work(running.signal))().finally(stopTimer);
   }
 
   async #query(text: string): Promise<void> {
@@ -110,16 +112,19 @@ export class Conversation {
     const statements = await this.#timed((signal) => session.split(text, signal));
     if (statements.length === 0) this.#channel.put(message('I'));
     session.isInText = statements.length > 1;
+    // The node may answer all statements of a text without waiting for anything.
+    const pace = session.isInText ? paced() : undefined;
     try {
-      for (const parsed of statements) await this.#timed((signal) => this.#simple(parsed, signal));
+      for (const parsed of statements) await this.#timed((signal) => this.#simple(parsed, signal, pace?.()));
     } finally {
       session.isInText = false;
       session.closePortal('');
     }
   }
 
-  async #simple(parsed: Parsed, signal: AbortSignal): Promise<void> {
+  async #simple(parsed: Parsed, signal: AbortSignal, turn: Promise<void> | undefined): Promise<void> {
     const { session } = this;
+    if (turn !== undefined) await turn;
     session.checkUsable(parsed);
     const binary = parsed.kind === 'fetch' && session.portal(parsed.name).cursor?.isBinary ? [true] : [];
     const prepared = { parsed, bytes: parsed.text.length, parameterTypes: [] };

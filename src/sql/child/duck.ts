@@ -5,8 +5,10 @@ import { Copies, type OpenTables } from '../copy/copies.ts';
 import type { Ask, FeedReply, FeedRequest } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
+import type { Reach } from '../direct/plan.ts';
 import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
 import type { Define } from '../log/log-reading.ts';
+import { Planner } from '../log/planner.ts';
 import { runWithLog } from '../log/run.ts';
 import { shortName } from '../routing/names.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
@@ -99,6 +101,21 @@ export class Duck {
     }
     const copies = await this.#copies;
     return copying(task, [], (ask) => copies.shapes(tables, ask, task.signal)).catch(this.#fail);
+  }
+
+  /** Finds the bounds that a read of the log would have, without any read. `define` defines the tables in PGlite. */
+  async reaches(statement: Statement, shapes: readonly TableShape[], define: () => void): Promise<Reach[]> {
+    const [dialect, postgres] = await Promise.all([this.#dialect, this.#options.postgres]);
+    const tables = shapes.map((shape) => {
+      const storedNames = shape.columns.map(({ name }, i) => (name === '_timestamp' ? name : `f${i}`));
+      return { ...shape, relation: 'unread', storedNames };
+    });
+    define();
+    const plan = new Planner({ statement, dialect, postgres, defining: (_, work) => work() }).plan(tables);
+    return shapes.map(({ name }) => {
+      const wanted = plan instanceof SqlError ? undefined : plan.get(name);
+      return { table: name, range: wanted?.range, isNewestFirst: wanted?.page?.isNewestFirst ?? false };
+    });
   }
 
   /** Runs a statement on the copies of its tables. The result is freed when the task ends. */

@@ -140,11 +140,15 @@ export class Engine {
     const statement = { ...given, text: route.text };
     return this.#withTables(route, task, async (tables) => {
       const { parameterTypes } = await this.#describe(statement, route, { tables, pinned: undefined }, task);
-      if (tables.length === 0) return { text, parameterTypes, needs: [] };
+      if (tables.length === 0) return { text, parameterTypes, needs: [], reaches: [] };
       const shapes = await this.#duck.shapes(tables, task);
       const { catalogue, planner } = await this.#parts;
-      for (const shape of shapes) catalogue.define(shape);
-      return { text, parameterTypes, needs: planner.needs(statement, shapes) };
+      const define = (): void => {
+        for (const shape of shapes) catalogue.define(shape);
+      };
+      const reaches = statement.records === undefined ? [] : await this.#duck.reaches(statement, shapes, define);
+      define();
+      return { text, parameterTypes, needs: planner.needs(statement, shapes), reaches };
     });
   }
 

@@ -118,12 +118,14 @@ export class Direct {
       const selecting = new Selecting({ plan, table, facts, inputs, isUtc: hasUtc, signal: asked.signal });
       const { rows, positions, index } = await selecting.run();
       const { name, topic, tableName } = api;
+      const { staleMs, completeSince = 'beginning' } = api.facts;
+      if (completeSince !== 'beginning') decline('Memory has just dropped older records.');
       const definition = definitionOf(api);
       const checkRights = (): void => {
         checkRightsOf(asked);
         if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
       };
-      const read = { name, topic, positions, staleMs: api.facts.staleMs };
+      const read = { name, topic, positions, staleMs };
       const notices = [...(client.noticesOf?.(name) ?? []), ...noticesOf(plan, table, inputs)];
       return { columns, rows, tables: [api.view ? { ...read, tableName } : read], notices, index, checkRights };
     } catch (error) {
@@ -171,9 +173,12 @@ export class Direct {
     if (signal.aborted) decline('The statement was canceled.');
     const facts = await feeds.facts();
     if (hasGaps(facts)) decline('The table is empty, or lacks records or values.');
-    const table = this.#tables.get(`${rights}\0${plan.table}`);
+    const key = `${rights}\0${plan.table}`;
+    const table = this.#tables.get(key);
     const isCurrent = table !== undefined && follows.isServedBy(table.rows) && (await table.catchUp(facts));
     if (isCurrent && plan.kind === 'selection' && fingerprint === table.fingerprint) return { plan, api, facts, table };
+    // A table that a write has closed may have learned thousands of columns from that write.
+    if (this.#tables.get(key)?.rows.isOpen === false) this.#tables.drop(key);
     return this.#plan(asked, scanned, plan, api, facts);
   }
 
@@ -203,6 +208,7 @@ export class Direct {
         this.#keep(asked, scanned, { plan: { kind: 'refusal', why }, literals: [], untilMs });
         return decline(why);
       }
+      if (definitionOf(asked.client.view(name)) !== definitionOf(api)) decline('The view has just changed.');
       const fresh = new TypedTable(name, rows, facts, typing);
       const { fingerprint } = fresh;
       // Other statements may be using the earlier object, which closing would hand to DuckDB.

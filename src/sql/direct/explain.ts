@@ -1,22 +1,53 @@
+import { coverageOf, whyLog } from '../log/coverage.ts';
 import type { Cell } from '../statement.ts';
-import type { Answered, HandedOver } from './direct.ts';
+import type { Answered, Asked, HandedOver } from './direct.ts';
 import type { Explained } from './plan.ts';
+
+type Way = readonly [name: string, why: string];
+
+/** These match the next piece of a text outside and inside of comments, which may be nested. */
+const outside = /\s+|--[^\n\r]*|(\/\*)/y;
+const inside = /(\/\*)|(\*\/)/g;
 
 /** Whether the statement begins with EXPLAIN, after any spaces and comments. */
 export function isExplain(text: string): boolean {
-  const blank = /\s+|--.*|\/\*[^]*?\*\//y;
-  let start = 0;
-  while (blank.test(text)) start = blank.lastIndex;
-  return /^explain\b/i.test(text.slice(start, start + 8));
+  for (let start = 0, depth = 0; ; ) {
+    const piece = depth === 0 ? outside : inside;
+    piece.lastIndex = start;
+    const found = piece.exec(text);
+    if (found === null) return depth === 0 && /^explain\b/i.test(text.slice(start, start + 8));
+    depth += found[1] ? 1 : found[2] ? -1 : 0;
+    start = piece.lastIndex;
+  }
 }
 
-/** Returns the rows of an EXPLAIN, given the way that its query has taken. */
-export function explanationOf(way: Answered | HandedOver, { needs }: Explained): Cell[][] {
-  const [name, why] = wayOf(way, needs.length > 0);
+/** Returns the rows of an EXPLAIN, given the way that its query has taken in the node. */
+export async function explanationOf(
+  asked: Asked,
+  way: Answered | HandedOver,
+  explained: Explained,
+  nowMs: number,
+): Promise<Cell[][]> {
+  const { needs } = explained;
+  const [name, why] = ('why' in way && (await logWayOf(asked, explained, nowMs))) || wayOf(way, needs.length > 0);
   return [`Way: ${name}`, `Why: ${why}`, ...needs].map((line) => [line]);
 }
 
-function wayOf(way: Answered | HandedOver, hasTables: boolean): [name: string, why: string] {
+/** Returns undefined if memory has all records that the query needs, or if the query may not read the log. */
+async function logWayOf(asked: Asked, { reaches }: Explained, nowMs: number): Promise<Way | undefined> {
+  const { client, statement, signal } = asked;
+  const reasons = new Map<string, string>();
+  for (const { table, range, isNewestFirst } of reaches) {
+    const why = whyLog(statement.records, coverageOf(client, await client.table(table, signal), nowMs), range);
+    const newest = isNewestFirst ? ' Memory may answer instead if it has enough of the newest matches.' : '';
+    const bounded = range ? '' : ' Memory answers instead if the bounds on _timestamp lie within it.';
+    if (why !== undefined) reasons.set(`"${table}"`, `"${table}": ${why}${newest}${bounded}`);
+  }
+  if (reasons.size === 0) return undefined;
+  return [`DuckDB, on the log of ${[...reasons.keys()].join(' and ')}`, [...reasons.values()].join(' ')];
+}
+
+function wayOf(way: Answered | HandedOver, hasTables: boolean): Way {
   if ('why' in way) return [hasTables ? 'DuckDB, on a copy' : 'PostgreSQL, in the SQL process', way.why];
   if (!hasTables) return ['the node', 'The result is constant.'];
   const by = way.index === '_key' ? 'by _key' : way.index ? `by the index on ${way.index}` : 'without an index';

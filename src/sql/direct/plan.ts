@@ -3,6 +3,7 @@
 
 import type { Use } from '../advice/column-uses.ts';
 import type { TableTyping } from '../copy/typing.ts';
+import type { TimeRange } from '../log/coverage.ts';
 import type { Ordering, Sign } from '../needs/needs.ts';
 import type { NamedColumn, NamedDescription } from '../statement.ts';
 
@@ -74,6 +75,17 @@ export interface Explained {
   readonly parameterTypes: readonly number[];
   /** The lines that say what the query needs of its tables. There are none if it has no table. */
   readonly needs: readonly string[];
+  /** Has an item for each of the query's tables, if the statement has a `RecordsMode`. */
+  readonly reaches: readonly Reach[];
+}
+
+/** Says how far back in time a query needs the rows of a table. */
+export interface Reach {
+  readonly table: string;
+  /** The query's bounds on `_timestamp`. They are undefined if they are not known. */
+  readonly range: TimeRange | undefined;
+  /** Whether the query wants only the newest matches. */
+  readonly isNewestFirst: boolean;
 }
 
 export const explainColumns: readonly NamedColumn[] = [

@@ -22,18 +22,18 @@ export class Recent<Value> {
 
   /** By default, the size is the number of characters in the key and the value. */
   set(key: string, value: Value, size = key.length + JSON.stringify(value).length): void {
-    this.#drop(key);
+    this.drop(key);
     this.#entries.set(key, { value, size });
     this.#lastUsed = undefined;
     this.#size += size;
-    while (this.#size > this.#sizeMax) this.#drop(this.#entries.keys().next().value!);
+    while (this.#size > this.#sizeMax) this.drop(this.#entries.keys().next().value!);
   }
 
   clear(): void {
-    for (const key of this.#entries.keys()) this.#drop(key);
+    for (const key of this.#entries.keys()) this.drop(key);
   }
 
-  #drop(key: string): void {
+  drop(key: string): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     this.#entries.delete(key);

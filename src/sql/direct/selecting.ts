@@ -9,7 +9,7 @@ import type { Ordering, Sign } from '../needs/needs.ts';
 import type { Cell } from '../statement.ts';
 import { decline, type Operand, type Selection, type Test } from './plan.ts';
 import type { Row, TypedTable } from './typed-table.ts';
-import { compare, valuesOf } from './values.ts';
+import { compare, shortest, valuesOf } from './values.ts';
 
 type BoundTest = Test<readonly string[]>;
 
@@ -38,13 +38,19 @@ interface Found extends Omit<Selected, 'rows'> {
 /** The node reads at most this many rows for one statement, and looks up at most `keysMax` keys. */
 const rowsMax = 1_000;
 const keysMax = 100;
+/** Limits the characters in the values of all comparisons. Each comparison and each value counts as some more. */
+const operandCharactersMax = 128 * 1024;
+const comparisonCharacters = 1_024;
+const valueCharacters = 32;
+/** Limits the characters of a result, which may have each column many times. Each cell counts as some more. */
+const resultCharactersMax = 4 * 2 ** 20;
+const cellCharacters = 8;
 /** With several sort columns, the first query asks for this many more rows, to get all that tie in the first. */
 const spareRows = 4;
 /** A query sorts by the first 1,024 bytes of a text, which hold at least this many characters. */
 const sortedLengthMax = 250;
 
-const holds: Readonly<Record<Sign, (order: number) => boolean>> = {
-  '=': (order) => order === 0,
+const holds: Readonly<Record<Exclude<Sign, '='>, (order: number) => boolean>> = {
   '<>': (order) => order !== 0,
   '<': (order) => order < 0,
   '<=': (order) => order <= 0,
@@ -60,6 +66,7 @@ export class Selecting {
   readonly #offset: number;
   /** The number of rows up to the last one that the statement returns. */
   readonly #end: number;
+  #operandCharacters = 0;
 
   constructor(options: SelectingOptions) {
     const { tests, limit, offset } = options.plan;
@@ -73,8 +80,14 @@ export class Selecting {
     const { plan, table } = this.#options;
     const keys = this.#tests.find((test) => test.kind === '=' && table.columns[test.column]!.name === '_key');
     const { rows, positions, index } = await (keys?.kind === '=' ? this.#byKeys(keys.values) : this.#byIndex());
+    let characters = 0;
     const printed = ({ values }: Row): Cell[] =>
-      plan.outputs.map((place) => (values[place] === null ? null : table.columns[place]!.print(values[place]!)));
+      plan.outputs.map((place) => {
+        const value = values[place] ?? null;
+        characters += cellCharacters + (value?.length ?? 0);
+        if (characters > resultCharactersMax) decline('The result is very large.');
+        return value === null ? null : table.columns[place]!.print(value);
+      });
     return { rows: rows.slice(this.#offset, this.#end).map(printed), positions, index };
   }
 
@@ -85,8 +98,16 @@ export class Selecting {
   #bind(test: Test): BoundTest {
     if ('parts' in test) return { kind: test.kind, parts: test.parts.map((part) => this.#bind(part)) };
     if (!('values' in test)) return test;
+    const { family } = this.#options.table.columns[test.column]!;
     const values: string[] = [];
-    for (const operand of test.values) values.push(...this.#valuesOf(operand));
+    this.#operandCharacters += comparisonCharacters;
+    for (const operand of test.values) {
+      for (const value of this.#valuesOf(operand)) {
+        this.#operandCharacters += valueCharacters + value.length;
+        values.push(shortest(family!, value));
+      }
+      if (this.#operandCharacters > operandCharactersMax) decline('The conditions have very many or long values.');
+    }
     if (values.length > rowsMax) decline(`A list has more than ${withCommas(rowsMax)} values.`);
     return { kind: test.kind, column: test.column, values };
   }
@@ -192,7 +213,10 @@ export class Selecting {
     const value = row.values[test.column] ?? null;
     if (!('values' in test)) return (value === null) === (test.kind === 'null');
     const { family } = this.#options.table.columns[test.column]!;
-    return value !== null && test.values.some((other) => holds[test.kind](compare(family!, value, other)));
+    if (value === null) return false;
+    const { kind, values } = test;
+    if (kind === '=') return values.includes(shortest(family!, value));
+    return values.some((other) => holds[kind](compare(family!, value, other)));
   }
 
   /** Returns the JSON of a filter that matches at least the rows which pass the test, or undefined for all rows. */

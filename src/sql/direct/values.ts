@@ -175,6 +175,13 @@ export function compare(family: Family, a: string, b: string): number {
   return a < b ? -1 : 1;
 }
 
+/** Returns one text for all normal forms that are equal, such as `1.5` and `1.50`. */
+export function shortest(family: Family, value: string): string {
+  if (family !== 'number') return value;
+  const short = value.includes('.') ? value.replace(/\.?0+$/, '') : value;
+  return short === '-0' ? '0' : short;
+}
+
 function scaled(number: string): bigint {
   const [whole, fraction = ''] = number.split('.');
   return BigInt(whole + fraction.padEnd(38, '0').slice(0, 38));

@@ -243,6 +243,12 @@ describe('statements that the node answers itself', function () {
         { parameters: [binaryForms.get(1184)!('2026-01-01 00:00:00+00')] },
       ],
       ['select nothing from t where n = 1', false],
+      ['select n from t where n in (-0.0, 1.0, 10.00, 100) order by n', true],
+      ['select n from t where n = -2147483648 or n = -9223372036854775808', true],
+      ["select n from t where n < 3 and s = $$a$$ -- it's 1", true],
+      ['select s from t where n < 3 order by s fetch first 1 row with ties', false],
+      ['/* /* old */ explain */ select n from t where n = 1', true],
+      ['-- \u2028explain\nselect n from t where n = 1', true],
     ] as [string, boolean, Partial<Statement>?][]) {
       expect(await compare(text, more), text).to.equal(isDirect);
     }
@@ -276,6 +282,59 @@ describe('statements that the node answers itself', function () {
     }
     typed.write('bad', '{');
     expect(await compare('select * from typed where n = 1')).to.equal(false);
+  });
+
+  it('find and print numbers in all spellings, and no expired row', async () => {
+    const topic = await open('spelled', [['n']], { types: { n: 'decimal', tiny: 'decimal' } });
+    const spellings = ['0e5', '-0.0e-2', '-0.0', '0.5e1', '5.00', '"005"', '1E+2', '100', '1e30'];
+    for (const [i, n] of spellings.entries()) topic.write(`k${i}`, `{"n":${n},"tiny":1e-30}`);
+    topic.write('gone', '{"n":5}', 0, topic.nowMs - 3_600_000);
+    for (const where of ['n in (0, 5, 100.0)', 'n > 5', 'n <> 0 and n < 6', "_key in ('gone', 'k1')"]) {
+      expect(await compare(`select * from spelled where ${where} order by n, _key`), where).to.equal(true);
+    }
+  });
+
+  it('leave to DuckDB what would take the node much memory or time', async () => {
+    const topic = await open('large', []);
+    topic.write('k', JSON.stringify({ s: 'x'.repeat(500_000) }));
+    const isDirect = async (text: string, ...parameters: string[]) =>
+      (await outcomeOf(viaNode, { text, parameters })).isDirect;
+    expect(await isDirect("select s, s from large where _key = 'k'")).to.equal(true);
+    expect(await isDirect(`select ${Array(10).fill('s')} from large where _key = 'k'`)).to.equal(false);
+    const list = `{${[...Array(1_000).keys()]}}`;
+    expect(await isDirect('select n from t where n = any($1) and n < 900', list)).to.equal(true);
+    const repeated = Array(5).fill('_version = any($1)').join(' or ');
+    expect(await isDirect(`select n from t where n < 9 and (${repeated})`, list)).to.equal(false);
+  });
+
+  it('give way to the log if memory drops records during the analysis, as EXPLAIN says', async () => {
+    const topic = await open('cut', [['n']], { table: { records: { sinceMs: undefined, bytesMax: 2 ** 20 } } });
+    const write = (n: number): void => {
+      topic.nowMs += 1_000;
+      topic.write('k', JSON.stringify({ n, pad: 'x'.repeat(10_000) }));
+    };
+    write(0);
+    let isFilled = false;
+    const filling: SqlClient = {
+      ...viaNode,
+      async table(name) {
+        for (let n = 1; !isFilled && n < 200; n += 1) write(n);
+        isFilled = true;
+        await until(() => topic.table.completeSince !== 'beginning');
+        return apiOf(name);
+      },
+    };
+    const { seen } = await outcomeOf(filling, { text: 'select n from cut where n = 0' });
+    expect(seen.notices!.join()).to.include('lacks records from before');
+    const wayOf = async (rest: string, mode = 'log') => {
+      const statement = { text: `explain select n from cut ${rest}`, ownSettings: { 'bitacora.records': mode } };
+      return (await outcomeOf(viaNode, statement)).seen.rows!.slice(0, 2).join('\n');
+    };
+    expect(await wayOf('')).to.match(/^Way: DuckDB, on the log of "cut"\nWhy: "cut": Memory has all records only from/);
+    expect(await wayOf('where _timestamp > $1')).to.include('on the log');
+    expect(await wayOf('order by _timestamp desc limit 1')).to.include('if it has enough of the newest matches');
+    expect(await wayOf(`where _timestamp >= '${new Date(topic.nowMs).toISOString()}'`)).to.include('on a copy');
+    expect(await wayOf('', 'memory')).to.include('on a copy');
   });
 
   it('notice a wide value that only DuckDB has seen before it was replaced', async () => {

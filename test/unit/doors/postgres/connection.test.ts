@@ -302,6 +302,9 @@ describe('a connection to the SQL port', () => {
       await until(() => sql.finish);
       return sql.last!.options.signal;
     };
+    // The timer of a failed message must not cancel the next statement.
+    expect(await client.ask(message('D', 'Sunknown'), sync)).to.deep.equal(['E ERROR 26000', 'Z I']);
+    await clock.pass(1_000);
     const first = await running();
     await client.cancel(Buffer.alloc(8));
     await clock.pass(4_999);
