@@ -16,7 +16,7 @@ export const keptLengthMax = 16 * 1024;
 
 /** Matches a text literal, a number, something whose digits and quotes begin no literal, or a character in doubt. */
 const tokens =
-  /('(?:[^']|'')*')|(-?\d+(?:\.\d+)?)|[a-z_\x80-\uffff][\w$\x80-\uffff]*|"[^"]*"|\$\d+|--[^\n\r]*|\/\*(?:(?!\/\*)[^])*?\*\/|(['"$]|\/\*)/gi;
+  /('(?:[^']|'')*')|(-?\d+(?:\.\d+)?)|[a-z_\x80-\uffff][\w$\x80-\uffff]*|"[^"]*"|\$\d+|--[^\n\r]*|\/\*(?:(?!\/\*)[\s\S])*?\*\/|(['"$]|\/\*)/gi;
 /** After one of these characters, a quote or a digit may be part of a longer token, as in `E'a'` or `.5`. */
 const joining = /[\w$&.\x80-\uffff]/;
 /** PostgreSQL joins two text literals that have only a line break and comments between them. */

@@ -34,6 +34,8 @@ export interface ReadingParts {
 const noticesMax = 20;
 /** The search for a column that memory lacks ends after this many bytes of each table's rows. */
 const searchedBytesMax = 128 * 2 ** 20;
+/** A statement begins to read a table's log at most this often. Each change of its columns may cause a new read. */
+const readsMax = 32;
 
 /** Opens the tables of one statement, each from memory or from the log. */
 export class LogReading {
@@ -48,6 +50,7 @@ export class LogReading {
   readonly #withNewest = new Set<string>();
   #coverages: Coverages = new Map();
   #planner!: Planner;
+  #readCount = 0;
   #define: Define | undefined;
 
   constructor(parts: ReadingParts) {
@@ -194,6 +197,10 @@ export class LogReading {
       }
       const name = [...this.fromLog].find((each) => !this.#lacking.get(each)!.serves(plan.get(each)!));
       if (name === undefined) return;
+      if (++this.#readCount > readsMax * this.#lacking.size) {
+        const message = `The types of the columns of "${name}" keep changing while its log is read.`;
+        throw new LogFailure({ state: '55000', message, hint: 'Give the fields that the statement names a type.' });
+      }
       await this.#lacking.get(name)!.read(() => this.#plan().get(name)!);
     }
   }
