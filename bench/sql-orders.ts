@@ -88,10 +88,21 @@ async function measure(context: BenchContext, folder: string, stops: (() => unkn
     BITACORA_SQL_PORT: `${ports.node}`,
   });
   stops.push(() => node.stop());
-  await node.ready();
+  // A node is ready before it has sorted its keys and built its index.
+  const probe = { method: 'POST', body: '{"where":{"customer":1},"limit":1}' };
+  await node.until(async () => (await (await node.fetch('/rpc/query', probe)).text()).includes('"index":"customer'));
 
   const client = (program: string, port: number, ...args: string[]) =>
-    run(join(dirname(postgres.psql[0]!), program), ['-h', '127.0.0.1', '-p', `${port}`, '-U', 'postgres', ...args]);
+    run(join(dirname(postgres.psql[0]!), program), [
+      '-h',
+      '127.0.0.1',
+      '-p',
+      `${port}`,
+      '-U',
+      'postgres',
+      ...args,
+      'postgres',
+    ]);
   const msOf = async (port: number, statement: string): Promise<number> => {
     const startMs = performance.now();
     await client('psql', port, '-XAt', '-o', '/dev/null', '-c', statement);
@@ -114,8 +125,8 @@ async function measure(context: BenchContext, folder: string, stops: (() => unkn
     writeFileSync(script!, `\\set key random(0, ${rows - 1})\n\\set customer random(0, 19999)\n${statement}\n`);
     const pgbench = (port: number, ...length: string[]) =>
       client('pgbench', port, '-n', '-M', protocol, '-f', script!, ...length);
-    // The node analyses the statement in its first runs.
-    await pgbench(ports.node, '-t', '20');
+    // The node analyses the statement in its first run, and V8 takes some seconds to optimize the code.
+    await pgbench(ports.node, '-c', '8', '-T', '6');
     const { node: ours, postgres: theirs } = await onBoth(async (port) => {
       const { stdout } = await pgbench(port, '-c', '8', '-T', `${seconds}`);
       return Number(/tps = ([\d.]+)/.exec(stdout)![1]);

@@ -148,7 +148,7 @@ export class Postgres {
     const database = await PGlite.create({
       startParams,
       initDbStartParams,
-      ...(kept && { loadDataDir: new Blob([kept]) }),
+      ...(kept && { loadDataDir: new Blob([kept as Uint8Array<ArrayBuffer>]) }),
     });
     if (kept === undefined) await writeCache(file, () => database.dumpDataDir('none'));
     await database.exec(setUp);
