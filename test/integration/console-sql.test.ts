@@ -310,9 +310,8 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       await page.goto(explored.process.stdout.trim());
       await button('Run').click();
       await button('Change the types and run again').click();
-      await hasRows('1 row');
-      expect(await cells()).to.deep.equal(['4983']);
       await page.getByText('The column _unfit has them').waitFor();
+      expect(await cells()).to.deep.equal(['4983']);
     } finally {
       await explored.stop();
     }
