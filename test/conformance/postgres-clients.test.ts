@@ -509,6 +509,8 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
       'copy loose (_key) to stdout binary',
       'copy loose (n) to stdout',
       `copy (${text}) to stdout binary`,
+      // DuckDB casts the columns whose types it does not know.
+      `copy (select "n"::varchar from (${text}) as described) to stdout binary`,
     ]) {
       expect(await client.query(harmless), harmless).to.include('C COPY 1');
     }

@@ -245,7 +245,12 @@ export class Session {
     const listedTypes = isBinary && described === undefined ? this.#listedTypes : undefined;
     portal.rows = await this.#run(query, { binary: [isBinary], listedTypes }, signal, this.#pinsFor(copy));
     const { columns } = portal.rows;
-    if (described?.some(({ name, typeOid }, i) => columns[i]?.name === name && columns[i].typeOid !== typeOid)) {
+    // A client that casts a column around its query, as DuckDB does, expects the type of the cast.
+    const isCast = (name: string): boolean =>
+      query.text.replace(last!.text, '').includes(`"${name.replaceAll('"', '""')}"::`);
+    const hasWidened = ({ name, typeOid }: ResultColumn, i: number): boolean =>
+      columns[i]?.name === name && columns[i].typeOid !== typeOid && !isCast(name);
+    if (described?.some(hasWidened)) {
       portal.rows.close();
       throw failure('0A000', 'cached plan must not change result type', 'A column has widened. Run the query again.');
     }
@@ -350,8 +355,7 @@ export class Session {
     const { sql, client, notify } = this.#options;
     if (!this.#areSettingsChecked) await this.#settings(signal);
     const { shared: settings, own } = this.transaction.values;
-    const { parameterTypes, parameters, binary, listedTypes } = more;
-    const statement = { text, parameterTypes, parameters, binary, listedTypes, settings, ownSettings: own };
+    const statement = { text, settings, ownSettings: own, ...more };
     // Several messages may read from one result, each with its own abort signal. `during` forwards the current
     // message's signal to the statement.
     const ending = this.#spareEnding ?? new AbortController();

@@ -27,10 +27,11 @@ const eventEnd = /"op":"([a-z])"(?:,"ts_[mun]s":(?:\d+|null)|,"transaction":null
 const eventEndBytesMax = 160;
 /**
  * A quick test for records that are not rows, such as deletions and heartbeats. It matches all of those, but also some
- * rows. An embedded schema with the field `after` is a sign too, if the payload leaves that member out.
+ * rows. An embedded schema with the field `after` is a sign too, if the payload leaves that member out. The
+ * search for that member ends at the next such field, so the test takes linear time.
  */
 const signsOfNoRow =
-  /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|"after"\s*:\s*null|"field"\s*:\s*"after"(?![\s\S]*?"after"\s*:)|"op"\s*:\s*"[dD]|null[\s}]{0,28}$/;
+  /"(?:[dtm]|__deleted|ddl|event_count)"|\{\s*"ts_ms"|"after"\s*:\s*null|"field"\s*:\s*"after"(?![\s\S]*?(?:"after"\s*:|"field"\s*:\s*"after"))|"op"\s*:\s*"[dD]|null[\s}]{0,28}$/;
 const eventName = /^(before|after|source|op|ts_[mun]s|transaction)$/;
 /**
  * The members of events that do not have Debezium's `op`, such as those of CockroachDB and Materialize, with the JSON

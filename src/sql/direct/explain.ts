@@ -33,7 +33,7 @@ export async function explanationOf(
   return [`Way: ${name}`, `Why: ${why}`, ...needs].map((line) => [line]);
 }
 
-/** Returns undefined if memory has all records that the query needs, or if the query may not read the log. */
+/** Returns undefined if memory has all records that the query needs, or if the session has not chosen the log. */
 async function logWayOf(asked: Asked, { reaches }: Explained, nowMs: number): Promise<Way | undefined> {
   const { client, statement, signal } = asked;
   const reasons = new Map<string, string>();

@@ -76,7 +76,9 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     expect(await stateOfKafka()).to.deep.equal(before);
   });
 
-  it('refuses a script in Windows-1252', async () => {
+  it('refuses a script in Windows-1252, unless only its comments differ from UTF-8', async () => {
+    const commented = await runCli(kafka, ['sql', '--json'], Buffer.from('/*\nMálaga\n*/ select 1 as n', 'latin1'));
+    expect(commented.stdout.toString(), commented.stderr).to.equal('{"n":1}\n');
     const { code, stderr } = await runCli(kafka, ['sql'], Buffer.from("select 1;\r\nselect 'Málaga'", 'latin1'));
     expect(stderr).to.include('on standard input, line 2 is not UTF-8 (it may be Windows-1252');
     expect(code).to.equal(1);

@@ -69,7 +69,7 @@ function statementsIn(bytes: Buffer): Piece[] {
     if (!(error instanceof TextError)) throw error;
     script = decodeLoosely(bytes);
     // Bytes in another encoding do no harm inside a comment.
-    const code = script.replace(/('[^']*'|"[^"]*")|--.*|\/\*.*?\*\//g, '$1');
+    const code = script.replace(/('[^']*'|"[^"]*")|--.*|\/\*[\s\S]*?\*\//g, '$1');
     if (code.includes('\ufffd')) throw new FatalError(`on standard input, ${error.message}`);
   }
   const { whole, rest } = splitStatements(script);
