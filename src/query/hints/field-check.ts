@@ -167,8 +167,8 @@ export class FieldCheck implements Check {
   }
 
   /**
-   * Two hints need the names of fields. One suggests a
-   * similar name for an unknown field. The other warns that `category=bikes,price<5` was read as a single condition,
+   * Two hints need the names of fields. One suggests a similar name for an unknown field.
+   * The other warns that `category=bikes,price<5` was read as a single condition,
    * and must know whether `price` is a field.
    */
   get needsNames(): boolean {

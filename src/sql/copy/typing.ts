@@ -1,5 +1,5 @@
-// What a `RowReader` has learned about a table's columns, as plain data. With it, the node goes on where the SQL
-// process has stopped, and so notices by itself when a write changes a column.
+// These types hold a `RowReader`'s state as plain data. The SQL process sends that state to the node, which infers the
+// types of later writes from it, and so notices by itself when a write changes a column.
 
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import type { Looks } from './looks.ts';

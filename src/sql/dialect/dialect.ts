@@ -53,7 +53,7 @@ interface Analysed extends Description, Remembered {
    * run.
    */
   kept?: { readonly sql: string; readonly relations: string } | undefined;
-  /** What the statement does with its columns. It is set by the first translation. */
+  /** Lists the columns that the statement reads, sorts, compares or divides. The first translation sets it. */
   uses?: Uses;
 }
 

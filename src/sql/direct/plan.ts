@@ -68,7 +68,7 @@ export interface Planned {
   readonly typing?: TableTyping;
 }
 
-/** What the SQL process knows about the query of an EXPLAIN. */
+/** The SQL process replies to an EXPLAIN with this analysis of its query. */
 export interface Explained {
   /** The query, with spaces in place of the words before it. */
   readonly text: string;

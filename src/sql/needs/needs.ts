@@ -26,7 +26,7 @@ export interface Ordering {
   readonly hasNullsFirst: boolean;
 }
 
-/** What a statement needs of a table at one place that names it. */
+/** Describes the columns and rows that a statement needs of a table. A table that is named twice has two needs. */
 export interface Need {
   readonly tableOid: number;
   /** The places of the columns that the statement reads, counted from 0. */
