@@ -33,8 +33,11 @@ export type OrderCodec = Codec | 'none';
 export interface OrderTopic {
   readonly name: string;
   readonly records: number;
-  /** The time and the size of each batch as it was sent, by ascending time. A batch lies within one second. */
-  readonly batches: readonly { readonly timeMs: number; readonly bytes: number }[];
+  /**
+   * The time, the size and the first order's id of each batch as it was sent, by ascending time. A batch lies within
+   * one second.
+   */
+  readonly batches: readonly { readonly timeMs: number; readonly bytes: number; readonly firstId: number }[];
   /** The ids of the orders with `rareNumber`. */
   readonly rareIds: readonly number[];
   /** The number of failed orders in each hour that has any, by the start of the hour. */
@@ -141,7 +144,7 @@ export async function orderTopic(
     if (rare.has(index)) rareIds.push(batch.firstId);
     const hourStartMs = weekStartMs + hour * hourMs;
     failures.set(hourStartMs, (failures.get(hourStartMs) ?? 0) + batch.failures);
-    batches.push({ timeMs, bytes: batch.bytes.length });
+    batches.push({ timeMs, bytes: batch.bytes.length, firstId: batch.firstId });
     return copyAt(batch.bytes, timeMs);
   };
   await produce(kafka, name, count, batchAt);
@@ -226,3 +229,9 @@ async function produce(
     connection.close();
   }
 }
+
+/**
+ * Reads the topic `$2` from the brokers `$1`. With its default queue, kcat rests for a second whenever that is full,
+ * and with its default wait, it notices the end of a partition late.
+ */
+export const kcatReading = `kcat -b "$1" -C -t "$2" -e -q -X queued.min.messages=10000000 -X queued.max.messages.kbytes=1048576 -X fetch.wait.max.ms=10`;

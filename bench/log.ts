@@ -10,6 +10,7 @@ import { countInLog, lookUpMeasures, withNode } from './log-node.ts';
 import {
   batchRecords,
   hourMs,
+  kcatReading,
   type OrderCodec,
   type OrderFormat,
   type OrderTopic,
@@ -20,6 +21,7 @@ import {
   weekHours,
   weekStartMs,
 } from './log-orders.ts';
+import { sqlOverLog } from './log-sql.ts';
 import { alternate, ratio } from './rounds.ts';
 
 const timeoutMs = 3_600_000;
@@ -27,11 +29,6 @@ const word = rareNumber.toLowerCase();
 /** A read passes its `until` by this time, and then by this many records in each partition. See docs/LOG.md. */
 const slackMs = 15 * 60_000;
 const slackRecords = 500;
-/**
- * Reads the topic `$2` from the brokers `$1`. With its default queue, kcat rests for a second whenever that is full,
- * and with its default wait, it notices the end of a partition late.
- */
-const kcat = `kcat -b "$1" -C -t "$2" -e -q -X queued.min.messages=10000000 -X queued.max.messages.kbytes=1048576 -X fetch.wait.max.ms=10`;
 /** Makes a process print its peak resident memory. Linux's `maxRSS` would include the memory of the parent process. */
 const printsPeak = `data:text/javascript,${encodeURIComponent(String.raw`import fs from 'node:fs';
 process.on('exit', () => fs.writeSync(2, process.platform === 'linux'
@@ -56,12 +53,13 @@ const parts: Readonly<Record<string, (stage: Stage) => Promise<Measure[]>>> = {
   search: (stage) => searchBesideGrep(stage, stage.orders, 'lz4', { atLeast: 1 }),
   hours: failuresByHour,
   'old-hour': oldHour,
+  sql: ({ kafka, orders }) => sqlOverLog(kafka, orders),
   formats,
   codecs,
   'look-ups': ({ kafka, orders, rounds }) => withNode(kafka, orders, (node) => lookUpMeasures(node, orders, rounds)),
 };
 /** The other parts run only at the first size. */
-const partsAtEachSize = ['search', 'hours', 'old-hour'];
+const partsAtEachSize = ['search', 'hours', 'old-hour', 'sql'];
 
 export const log: Bench = {
   name: 'log',
@@ -131,7 +129,7 @@ async function command<Line>({ kafka, nodeFlags }: Stage, { name }: OrderTopic, 
 /** Pipes the topic's values into a shell command. The locale `C` makes grep and sort as fast as they get. */
 async function piped({ kafka }: Stage, { name }: OrderTopic, filter: string) {
   const startedMs = performance.now();
-  const argv = ['-c', `${kcat} | ${filter}`, 'sh', kafka.brokerList, name];
+  const argv = ['-c', `${kcatReading} | ${filter}`, 'sh', kafka.brokerList, name];
   const { stdout } = await runWell('sh', argv, { timeoutMs, env: { LC_ALL: 'C' } });
   return { ms: performance.now() - startedMs, peakMb: Number.NaN, lines: linesOf(stdout) };
 }

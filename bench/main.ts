@@ -29,12 +29,12 @@ import { asJson, type BenchReport, benchTable, summaryTable } from './report.ts'
 import { restart } from './restart.ts';
 import { rows } from './rows.ts';
 import { sql } from './sql.ts';
-import { sqlOrders } from './sql-orders.ts';
 import { stall } from './stall.ts';
 import { store } from './store.ts';
 import { comparisons, writeSummary } from './summary.ts';
 import { threads } from './threads.ts';
 import { times } from './times.ts';
+import { tpchBench } from './tpch.ts';
 import { views } from './views.ts';
 import { watch } from './watch.ts';
 import { write } from './write.ts';
@@ -67,7 +67,7 @@ const benches: readonly Bench[] = [
   explore,
   log,
   sql,
-  sqlOrders,
+  tpchBench,
   nodes,
   broker,
   embed,

@@ -50,8 +50,8 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     view: (name) => (tables.views.includes(name) ? tables.named(name) : undefined),
     noticesOf(name) {
       const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
-      const hidden = tables.all.find((table) => table.name === name)?.status().hiddenOffsets;
-      if (hidden === undefined) return doubts;
+      const hidden = tables.all.find((table) => table.name === name)?.replica.hiddenOffsets;
+      if (!hidden) return doubts;
       const records = hidden === 1 ? '1 record' : `up to ${withCommas(hidden)} records`;
       return [...doubts, `An open transaction hides ${records} of "${name}" until it ends.`];
     },

@@ -36,7 +36,7 @@ import { type Config, sharedSettings, topicsOf } from './config/config.ts';
 import { exploreHint } from './explore/hint.ts';
 import { membershipOf } from './membership.ts';
 import { MemoryPlan } from './memory-plan.ts';
-import { expectedSql, sqlServiceOf } from './sql-service.ts';
+import { expectedSql, prepareSqlPort, sqlServiceOf } from './sql-service.ts';
 import { logLimitsOf } from './table-log.ts';
 import { tableOpener } from './table-opener.ts';
 
@@ -70,14 +70,15 @@ export interface Node {
 
 /**
  * Creates a node's servers, cluster and tables, and connects them. `onFatal` is called if the node later finds that it
- * cannot continue. Tests can pass a `clock`, which drives the node's timers and the time budgets of queries. Reader
- * threads and the embedded broker's thread always use the system's clock.
+ * cannot continue. With `isProgram`, the node gives hints in its log, and starts the process for its SQL port at once.
+ * Tests can pass a `clock`, which drives the node's timers and the time budgets of queries. Reader threads and the
+ * embedded broker's thread always use the system's clock.
  */
 export function createNode(
   config: Config,
   logger: Logger,
   onFatal: (error: FatalError) => void,
-  { givesHints = false, clock = systemClock } = {},
+  { isProgram = false, clock = systemClock } = {},
 ): Node {
   tuneThread();
   const metrics = new Metrics();
@@ -188,7 +189,6 @@ export function createNode(
   const redis = port === undefined ? undefined : new RedisServer({ ...shared, ...ofRedis, hasThreads, port });
   const { sqlPort } = config;
   const postgres = sqlPort === undefined ? undefined : new PostgresServer({ ...shared, sql, port: sqlPort });
-  if (postgres !== undefined) sql.warnIfDisabled();
   const threads = hasThreads
     ? new ReaderThreads({
         threads: config.readThreads,
@@ -211,7 +211,7 @@ export function createNode(
     await Promise.all([cluster.drain(), hasOwners ? cluster.awaitNoticed() : undefined]);
   };
   const mentionExplore = async (): Promise<void> => {
-    if (!givesHints || broker?.isHost) return;
+    if (!isProgram || broker?.isHost) return;
     const hint = exploreHint(await kafka.topicNames().catch(() => []), topicsOf(config.tables));
     if (hint !== undefined) logger.info(hint);
   };
@@ -233,6 +233,9 @@ export function createNode(
       step('own address', { run: () => cluster.checkOwnAddress() }),
       ...(broker === undefined ? [] : [broker]),
       step('memory plan', { run: async () => plan.check(expectedSql(sql, config)) }),
+      ...(postgres === undefined || !isProgram
+        ? []
+        : [step('SQL process', { run: async () => prepareSqlPort(sql, logger), stop: () => sql.stop() })]),
       kafka,
       // Begin to list Kafka's topics, for the log line that suggests `bitacora explore`. The start does not wait for
       // the list. This step precedes the tables so that the line normally appears before "ready".
@@ -337,7 +340,7 @@ export async function runNode(config: Config): Promise<void> {
   const sql = sqlPort === undefined ? '' : `, SQL at port ${sqlPort}`;
   const part = config.shard === undefined ? '' : `, with a part of each table (${config.shard.coverage})`;
   logger.info(`starting bitacora ${packageVersion()}: HTTP at ${url}, Avro at ${avroSocket}${redis}${sql}${part}`);
-  const node = createNode(config, logger, fail, { givesHints: true });
+  const node = createNode(config, logger, fail, { isProgram: true });
 
   let stopping = false;
   let failed = false;

@@ -1,3 +1,4 @@
+import type { Logger } from '../runtime/logger.ts';
 import { type SqlDemand, SqlService, type SqlServiceOptions } from '../sql/service.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import type { Config } from './config/config.ts';
@@ -28,4 +29,10 @@ export function sqlServiceOf({ config, memory, onGrowth, clock, logger, metrics 
 export function expectedSql(sql: SqlService, { sqlPort, sqlMemoryMax, accessFile }: Config): SqlDemand | undefined {
   if (sqlPort === undefined && sqlMemoryMax === undefined) return undefined;
   return sql.demandOf(accessFile === undefined ? 1 : Number.POSITIVE_INFINITY);
+}
+
+/** Starts the SQL process of a server that has a SQL port, or logs why that port will be of no use. */
+export function prepareSqlPort(sql: SqlService, logger: Logger): void {
+  const why = sql.warmUp();
+  if (why !== undefined) logger.warn(`the SQL port will refuse every statement with ${why}`);
 }

@@ -3,9 +3,10 @@ import type { TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
 import type { Explained, Planned } from './direct/plan.ts';
+import type { RowList } from './encoded-rows.ts';
 import type { LogAsk } from './log/answers.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
-import type { Cell, ListedTypes, NamedColumn, NamedDescription, SettingChange, Statement } from './statement.ts';
+import type { ListedTypes, NamedColumn, NamedDescription, SettingChange, Statement } from './statement.ts';
 
 // The messages between a node and its SQL process. They must be plain data, because V8's serializer copies them.
 
@@ -23,7 +24,7 @@ export interface ResultHead {
 }
 
 export interface Batch {
-  readonly rows: Cell[][];
+  readonly rows: RowList;
   readonly isLast: boolean;
 }
 

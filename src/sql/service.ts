@@ -10,6 +10,7 @@ import { explanationOf, isExplain } from './direct/explain.ts';
 import { explainColumns } from './direct/plan.ts';
 import { Recent } from './direct/recent.ts';
 import { Splits } from './direct/splits.ts';
+import { cellsOf, type RowList } from './encoded-rows.ts';
 import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
 import { recordsModeOf } from './log/coverage.ts';
 import { Job, type ReadTable, rightsChanged, type SqlClient, type StatementOptions } from './parent/job.ts';
@@ -43,6 +44,8 @@ export interface SqlResult extends Omit<ResultHead, 'positions'> {
    * `binaryForms` may come as text even if the client asked for binary form. The caller must then convert them.
    */
   next(): Promise<Cell[][] | undefined>;
+  /** Works like `next`, but may leave the rows in PostgreSQL's encoding. */
+  nextAsIs?(): Promise<RowList | undefined>;
   /**
    * Throws if the client's rights or one of the statement's views have changed. `next` checks that itself. A caller
    * that keeps rows for later must call this method before it hands them out.
@@ -74,6 +77,8 @@ const parametersMax = 65_535;
 const settingCharactersMax = 100_000;
 /** A process with open results gives way to other rights only if nobody has read any of them for this long. */
 const givesWayAfterMs = 10_000;
+/** A process that has started ahead of any statement is listed under these rights, which no client has. */
+const noRights = '';
 
 /**
  * Runs SQL in child processes, one for each set of read rights, and simple statements in the node itself. Every door
@@ -131,15 +136,15 @@ export class SqlService {
   }
 
   /**
-   * Logs a warning with the cure if this node cannot run SQL. Call it at the start if the user has asked for a SQL
-   * port.
+   * Starts a process for the first statement, whatever its rights will be. Call it before the topics are read if the
+   * user has asked for SQL. Returns the reason if this node cannot run SQL.
    */
-  warnIfDisabled(): void {
+  warmUp(): string | undefined {
     try {
-      roomFor(this.#options);
-      this.#checkPackages();
+      if (this.#processes.size === 0 && !this.#isStopped) this.#processes.set(noRights, this.#start());
+      return undefined;
     } catch (error) {
-      this.#options.logger.warn(`the SQL port will refuse every statement with ${(error as Error).message}`);
+      return (error as Error).message;
     }
   }
 
@@ -213,10 +218,10 @@ export class SqlService {
     const { rows, isLast, positions, notices, ...head } = await job.call(call).catch(fail);
     way.onColumns?.(head.columns);
     const tables = Object.entries(positions).map(([name, own]) => ({ ...job.tables.get(name)!, positions: own }));
-    let first: Cell[][] | undefined = rows;
+    let first: RowList | undefined = rows;
     let isOver = isLast;
     if (isOver) job.close();
-    const next = async (): Promise<Cell[][] | undefined> => {
+    const next = async (): Promise<RowList | undefined> => {
       let batch = first;
       first = undefined;
       if (batch !== undefined) job.checkRights();
@@ -229,7 +234,8 @@ export class SqlService {
       ...head,
       tables,
       notices: all,
-      next: () => next().catch(fail),
+      next: () => next().then((batch) => batch && cellsOf(batch), fail),
+      nextAsIs: () => next().catch(fail),
       checkRights: () => job.checkRights(),
       close: () => job.close(),
     };
@@ -275,9 +281,9 @@ export class SqlService {
 
   async #job(client: SqlClient, call: Call, options: RunOptions): Promise<Job> {
     const rights = this.#admit(client, call);
-    // A process that was started without getting a job would never go idle, so this check comes first.
     options.pins?.check();
-    const process = this.#processes.get(rights) ?? this.#start(rights);
+    const process = this.#processes.get(rights) ?? this.#processes.get(noRights) ?? this.#start();
+    this.#processes.delete(noRights);
     this.#processes.delete(rights);
     this.#processes.set(rights, process);
     const { timeoutMs, idleMs, clock } = this.#options;
@@ -288,17 +294,18 @@ export class SqlService {
     return new Job({ ...options, ...common, transaction });
   }
 
-  #start(rights: string): SqlProcess {
+  #start(): SqlProcess {
     const { idleMs, clock, logger } = this.#options;
     const room = roomFor(this.#options);
     this.#checkPackages();
     if (this.#processes.size >= room.processesMax) this.#makeRoom(room);
     this.#options.onGrowth?.({ processes: this.#processes.size + 1, bytesMax: room.bytesMax });
     const onEnd = (reason: EndReason): void => {
-      this.#processes.delete(rights);
+      for (const [rights, each] of this.#processes) if (each === process) this.#processes.delete(rights);
       this.#ends[reason] += 1;
     };
-    return new SqlProcess({ bytesMax: room.bytesMax, idleMs, onEnd, clock, logger });
+    const process = new SqlProcess({ bytesMax: room.bytesMax, idleMs, onEnd, clock, logger });
+    return process;
   }
 
   #makeRoom({ processesMax, setting }: Room): void {

@@ -60,6 +60,9 @@ async function run(
     });
   await createTopic(broker as never, topic, { partitions });
   await produceRaw(broker, topic, someRecords(1_500));
+  // These records are more than the memory of `small` holds, so its SQL needs the log.
+  const large = { partition: 1, value: JSON.stringify({ pad: 'x'.repeat(100_000) }) };
+  for (let i = 0; i < 12; i += 1) await produceRaw(broker, topic, [large]);
   const environment = {
     BROKER_LIST: broker.brokerList,
     KAFKA_TOPIC: topic,
@@ -72,6 +75,8 @@ async function run(
     rights,
     environment: { ...environment, ...(indexes && { INDEXES: 'color,$record.time' }) },
   });
+  const small = new Cluster({ size: 1, shard: false, rights, environment: { BROKER_LIST: broker.brokerList } });
+  small.set(small.configFile({ tables: { small: { topic, rows: 'records', memoryMax: '1MiB' } } }));
   const loginOf = (name: string) => ({ authorization: `Bearer ${tokenOf(name)}` });
   const portOf = (number: number): number => cluster.httpPort(number);
   const doorOf = (number: number, name: string) => ({
@@ -160,6 +165,14 @@ async function run(
           (await sql(`SELECT max(secret) FROM "${topic}"`)).status,
           name === 'app' ? 200 : 400,
         );
+        const whole = `SET bitacora.records = 'complete'; SET bitacora.consistency = 'linearizable';`;
+        const keys = `SELECT string_agg(_key || '=' || coalesce(n, 0), ',' ORDER BY _partition, _offset) FROM small`;
+        const lines = await small.doors(0, name).sql(`${whole} ${keys}; SELECT max(secret) FROM small`);
+        same(
+          `${at}, SQL over the log`,
+          lines.filter((line) => /^[DE] /.test(line)).map((line) => line.replace(/^(E ERROR \w+).*/s, '$1')),
+          [`D ${rows.map(([key, , n]) => `${key}=${n ?? 0}`)}`, name === 'app' ? 'D 1' : 'E ERROR 42703'],
+        );
         const foreign = all.find(({ value }) => value.secret)!;
         const found = await (await sql(`SELECT n FROM "${topic}" WHERE _key = '${foreign.key}'`)).json();
         same(`${at}, a look-up in SQL`, (found as { rows: unknown }).rows, name === 'app' ? [[foreign.value.n]] : []);
@@ -170,7 +183,7 @@ async function run(
 
   const streams: { close(): unknown }[] = [];
   try {
-    await cluster.start([0, 1]);
+    await Promise.all([cluster.start([0, 1]), small.start([0])]);
     await compare('after the start');
     partitions += 1;
     await addPartitions(broker as never, topic, partitions);
@@ -217,9 +230,9 @@ async function run(
     }
   } finally {
     await Promise.all(streams.map((stream) => stream.close()));
-    await cluster.remove();
+    await Promise.all([cluster.remove(), small.remove()]);
   }
-  return [...faults, ...cluster.failures];
+  return [...faults, ...cluster.failures, ...small.failures];
 }
 
 describe('a table of records agrees with a consumer, for each token', () => {

@@ -20,7 +20,7 @@ export class Channel {
   #wake: (() => void) | undefined;
   #input: Buffer[] = [];
   #inputBytes = 0;
-  #output: Buffer[] = [];
+  #output: Uint8Array[] = [];
   #outputBytes = 0;
   #isClosed = false;
   readonly #socket: Socket;
@@ -86,7 +86,7 @@ export class Channel {
     return bytes;
   }
 
-  put(bytes: Buffer): void {
+  put(bytes: Uint8Array): void {
     this.#output.push(bytes);
     this.#outputBytes += bytes.length;
     if (this.#outputBytes >= bufferBytes) this.flush();

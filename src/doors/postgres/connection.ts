@@ -273,7 +273,8 @@ export class Connection implements ServedConnection {
         this.#isIdle = true;
         if (this.#isDraining) this.drain();
       }
-      this.#updateHeldBytes();
+      // Only Parse can make the session hold much more than its portals may. A response is counted when it is sent.
+      if (kind === 'P' || (!this.#isIdle && channel.peekNow(5) === undefined)) this.#updateHeldBytes();
     }
   }
 

@@ -1,5 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
+import { dataRows } from '../../sql/encoded-rows.ts';
 import type { Parsed } from '../../sql/service.ts';
 import type { SqlError } from '../../sql/sql-error.ts';
 import { areSameColumns, type ResultColumn, type Settings } from '../../sql/statement.ts';
@@ -7,7 +8,6 @@ import type { Channel } from './channel.ts';
 import { CopyOut } from './copy-out.ts';
 import {
   changedResult,
-  dataRows,
   type Fields,
   failure,
   isBinaryAt,
@@ -71,7 +71,7 @@ export class Conversation {
   }
 
   /** Answers Query, Parse, Bind, Describe, Execute or Close. */
-  async answer(kind: string, fields: Fields): Promise<void> {
+  answer(kind: string, fields: Fields): Promise<void> | void {
     if (kind === 'Q') return this.#query(fields.text());
     if (kind === 'P') return this.#timed((signal) => this.#parse(fields, signal));
     if (kind === 'B') return this.#bind(fields);
@@ -212,11 +212,11 @@ export class Conversation {
     }
     let sent = 0;
     while (sent < count) {
-      const batch = await rows.take(count - sent, signal);
+      const batch = await rows.takeAsIs(count - sent, signal);
       if (batch.length === 0) return channel.put(message('C', tagOf(parsed, sent)));
       sent += batch.length;
-      channel.put(dataRows(batch, rows.columns, portal.binary));
-      await channel.room();
+      channel.put(Array.isArray(batch) ? dataRows(batch, rows.columns, portal.binary) : batch.bytes);
+      if (!channel.hasRoom) await channel.room();
     }
     channel.put(message('s'));
   }

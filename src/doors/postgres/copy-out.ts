@@ -1,6 +1,7 @@
+import { dataRows } from '../../sql/encoded-rows.ts';
 import type { CopyForm } from '../../sql/service.ts';
 import type { Cell, ResultColumn } from '../../sql/statement.ts';
-import { dataRows, failure, int16, message } from './messages.ts';
+import { failure, int16, message } from './messages.ts';
 
 /** The binary form begins with a signature, 32 bits of flags, and the length of an extension that is empty. */
 const binaryHeader = Buffer.from('PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0', 'latin1');

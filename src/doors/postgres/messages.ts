@@ -1,8 +1,7 @@
 // Reads and writes the messages of PostgreSQL's protocol 3.0.
 import { isUtf8 } from 'node:buffer';
-import { binaryForms } from '../../sql/binary-forms.ts';
 import { SqlError, type SqlFault } from '../../sql/sql-error.ts';
-import type { Cell, ResultColumn } from '../../sql/statement.ts';
+import type { ResultColumn } from '../../sql/statement.ts';
 
 export function failure(state: string, message: string, hint?: string): SqlError {
   return new SqlError({ state, message, hint });
@@ -133,57 +132,4 @@ export function rowDescription(columns: readonly ResultColumn[] | undefined, for
   const bytes = message('T', int16(columns.length), ...fields);
   descriptions.set(columns, { formats: formats.join(), bytes });
   return bytes;
-}
-
-const shortLength = 48;
-
-/**
- * Encodes a DataRow message for each row, or with the kind `d` a row of a binary COPY, which has the same body. Text
- * cells that the client wants in binary form are converted in place.
- */
-export function dataRows(
-  rows: Cell[][],
-  columns: readonly ResultColumn[],
-  formats: readonly boolean[],
-  kind: 'D' | 'd' = 'D',
-): Buffer {
-  for (const [index, { typeOid }] of columns.entries()) {
-    const convert = isBinaryAt(formats, index) && binaryForms.get(typeOid);
-    if (convert) for (const row of rows) if (typeof row[index] === 'string') row[index] = convert(row[index]);
-  }
-  let size = 0;
-  for (const row of rows) {
-    size += 7 + 4 * row.length;
-    // Measuring a short text would cost more than the room for its longest UTF-8.
-    for (const cell of row) {
-      if (cell !== null) size += cell.length <= shortLength ? 3 * cell.length : Buffer.byteLength(cell);
-    }
-  }
-  const bytes = Buffer.allocUnsafe(size);
-  let at = 0;
-  for (const row of rows) {
-    const start = at;
-    bytes[start] = kind.charCodeAt(0);
-    at = bytes.writeUInt16BE(row.length, start + 5);
-    for (const cell of row) {
-      if (cell instanceof Uint8Array) bytes.set(cell, at + 4);
-      const length = typeof cell === 'string' ? writeText(cell, bytes, at + 4) : (cell?.length ?? -1);
-      at = bytes.writeInt32BE(length, at) + Math.max(length, 0);
-    }
-    bytes.writeInt32BE(at - start - 1, start + 1);
-  }
-  return bytes.subarray(0, at);
-}
-
-/**
- * Writes a text as UTF-8, and returns its bytes. For short ASCII, a loop is several times faster than `Buffer.write`.
- */
-function writeText(text: string, to: Buffer, start: number): number {
-  if (text.length > shortLength) return to.write(text, start);
-  for (let i = 0; i < text.length; i += 1) {
-    const code = text.charCodeAt(i);
-    if (code > 0x7f) return to.write(text, start);
-    to[start + i] = code;
-  }
-  return text.length;
 }

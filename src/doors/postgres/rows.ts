@@ -1,10 +1,11 @@
+import { cellsOf, type RowList } from '../../sql/encoded-rows.ts';
 import { SqlError } from '../../sql/sql-error.ts';
 import type { Cell, ResultColumn } from '../../sql/statement.ts';
 
 export interface RowSource {
   readonly columns: readonly ResultColumn[];
   /** Returns the next batch of rows. At the end of the result, it returns undefined or an empty batch. */
-  next(signal: AbortSignal): Promise<Cell[][] | undefined>;
+  next(signal: AbortSignal): Promise<RowList | undefined>;
   /** Throws if the client may no longer see the rows that `next` has returned. */
   checkRights?(): void;
   close?(): void;
@@ -16,10 +17,10 @@ export class Rows {
   /** The cursor's position in the result: how many rows have been handed out or skipped so far. */
   position = 0;
   readonly #source: RowSource;
-  #batch: Cell[][];
+  #batch: RowList;
   #batchBytes: number | undefined;
 
-  constructor(source: RowSource, first: Cell[][] = []) {
+  constructor(source: RowSource, first: RowList = []) {
     this.#source = source;
     this.#batch = first;
     this.columns = source.columns;
@@ -27,19 +28,30 @@ export class Rows {
 
   get heldBytes(): number {
     if (this.#batch.length === 0) return 0;
+    if (!Array.isArray(this.#batch)) return this.#batch.bytes.length;
     this.#batchBytes ??= this.#batch.reduce((sum, row) => sum + sizeOf(row), 0);
     return this.#batchBytes;
   }
 
   /** Returns up to `count` rows. It returns none only at the end, or if `count` is 0. */
   async take(count: number, signal: AbortSignal): Promise<Cell[][]> {
+    return cellsOf(await this.takeAsIs(count, signal));
+  }
+
+  /** Works like `take`, but does not decode a batch that it returns whole. */
+  async takeAsIs(count: number, signal: AbortSignal): Promise<RowList> {
     signal.throwIfAborted();
     if (this.#batch.length > 0) this.checkRights();
     else if (count > 0) {
       this.#batch = (await this.#source.next(signal)) ?? [];
       this.#batchBytes = undefined;
     }
-    const rows = this.#batch.splice(0, count);
+    let rows = this.#batch;
+    if (count >= rows.length) this.#batch = [];
+    else {
+      this.#batch = cellsOf(rows);
+      rows = this.#batch.splice(0, count);
+    }
     this.position += rows.length;
     return rows;
   }
@@ -47,7 +59,7 @@ export class Rows {
   /** Skips up to `count` rows, and returns how many it has skipped. */
   async skip(count: number, signal: AbortSignal): Promise<number> {
     const start = this.position;
-    while ((await this.take(start + count - this.position, signal)).length > 0);
+    while ((await this.takeAsIs(start + count - this.position, signal)).length > 0);
     return this.position - start;
   }
 

@@ -50,7 +50,7 @@ export interface Portal {
   readonly binary: readonly boolean[];
   readonly bytes: number;
   readonly step: number;
-  readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean };
+  readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean } | undefined;
   rows?: Rows | undefined;
   /** Whether the client has asked for the portal's columns. */
   isDescribed?: boolean;
@@ -153,8 +153,9 @@ export class Session {
     if (name !== '' && this.#portals.size - Number(this.#portals.has('')) >= portalsMax) {
       throw failure('54000', `A connection may have ${portalsMax} cursors and portals.`, 'Close some of them.');
     }
-    const bytes = name.length + given.prepared.bytes + sizeOf(given.parameters);
-    const portal = { ...given, bytes, step: this.transaction.step };
+    const { prepared, parameters, binary, cursor } = given;
+    const bytes = name.length + prepared.bytes + sizeOf(parameters);
+    const portal = { prepared, parameters, binary, cursor, bytes, step: this.transaction.step, rows: undefined };
     this.#portals.set(name, portal);
     return portal;
   }
@@ -348,14 +349,25 @@ export class Session {
 
   async #run(
     { text, offset }: InnerQuery,
-    more: Omit<Statement, 'text' | 'settings' | 'ownSettings'>,
+    more: Omit<Statement, 'text' | 'settings' | 'ownSettings' | 'records'>,
     signal: AbortSignal,
     pins?: Pins,
   ): Promise<Rows> {
     const { sql, client, notify } = this.#options;
     if (!this.#areSettingsChecked) await this.#settings(signal);
     const { shared: settings, own } = this.transaction.values;
-    const statement = { text, settings, ownSettings: own, ...more };
+    // Spreading `more` would take as long as a look-up.
+    const { parameterTypes, parameters, binary, listedTypes, toldColumns } = more;
+    const statement = {
+      text,
+      settings,
+      ownSettings: own,
+      parameterTypes,
+      parameters,
+      binary,
+      listedTypes,
+      toldColumns,
+    };
     // Several messages may read from one result, each with its own abort signal. `during` forwards the current
     // message's signal to the statement.
     const ending = this.#spareEnding ?? new AbortController();
@@ -373,7 +385,7 @@ export class Session {
       }
     };
     const options = this.#runOptions(pins, ending.signal);
-    const [{ columns, notices, tables, isWhole, next, checkRights, close }, first] = await during(signal, async () => {
+    const [result, first] = await during(signal, async () => {
       const result = await sql.run(client, statement, options);
       try {
         this.#remember(result);
@@ -382,8 +394,9 @@ export class Session {
         throw error;
       }
       // The first batch is already in the node's memory. Take it now, so that it is counted in `heldBytes`.
-      return [result, await result.next()] as const;
+      return [result, await (result.nextAsIs ?? result.next)()] as const;
     });
+    const { columns, notices, tables, isWhole, nextAsIs: next = result.next, checkRights, close } = result;
     for (const notice of notices) notify('NOTICE', '00000', notice);
     for (const { name, staleMs } of tables) {
       if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);

@@ -79,7 +79,9 @@ export class Transaction {
     if (known?.current === current && known.initial === initial && known.atStart === atStart) return known;
     const changed = Object.entries(current).filter(([, value]) => value !== undefined);
     const given = { ...initial, ...(Object.fromEntries(changed) as Settings) };
-    const own = Object.fromEntries([...ownSettings.keys()].map((name) => [name, this.own(name)]));
+    const own = Object.fromEntries(
+      [...ownSettings.keys()].map((name) => [name, current[name] ?? this.#unchanged(name)]),
+    );
     this.#values = { given, shared: sharedOf(given), own, initial, current, atStart };
     return this.#values;
   }
@@ -89,7 +91,7 @@ export class Transaction {
    * as `application_name` or `bitacora.consistency`.
    */
   own(name: string): string {
-    return this.#current[name] ?? this.#unchanged(name);
+    return this.values.own[name]!;
   }
 
   /**

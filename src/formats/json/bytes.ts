@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { withRoomFor } from '../../runtime/with-room.ts';
 import { depthMax } from './depth.ts';
 
 /*
@@ -222,16 +223,44 @@ export function countValues(bytes: Buffer, valuesMax: number): number {
   return values;
 }
 
+/** Holds where the members of one object are. It can be used again after `count` has been set to 0. */
+export class MemberPlaces {
+  count = 0;
+  /** Has four items for each member: the start and the end of its name, and the start and the end of its value. */
+  places = new Int32Array(64);
+
+  add(nameStart: number, nameEnd: number, valueStart: number, valueEnd: number): void {
+    const at = 4 * this.count++;
+    if (at === this.places.length) this.places = withRoomFor(at + 3, this.places);
+    const { places } = this;
+    places[at] = nameStart;
+    places[at + 1] = nameEnd;
+    places[at + 2] = valueStart;
+    places[at + 3] = valueEnd;
+  }
+
+  /** Adds the members of the object at `start` without checking its syntax. */
+  addAll(bytes: Buffer, start: number, end: number): void {
+    for (let at = firstItem(bytes, start, end); at !== missing; ) {
+      const nameEnd = skipString(bytes, at, end);
+      const valueStart = valueAfter(bytes, nameEnd, end);
+      const valueEnd = skipValue(bytes, valueStart, end);
+      this.add(at, nameEnd, valueStart, valueEnd);
+      at = itemAfter(bytes, valueEnd, end);
+    }
+  }
+}
+
 /** Set if a string in the document that `isValid` is checking has bytes beyond ASCII. */
 let hasHighBytes = false;
 
 /**
  * Whether the document is valid JSON in UTF-8, within the depth limit. `levelsAbove` is the number of enclosing levels,
- * which count toward that limit.
+ * which count toward that limit. If the document is an object, `members` is told of each of its own members.
  */
-export function isValid({ bytes, start, end }: Document, levelsAbove = 0): boolean {
+export function isValid({ bytes, start, end }: Document, levelsAbove = 0, members?: MemberPlaces): boolean {
   hasHighBytes = false;
-  const after = checkValue(bytes, start, end, levelsAbove);
+  const after = checkValue(bytes, start, end, levelsAbove, members);
   return (
     after !== missing && skipSpace(bytes, after, end) === end && (!hasHighBytes || isUtf8(bytes.subarray(start, end)))
   );
@@ -241,7 +270,7 @@ export function isValid({ bytes, start, end }: Document, levelsAbove = 0): boole
  * Returns the position after the value, or `missing` if it is invalid. The other `check` functions below return the
  * same.
  */
-function checkValue(bytes: Buffer, start: number, end: number, depth: number): number {
+function checkValue(bytes: Buffer, start: number, end: number, depth: number, members?: MemberPlaces): number {
   if (start >= end) return missing;
   const first = bytes[start]!;
   if (first === quote) return checkString(bytes, start, end);
@@ -251,15 +280,19 @@ function checkValue(bytes: Buffer, start: number, end: number, depth: number): n
   if (depth >= depthMax || at >= end) return missing;
   if (bytes[at] === closing) return at + 1;
   for (;;) {
+    const nameStart = at;
+    let nameEnd = at;
     if (first === openBrace) {
-      at = bytes[at] === quote ? checkString(bytes, at, end) : missing;
-      if (at === missing) return missing;
-      at = skipSpace(bytes, at, end);
+      nameEnd = bytes[at] === quote ? checkString(bytes, at, end) : missing;
+      if (nameEnd === missing) return missing;
+      at = skipSpace(bytes, nameEnd, end);
       if (bytes[at] !== colon) return missing;
       at = skipSpace(bytes, at + 1, end);
     }
-    at = checkValue(bytes, at, end, depth + 1);
+    const valueStart = at;
+    at = at < end && bytes[at] === quote ? checkString(bytes, at, end) : checkValue(bytes, at, end, depth + 1);
     if (at === missing) return missing;
+    if (first === openBrace) members?.add(nameStart, nameEnd, valueStart, at);
     at = skipSpace(bytes, at, end);
     if (at >= end) return missing;
     if (bytes[at] !== comma) return bytes[at] === closing ? at + 1 : missing;

@@ -376,7 +376,7 @@ function decode(
   if (names.value === 'bytes' || names.value === 'string' || (isKey && names.value !== 'json')) return undefined;
   const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true, types: undefined };
   const mayBeJson = document.start < end && (names.value === 'json' || (bytes[document.start]! | 0x20) === openBrace);
-  return mayBeJson && isValid(document, levelsAbove) && isText(bytes, start, end) ? document : undefined;
+  return mayBeJson && isValid(document, levelsAbove) ? document : undefined;
 }
 
 /**
@@ -404,13 +404,6 @@ function shownPart(
 
 function jsonOf({ bytes, start, end }: Document): string {
   return bytes.toString('utf8', start, end);
-}
-
-/** Whether the bytes are UTF-8. Most values are ASCII, and a loop finds that out faster than a native call. */
-function isText(bytes: Buffer, start: number, end: number): boolean {
-  let bits = 0;
-  for (let at = start; at < end; at += 1) bits |= bytes[at]!;
-  return bits < 0x80 || isUtf8(bytes.subarray(start, end));
 }
 
 /**

@@ -175,6 +175,11 @@ export class Follower implements Service {
     return this.#unreadable.get(partition) ?? this.#openTransactions.reasonFor(partition);
   }
 
+  /** Counts the offsets that open transactions hide. */
+  get hiddenOffsets(): number {
+    return this.#openTransactions.hiddenOffsets;
+  }
+
   status(): FollowerStatus {
     const lineage = this.#lineage;
     const positions = lineage?.positions ?? [];

@@ -5,6 +5,7 @@ import { Access } from '../../node/access.ts';
 import { type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import { packageVersion } from '../../runtime/version.ts';
 import { maxMessageBytesFor } from '../../table/open-table.ts';
+import { prepareSqlPort } from '../sql-service.ts';
 import { explorerParts, type PartsOptions } from './parts.ts';
 import { enterPath, exploreVariant } from './routes.ts';
 import { sharedCommand } from './shared-command.ts';
@@ -92,7 +93,7 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
     sqlPort === undefined
       ? undefined
       : new PostgresServer({ ...parts, tables, access, sql, http, host, port: sqlPort });
-  if (postgres !== undefined) sql.warnIfDisabled();
+  if (postgres !== undefined) prepareSqlPort(sql, logger);
   const stop = async (): Promise<void> => {
     await postgres?.stop();
     await http.stop();

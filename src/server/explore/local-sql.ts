@@ -28,6 +28,8 @@ export interface LocalSql {
 export async function startLocalSql(options: PartsOptions): Promise<LocalSql> {
   const { open, sql, topicNames, stop } = explorerParts(options);
   const client = sqlClientOf(open.tables, open.tables);
+  // A statement reports it if SQL cannot run.
+  sql.warmUp();
   return {
     topicNames: await topicNames('bitacora sql --broker-list HOST:PORT').catch(async (error: unknown) => {
       await stop();

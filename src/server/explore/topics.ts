@@ -127,6 +127,7 @@ export class Topics {
       topic: table.topic,
       ...settings,
       since: since?.ms,
+      notes: since?.timeMs === undefined ? [] : [`A node takes only a duration as "since", not ${since.text}.`],
       envelopeRatio,
     }));
     if (tables.length === 0) throw new BitacoraError('table_unknown', 'No table is open. Open a topic first.');

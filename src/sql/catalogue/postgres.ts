@@ -1,5 +1,6 @@
 import { PGlite, protocol } from '@electric-sql/pglite';
 import { withCommas } from '../../runtime/with-commas.ts';
+import { cellsAt, messageEnd } from '../encoded-rows.ts';
 import { changeableSettings } from '../settings.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Cell, Description, ResultColumn, SettingChange, Settings, Statement } from '../statement.ts';
@@ -258,11 +259,11 @@ export class Postgres {
     if (length > replyBytesMax) throw tooLarge();
     const bytes = Buffer.from(buffer, byteOffset, length);
     const reply: Reply = { rows: [], parameterTypes: [], columns: [], changes: [], tree: '' };
-    for (let at = 0; at < bytes.length; at += 1 + bytes.readInt32BE(at + 1)) {
-      const body = bytes.subarray(at + 5, at + 1 + bytes.readInt32BE(at + 1));
+    for (let at = 0; at < bytes.length; at = messageEnd(bytes, at)) {
+      const body = bytes.subarray(at + 5, messageEnd(bytes, at));
       const kind = String.fromCharCode(bytes[at]!);
       if (kind === 's') throw tooLarge();
-      if (kind === 'D') reply.rows.push(cellsOf(body, binary));
+      if (kind === 'D') reply.rows.push(cellsAt(bytes, at, binary));
       else if (kind === 'T') reply.columns.push(...columnsOf(body));
       else if (kind === 't') for (let i = 2; i < body.length; i += 4) reply.parameterTypes.push(body.readUInt32BE(i));
       else if (kind === 'N' && fieldsOf(body).M === 'parse tree:') reply.tree = fieldsOf(body).D!;
@@ -302,18 +303,6 @@ function tooLarge(): SqlError {
 
 function fieldsOf(body: Buffer): Record<string, string | undefined> {
   return Object.fromEntries(`${body}`.split('\0').map((field) => [field[0], field.slice(1)]));
-}
-
-function cellsOf(body: Buffer, binary: readonly boolean[]): Cell[] {
-  const cells: Cell[] = [];
-  for (let at = 2; at < body.length; ) {
-    const length = body.readInt32BE(at);
-    const start = at + 4;
-    at = start + Math.max(length, 0);
-    if (length < 0) cells.push(null);
-    else cells.push((binary[cells.length] ?? binary[0]) ? body.subarray(start, at) : body.toString('utf8', start, at));
-  }
-  return cells;
 }
 
 function* columnsOf(body: Buffer): Generator<ResultColumn> {

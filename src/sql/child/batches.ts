@@ -1,49 +1,52 @@
 import { withCommas } from '../../runtime/with-commas.ts';
-import type { Batch } from '../link.ts';
+import { cellsAt, type EncodedRows, messageEnd, rowHeadBytes } from '../encoded-rows.ts';
 import { SqlError } from '../sql-error.ts';
-import type { Cell } from '../statement.ts';
 
 /**
  * A batch ends once it reaches this size. The node handles a whole batch in one turn of its event loop, so a larger one
  * would delay other requests.
  */
 const batchSizeMax = 256 * 1024;
-const rowSizeMax = 8 * 1024 * 1024;
-/**
- * Each cell adds this much to a batch's size, because a cell costs the node about as much time as this many characters.
- */
-const cellSize = 16;
+const rowCharactersMax = 8 * 1024 * 1024;
+/** Each cell adds this much to a size, because a cell costs the node about as much time as this many bytes. */
+const cellSize = 12;
 
-/** Regroups the chunks of a result into batches of limited size, which are sent to the node. */
+/** Regroups the chunks of a result, which are DataRow messages, into batches of limited size for the node. */
 export class Batches {
-  readonly #nextChunk: () => Promise<Cell[][] | undefined>;
-  #chunk: Cell[][] | undefined = [];
-  #taken = 0;
+  readonly #nextChunk: () => Promise<Buffer | undefined>;
+  #chunk: Buffer | undefined = Buffer.alloc(0);
 
-  constructor(nextChunk: () => Promise<Cell[][] | undefined>) {
+  constructor(nextChunk: () => Promise<Buffer | undefined>) {
     this.#nextChunk = nextChunk;
   }
 
   /** Returns the next batch. It reads ahead to set `isLast`, so that a short result needs no second call. */
-  async next(): Promise<Batch> {
-    const rows: Cell[][] = [];
+  async next(): Promise<{ readonly rows: EncodedRows; readonly isLast: boolean }> {
+    const parts: Buffer[] = [];
+    let length = 0;
     for (let size = 0; this.#chunk !== undefined; ) {
-      const row = this.#chunk[this.#taken];
-      if (row === undefined) {
+      const chunk: Buffer = this.#chunk;
+      if (chunk.length === 0) {
         this.#chunk = await this.#nextChunk();
-        this.#taken = 0;
         continue;
       }
       if (size >= batchSizeMax) break;
-      const rowSize = row.reduce((sum, cell) => sum + cellSize + (cell?.length ?? 0), cellSize);
-      if (rowSize > rowSizeMax) {
-        const message = `A row of a result may have about ${withCommas(rowSizeMax)} characters.`;
-        throw new SqlError({ state: '54000', message, hint: 'Select fewer or shorter values.' });
+      let at = 0;
+      for (; at < chunk.length && size < batchSizeMax; length += 1) {
+        const end = messageEnd(chunk, at);
+        if (end - at > rowCharactersMax) checkCharacters(chunk, at);
+        size += end - at + cellSize * chunk.readUInt16BE(at + rowHeadBytes - 2);
+        at = end;
       }
-      size += rowSize;
-      rows.push(row);
-      this.#taken += 1;
+      parts.push(chunk.subarray(0, at));
+      this.#chunk = chunk.subarray(at);
     }
-    return { rows, isLast: this.#chunk === undefined };
+    return { rows: { length, bytes: Buffer.concat(parts) }, isLast: this.#chunk === undefined };
   }
+}
+
+function checkCharacters(chunk: Buffer, start: number): void {
+  if (cellsAt(chunk, start).reduce((sum, cell) => sum + (cell?.length ?? 0), 0) <= rowCharactersMax) return;
+  const message = `A row of a result may have about ${withCommas(rowCharactersMax)} characters.`;
+  throw new SqlError({ state: '54000', message, hint: 'Select fewer or shorter values.' });
 }

@@ -3,7 +3,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { Copies, type OpenTables } from '../copy/copies.ts';
 import type { Ask, FeedReply, FeedRequest } from '../copy/messages.ts';
-import type { TableShape } from '../copy/shape.ts';
+import { LacksColumns, type Part, type TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import type { Reach } from '../direct/plan.ts';
 import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
@@ -38,8 +38,7 @@ export interface Reading {
   readonly tables: readonly string[];
   /** The tables of the statement's transaction, if it pins them. */
   readonly pinned: PinnedTables | undefined;
-  /** If this is set, the statement reads only the row with this `_key`. */
-  readonly key?: string | undefined;
+  readonly part?: Part | undefined;
 }
 
 export interface DuckRun extends Reading {
@@ -78,7 +77,7 @@ export class Duck {
     const duckBytesMax = Math.floor((options.bytesMax - baseBytes) * countedShare);
     const starting = startInstance(duckBytesMax);
     this.#results = new OpenResults(() => starting.then(workBytesOf), duckBytesMax, options.clock);
-    this.#copies = starting.then((instance) => new Copies(instance));
+    this.#copies = starting.then((instance) => new Copies(instance, duckBytesMax));
     this.#dialect = Promise.all([options.postgres, starting]).then((parts) => Dialect.start(...parts));
     this.started = this.#dialect.then(() => {
       this.#hasStarted = true;
@@ -120,8 +119,16 @@ export class Duck {
 
   /** Runs a statement on the copies of its tables. The result is freed when the task ends. */
   run(run: DuckRun, task: Task): Promise<DuckResult> {
-    if (run.statement.records !== undefined) return this.#runWithLog(run, task).catch(this.#fail);
-    return this.#results.withRoom(() => this.#run(run, task)).catch(this.#fail);
+    const attempt = (own: DuckRun): Promise<DuckResult> =>
+      own.statement.records === undefined
+        ? this.#results.withRoom(() => this.#run(own, task))
+        : this.#runWithLog(own, task);
+    return attempt(run)
+      .catch((error: unknown) => {
+        if (!(error instanceof LacksColumns)) throw error;
+        return attempt({ ...run, part: { ...run.part, columns: undefined } });
+      })
+      .catch(this.#fail);
   }
 
   async #runWithLog(run: DuckRun, task: Task): Promise<DuckResult> {
@@ -134,7 +141,10 @@ export class Duck {
       postgres: this.#options.postgres,
       ask: (ask) => task.ask({ kind: 'log', ask }),
       onWorking: () => task.enter('working'),
-      openMemory: (tables) => this.#open({ ...run, tables, key: tables.length > 0 ? run.key : undefined }, task),
+      openMemory: (tables, hasRange) => {
+        const part = tables.length === 0 ? {} : hasRange ? { ...run.part, rowCount: undefined } : run.part;
+        return this.#open({ ...run, tables, part }, task);
+      },
       fork: (name) => copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal)),
       dropCopies: (kept) => copies.dropIdle(kept),
       run: (statement, definer, open) =>
@@ -142,10 +152,10 @@ export class Duck {
     });
   }
 
-  async #open({ tables, key, pinned }: Reading, task: Task): Promise<OpenTables> {
+  async #open({ tables, part, pinned }: Reading, task: Task): Promise<OpenTables> {
     const copies = await this.#copies;
     const { signal } = task;
-    const open = (ask: Ask) => pinned?.open(copies, tables, ask, signal) ?? copies.open(tables, ask, key, signal);
+    const open = (ask: Ask) => pinned?.open(copies, tables, ask, signal) ?? copies.open(tables, ask, part, signal);
     return this.#results
       .withRoom(() => copying(task, tables, open))
       .catch((error: unknown) => {

@@ -9,6 +9,7 @@ import { Postgres, settingsFor } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { Planner } from '../direct/planner.ts';
+import { cellsOf, dataRows } from '../encoded-rows.ts';
 import { firstNotices } from '../limits.ts';
 import {
   type Batch,
@@ -20,10 +21,11 @@ import {
   type Replies,
   type ResultHead,
 } from '../link.ts';
+import { concernsColumns } from '../log/planner.ts';
 import { explainedIn } from '../routing/explain.ts';
 import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
 import { outlineOf } from '../routing/outline.ts';
-import { keyOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
+import { partOf, positionOf, type Relation, type Route, routeOf } from '../routing/route.ts';
 import { parsedOf, treesOf } from '../routing/split.ts';
 import { checkSetting } from '../settings.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
@@ -139,7 +141,14 @@ export class Engine {
     const route = routeOf(text);
     const statement = { ...given, text: route.text };
     return this.#withTables(route, task, async (tables) => {
-      const { parameterTypes } = await this.#describe(statement, route, { tables, pinned: undefined }, task);
+      let { parameterTypes = [] } = statement;
+      try {
+        ({ parameterTypes } = await this.#describe(statement, route, { tables, pinned: undefined }, task));
+      } catch (error) {
+        if (statement.records === undefined || !concernsColumns(error)) throw error;
+        const reaches = tables.map((table) => ({ table, range: undefined, isNewestFirst: false }));
+        return { text, parameterTypes, needs: [], reaches, misfit: error.fault };
+      }
       if (tables.length === 0) return { text, parameterTypes, needs: [], reaches: [] };
       const shapes = await this.#duck.shapes(tables, task);
       const { catalogue, planner } = await this.#parts;
@@ -229,7 +238,7 @@ export class Engine {
       catalogue.define(shape);
     });
     const rows = await this.#duck
-      .run({ ...reading, statement, key: keyOf(route, statement), definer }, task)
+      .run({ ...reading, statement, part: partOf(route, statement), definer }, task)
       .catch((error: unknown) => {
         throw withHint(error, route, shapes);
       });
@@ -237,8 +246,8 @@ export class Engine {
     const batches = new Batches(() => rows.next());
     const next = async (): Promise<Batch> => {
       const batch = await (pinned?.during(() => batches.next()) ?? batches.next());
-      toBinary(batch.rows, rows.columns, statement.binary ?? [], parts);
-      return batch;
+      if (!statement.binary?.includes(true)) return batch;
+      return { ...batch, rows: toBinary(cellsOf(batch.rows), rows.columns, statement.binary, parts) };
     };
     return this.#begin(task, next, {
       columns: parts.catalogue.named(rows.columns),
@@ -272,11 +281,15 @@ export class Engine {
     for (const shape of shapes) catalogue.define(shape);
     if (estimates !== undefined) catalogue.estimate(estimates);
     const { columns, rows, changes } = catalogue.answer(statement);
-    const chunks = [rows];
+    const chunks = [dataRows(rows, [], [])];
     const batches = new Batches(async () => chunks.pop());
+    const next = async (): Promise<Batch> => {
+      const batch = await batches.next();
+      return { ...batch, rows: cellsOf(batch.rows, statement.binary) };
+    };
     const listedTypes =
       statement.ownSettings && listedTypesOf(shapes.filter(({ name }) => concerned!.asked.includes(name)));
-    return this.#begin(task, () => batches.next(), {
+    return this.#begin(task, next, {
       columns: catalogue.named(columns),
       positions: {},
       notices,
@@ -334,7 +347,12 @@ function cached<T>(cache: Map<string, T>, text: string, make: () => T): T {
  * Converts the columns that the client wants in binary form, in place, using PGlite. It skips the types in
  * `binaryForms`, which the SQL port converts faster.
  */
-function toBinary(rows: Cell[][], columns: readonly ResultColumn[], binary: readonly boolean[], parts: Parts): void {
+function toBinary(
+  rows: Cell[][],
+  columns: readonly ResultColumn[],
+  binary: readonly boolean[],
+  parts: Parts,
+): Cell[][] {
   for (const [index, { typeOid }] of columns.entries()) {
     if (!(binary[index] ?? binary[0]) || binaryForms.has(typeOid) || rows.length === 0) continue;
     const converted = parts.postgres.rows({
@@ -344,4 +362,5 @@ function toBinary(rows: Cell[][], columns: readonly ResultColumn[], binary: read
     });
     for (const [at, row] of rows.entries()) row[index] = converted[at]![0]!;
   }
+  return rows;
 }

@@ -17,12 +17,15 @@ const noBytes = Buffer.alloc(0);
  * ends with a NUL, which no SQL value contains.
  */
 export class Cells {
+  /** Whether the column's values are wanted. Otherwise the methods that set a cell do nothing. */
+  isWanted = true;
   #bytes = noBytes;
   #end = 0;
   #count = 0;
 
   /** Sets the cell of a row. Rows must come in ascending order, and skipped rows are NULL. */
   put(row: number, from: Buffer, start: number, end: number): void {
+    if (!this.isWanted) return;
     let at = this.#begin(row, end - start + 1);
     const bytes = this.#bytes;
     if (start < end && from[start] === nullMark) bytes[at++] = nullMark;
@@ -33,6 +36,7 @@ export class Cells {
   }
 
   putText(row: number, text: string): void {
+    if (!this.isWanted) return;
     let at = this.#begin(row, Buffer.byteLength(text) + 1);
     if (text.charCodeAt(0) === nullMark) this.#bytes[at++] = nullMark;
     this.#finish(at + this.#bytes.write(text, at));
@@ -42,6 +46,7 @@ export class Cells {
    * Sets a cell to one number, or to two joined by a hyphen. The numbers must be safe integers that are not negative.
    */
   putIntegers(row: number, first: number, second?: number): void {
+    if (!this.isWanted) return;
     const start = this.#begin(row, 33);
     const end = writeDigits(first, this.#bytes, start);
     this.#bytes[end] = 0x2d;
@@ -54,15 +59,6 @@ export class Cells {
     const taken = this.#bytes.subarray(0, Math.max(0, end - 1));
     this.clear();
     return taken;
-  }
-
-  /** Clears the cells, and returns a function that brings them back. */
-  setAside(): () => void {
-    const kept = [this.#bytes, this.#end, this.#count] as const;
-    this.clear();
-    return () => {
-      [this.#bytes, this.#end, this.#count] = kept;
-    };
   }
 
   clear(): void {

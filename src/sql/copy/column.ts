@@ -55,6 +55,8 @@ const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
  * rare in the column, so that the column's SQL type can narrow again when they are gone.
  */
 export interface ColumnListener {
+  /** It is false only if the current row has no backslash. */
+  readonly mayHaveEscapes: boolean;
   /**
    * Reports that the current row has a kind of value that few rows have in this column. The listener must call
    * `column.forget(kind)` when the row is gone.
@@ -86,8 +88,6 @@ export class Column {
   readonly storedName: string;
   readonly cells = new Cells();
   type: ColumnType = 'text';
-  /** Whether the column buffers its values. Otherwise it only infers its type. */
-  isBuffered = true;
   /** Counts the rows that have had the field. */
   rowCount = 0;
   /**
@@ -250,7 +250,7 @@ export class Column {
    */
   take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, place: number): void {
     if (document.bytes[start] === 0x6e) return;
-    const row = this.isBuffered ? place : -1;
+    const row = this.cells.isWanted ? place : -1;
     const converted = this.#setting?.convert(document, start);
     const value = converted ?? document;
     const from = converted ? 0 : start;
@@ -341,7 +341,7 @@ export class Column {
     this.#heldKinds = this.#ranks?.find((rank) => rank & this.#kinds) ?? -1;
     this.type = this.#typeOf(this.#kinds & this.#heldKinds || this.#expectedKind());
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
-    if (this.type !== before && earlierKinds !== 0 && !isCast && this.isBuffered) this.#listener.lostCells();
+    if (this.type !== before && earlierKinds !== 0 && !isCast && this.cells.isWanted) this.#listener.lostCells();
   }
 
   /**
@@ -398,7 +398,7 @@ export class Column {
       return form === 'huge' ? kinds.hugeNumber : kinds.number;
     }
     if (bytes[start + 1]! <= timeForms.length) return this.#timeKindOf(bytes, start, end);
-    let backslashAt = start + 1;
+    let backslashAt = this.#listener.mayHaveEscapes ? start + 1 : end;
     while (backslashAt < end && bytes[backslashAt] !== 0x5c) backslashAt += 1;
     if (backslashAt < end) this.#text = JSON.parse(bytes.toString('utf8', start, end)) as string;
     if (this.#text !== undefined && oddCharacter.test(this.#text)) return kinds.oddText;

@@ -3,8 +3,8 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { firstNotices } from '../limits.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import { Copy, type OpenedFeed } from './copy.ts';
-import type { Ask } from './messages.ts';
-import type { CopiedTable, TableShape } from './shape.ts';
+import type { Ask, Sought } from './messages.ts';
+import type { CopiedTable, Part, TableShape } from './shape.ts';
 import { disconnect, type Snapshot, Snapshots } from './snapshots.ts';
 
 /**
@@ -45,6 +45,11 @@ export interface Fork extends ReturnType<Copy['fork']> {
 type Use<T> = (versions: Version[]) => Promise<T>;
 
 const noticesMax = 20;
+/** DuckDB takes long to plan literals, so more rows or values than this come from a copy. */
+const foundRowsMax = 200;
+const foundCellsMax = 5_000;
+/** A copy takes columns that no statement has named only if it then fits into this share of DuckDB's memory. */
+const wholeShare = 1 / 2;
 
 /**
  * Keeps DuckDB's copies of the node's tables, which all statements of one SQL process share. The `signal` of a method
@@ -53,8 +58,11 @@ const noticesMax = 20;
 export class Copies {
   readonly #snapshots: Snapshots;
   readonly #copies = new Map<string, Copy>();
+  readonly #wholeBytesMax: number;
 
-  constructor(instance: DuckDBInstance) {
+  /** `bytesMax` is DuckDB's memory limit. */
+  constructor(instance: DuckDBInstance, bytesMax = Number.POSITIVE_INFINITY) {
+    this.#wholeBytesMax = bytesMax * wholeShare;
     this.#snapshots = new Snapshots(instance);
   }
 
@@ -72,7 +80,9 @@ export class Copies {
   fork(name: string, ask: Ask, signal: AbortSignal): Promise<Fork> {
     return this.#withCopy(name, ask, signal, async (copy) => {
       const { table, positions } = versionOf(copy);
-      return { ...copy.fork(), table, positions, snapshots: this.#snapshots };
+      const fork = copy.fork();
+      const storedNames = fork.reader.columns.map(({ storedName }) => storedName);
+      return { ...fork, table: { ...table, storedNames }, positions, snapshots: this.#snapshots };
     });
   }
 
@@ -84,18 +94,21 @@ export class Copies {
   }
 
   /**
-   * Updates the copies of the tables, and opens them for one statement. With `key`, there must be one table. Only its
-   * rows with that `_key` are then fetched, and the table is not copied.
+   * Updates the copies of the tables, and opens them for one statement. If the `part` has only a few rows, those are
+   * fetched for this statement alone, and the table is not copied.
    */
-  async open(names: readonly string[], ask: Ask, key?: string, signal?: AbortSignal): Promise<OpenTables> {
-    if (key !== undefined) return this.#openRow(names[0]!, key, ask, signal).catch(fail);
-    return this.#openAll(names, ask, signal, (versions) => this.openPinned(versions)).catch(fail);
+  async open(names: readonly string[], ask: Ask, part: Part = {}, signal?: AbortSignal): Promise<OpenTables> {
+    const { key, rowCount } = part;
+    const needsFirst = rowCount !== undefined && !this.#copies.get(names[0]!)?.stores(part);
+    const sought = key !== undefined ? { key } : needsFirst ? { rowCount } : undefined;
+    const few = sought && (await this.#openFew(names[0]!, sought, ask, signal).catch(fail));
+    return few ?? this.#openAll(names, ask, part, signal, (versions) => this.openPinned(versions)).catch(fail);
   }
 
-  /** Updates the copies of the tables, and pins them. The caller must release each pin. */
+  /** Updates the copies of the tables, and pins them with all columns. The caller must release each pin. */
   async pin(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<Pin[]> {
     const pinned = (version: Version): Pin => ({ ...version, release: this.#snapshots.pin(version.table.relation) });
-    return this.#openAll(names, ask, signal, async (versions) => versions.map(pinned)).catch(fail);
+    return this.#openAll(names, ask, {}, signal, async (versions) => versions.map(pinned)).catch(fail);
   }
 
   /** Opens versions for one statement. Each must be pinned, or its copy locked. */
@@ -110,21 +123,26 @@ export class Copies {
     };
   }
 
-  async #openRow(name: string, key: string, ask: Ask, signal: AbortSignal | undefined): Promise<OpenTables> {
+  /** Returns undefined if the statement needs a copy after all, because too few first rows could be fetched. */
+  async #openFew(name: string, sought: Sought, ask: Ask, signal?: AbortSignal): Promise<OpenTables | undefined> {
+    const rowCount = 'rowCount' in sought ? sought.rowCount : 0;
+    if (rowCount > foundRowsMax) return undefined;
     const connection = await this.#snapshots.instance.connect();
     const close = (): Promise<void> => disconnect(connection);
-    return this.#withCopy(name, ask, signal, async (copy) => {
-      const relation = 'found';
-      const moment = await copy.find(key, ask, connection, relation);
-      const { shape, storedNames } = copy;
-      const notices = noticesOf([copy]);
-      const tables = [{ ...shape, relation, storedNames }];
-      const outdatedBytes = (): number => 0;
-      return moment && { tables, positions: { [name]: moment.positions }, notices, outdatedBytes, connection, close };
-    }).catch(async (error: unknown) => {
-      await close();
-      throw error;
-    });
+    let open: OpenTables | undefined;
+    try {
+      await this.#withCopy(name, ask, signal, async (copy) => {
+        if (rowCount * copy.storedNames.length > foundCellsMax) return false;
+        const found = await copy.find(sought, ask, connection, 'found');
+        if (found === undefined || found.rowCount < rowCount) return found && false;
+        const own = { tables: [found.table], positions: { [name]: found.positions }, notices: noticesOf([copy]) };
+        open = { ...own, outdatedBytes: () => 0, connection, close };
+        return true;
+      });
+      return open;
+    } finally {
+      if (open === undefined) await close();
+    }
   }
 
   /**
@@ -132,11 +150,17 @@ export class Copies {
    * idle copies of other tables from DuckDB, and tries once more. The table that ran out of memory is then copied
    * afresh, which also frees the space of its deleted rows.
    */
-  async #openAll<T>(names: readonly string[], ask: Ask, signal: AbortSignal | undefined, use: Use<T>): Promise<T> {
+  async #openAll<T>(
+    names: readonly string[],
+    ask: Ask,
+    part: Part,
+    signal: AbortSignal | undefined,
+    use: Use<T>,
+  ): Promise<T> {
     const hadRows = names.some((name) => this.#copies.get(name)?.relation !== undefined);
     for (let mayDrop = true; ; ) {
       try {
-        const opening = await this.#tryToOpen(names, ask, signal, use);
+        const opening = await this.#tryToOpen(names, ask, part, signal, use);
         if (opening !== undefined) return opening;
       } catch (error) {
         if (!mayDrop || !isOutOfMemory(error) || !((await this.dropIdle(names)) || hadRows)) throw error;
@@ -152,6 +176,7 @@ export class Copies {
   async #tryToOpen<T>(
     names: readonly string[],
     ask: Ask,
+    part: Part,
     signal: AbortSignal | undefined,
     use: Use<T>,
   ): Promise<T | undefined> {
@@ -159,7 +184,7 @@ export class Copies {
     const sorted = [...new Set(names)].sort();
     const feeds = await Promise.all(sorted.map((name) => openFeed(name, ask)));
     const copies = sorted.map((name) => this.#copy(name));
-    const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, true);
+    const refresh = (copy: Copy, i: number): Promise<boolean> => copy.refresh(feeds[i]!, ask, part);
     // Update DuckDB's copies of several tables in two rounds. The first round locks one table at a time, and does the
     // slow work of fetching its rows. The second locks all tables together and opens the transaction. With a single
     // round, fetching one large table would keep the others locked.
@@ -169,7 +194,7 @@ export class Copies {
     }
     return locking(copies, signal, async () => {
       for (const [i, copy] of copies.entries()) {
-        if (!(hasSeveral && copy.isWhole(feeds[i]!)) && !(await refresh(copy, i))) return undefined;
+        if (!(hasSeveral && copy.isWhole(feeds[i]!, part)) && !(await refresh(copy, i))) return undefined;
       }
       for (const copy of copies) await copy.flush(true);
       return use(names.map((name) => versionOf(this.#copy(name))));
@@ -191,14 +216,14 @@ export class Copies {
       const feed = await openFeed(name, ask);
       const copy = this.#copy(name);
       const result = await locking([copy], signal, async () =>
-        (await copy.refresh(feed, ask, false)) ? use(copy) : undefined,
+        (await copy.refresh(feed, ask, undefined)) ? use(copy) : undefined,
       );
       if (result !== undefined) return result;
     }
   }
 
   #copy(name: string): Copy {
-    return getOrAdd(this.#copies, name, () => new Copy(name, this.#snapshots));
+    return getOrAdd(this.#copies, name, () => new Copy(name, this.#snapshots, this.#wholeBytesMax));
   }
 }
 

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import type { DuckDBConnection } from '@duckdb/node-api';
 import { shown } from '../../formats/documents/path.ts';
 import { unavailableAdvice } from '../../formats/documents/placeholders.ts';
@@ -5,11 +6,11 @@ import { keylessHint } from '../../query/hints/keyless.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
-import type { FeedBatch, FeedPoint, RowBatch } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedPoint } from '../../table/api/table-api.ts';
 import { literalsSql } from './cells.ts';
-import type { Ask, FeedReply } from './messages.ts';
-import { RowReader } from './row-reader.ts';
-import type { TableShape } from './shape.ts';
+import type { Ask, FeedReply, Sought } from './messages.ts';
+import { bufferOf, type ReadColumn, RowReader } from './row-reader.ts';
+import { absentName, type Part, type TableShape } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 import { StoredRows } from './stored-rows.ts';
 import { aboutUndecoded, undecodedNotice } from './undecoded.ts';
@@ -26,8 +27,8 @@ const examplesMax = 20;
 
 /**
  * DuckDB's copy of one of the node's tables, shared by all statements of a SQL process. It always reads every row to
- * infer the columns, but it stores the rows in DuckDB only once a statement needs them. Callers of its methods must
- * hold its lock.
+ * infer the columns, but it stores the rows in DuckDB only once a statement needs them, and at first only the columns
+ * that the statement names. Callers of its methods must hold its lock.
  */
 export class Copy {
   readonly name: string;
@@ -37,6 +38,7 @@ export class Copy {
    */
   moment: FeedPoint | undefined;
   readonly #snapshots: Snapshots;
+  readonly #wholeBytesMax: number;
   #opened: OpenedFeed | undefined;
   #reader!: RowReader;
   #stored: StoredRows | undefined;
@@ -54,8 +56,13 @@ export class Copy {
   #lockCount = 0;
   #unlocked: Promise<void> = Promise.resolve();
 
-  constructor(name: string, snapshots: Snapshots) {
+  /**
+   * If a statement needs further columns, all rows are sent again. So that this happens only once, the copy then takes
+   * all columns, unless they would have more than `wholeBytesMax` bytes.
+   */
+  constructor(name: string, snapshots: Snapshots, wholeBytesMax: number) {
     this.name = name;
+    this.#wholeBytesMax = wholeBytesMax;
     this.#snapshots = snapshots;
   }
 
@@ -70,7 +77,7 @@ export class Copy {
   }
 
   get storedNames(): string[] {
-    return this.#reader.columns.map(({ storedName }) => storedName);
+    return this.#reader.columns.map(({ storedName, cells }) => (cells.isWanted ? storedName : absentName));
   }
 
   /** The name of the copy's table in DuckDB, or undefined if the copy keeps no rows. */
@@ -112,11 +119,22 @@ export class Copy {
   }
 
   /**
-   * Returns whether DuckDB has a complete and consistent copy of the table, and that copy was filled from this feed
-   * (stream of rows from the node).
+   * Returns whether DuckDB has a consistent copy of the part's columns, and that copy was filled from this feed (stream
+   * of rows from the node).
    */
-  isWhole({ feed }: OpenedFeed): boolean {
-    return feed === this.#opened?.feed && this.moment !== undefined && this.#stored !== undefined;
+  isWhole({ feed }: OpenedFeed, part: Part): boolean {
+    return feed === this.#opened?.feed && this.moment !== undefined && this.stores(part);
+  }
+
+  /** Whether the copy keeps rows with all columns of the part. */
+  stores(part: Part): boolean {
+    const isLacking = (column: ReadColumn): boolean => !column.cells.isWanted && this.#isIn(part, column);
+    return this.#stored !== undefined && !this.#reader.columns.some(isLacking);
+  }
+
+  /** --since and --until choose records by their time, whatever a statement names. */
+  #isIn({ columns }: Part, { name }: ReadColumn): boolean {
+    return columns === undefined || columns.has(name) || (name === '_timestamp' && this.#opened!.hasRecords);
   }
 
   /**
@@ -139,9 +157,9 @@ export class Copy {
   /**
    * Brings the copy up to date from the feed, which is the node's stream of the table's rows and changes. Returns false
    * if that feed has ended, so that the caller must open a new one. If it rejects, the next call resumes where it
-   * stopped.
+   * stopped. Without a `part`, only the columns' types are needed.
    */
-  async refresh(opened: OpenedFeed, ask: Ask, needsRows: boolean): Promise<boolean> {
+  async refresh(opened: OpenedFeed, ask: Ask, part: Part | undefined): Promise<boolean> {
     if (opened.feed < (this.#opened?.feed ?? 0)) return false;
     if (opened.feed !== this.#opened?.feed) {
       if (this.#opened !== undefined) void this.dropRows();
@@ -150,56 +168,76 @@ export class Copy {
     }
     this.#opened = opened;
     if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
-    // Fetch the rows from the node. If a column changes its type meanwhile, the rows stored so far may become invalid.
-    // With `needsRows`, the loop then fetches them all again. It ends because types can narrow only in its first round,
-    // and afterwards can only widen.
+    // If a column changes its type while the rows are fetched, those stored so far may become invalid. With a `part`,
+    // the loop then fetches them all again. It ends because types can narrow only in its first round, and afterwards
+    // can only widen.
+    let needed = part;
     for (let mayNarrow = true; ; mayNarrow = false) {
-      if (needsRows && this.#stored === undefined) {
-        this.#stored = new StoredRows(this.#snapshots);
-        this.#restart();
-      }
-      if (!this.#skipPass(opened) && !(await this.#pass(ask, needsRows))) return false;
+      if (needed !== undefined && !this.stores(needed)) needed = await this.#beginRows(needed);
+      const isOpen = this.#skipPass(opened) || (await this.#pass(ask, needed !== undefined));
+      if (!isOpen) return false;
+      // A field that appears from now on has NULL in all stored rows, and costs little.
+      if (this.moment !== undefined) this.#reader.wantedFields = undefined;
       if (mayNarrow && this.moment !== undefined) this.#reader.narrow();
       this.#dropRowsIfCellsLost();
-      if (!needsRows || this.#stored !== undefined) return true;
+      if (needed === undefined || this.stores(needed)) return true;
     }
   }
 
   /**
-   * Fetches the rows with this key from the node into a temporary view named `relation`. Returns the positions and the
-   * time at which they were read. Returns undefined if the node has ended its stream of the table's rows (the feed), so
-   * that the caller must open a new one.
+   * Begins a new table in DuckDB, and returns the part that it will have. Columns are never added to stored rows, so
+   * all of them show the same moment.
    */
-  async find(key: string, ask: Ask, connection: DuckDBConnection, relation: string): Promise<FeedPoint | undefined> {
-    const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, key });
-    if (found === undefined) return undefined;
+  async #beginRows(part: Part): Promise<Part> {
     const reader = this.#reader;
+    let { columns } = part;
+    if (this.#stored !== undefined && columns !== undefined) {
+      const kept = reader.columns.flatMap(({ name, cells }) => (cells.isWanted ? name : []));
+      columns = this.#stored.bytes > this.#wholeBytesMax ? new Set([...columns, ...kept]) : undefined;
+    }
+    await this.dropRows();
+    reader.bufferOnly((column) => this.#isIn({ columns }, column));
+    reader.wantedFields = columns;
+    this.#stored = new StoredRows(this.#snapshots);
+    this.#restart();
+    return { columns };
+  }
+
+  /**
+   * Fetches a few rows from the node into a temporary view named `relation`, and returns it with the number of its rows
+   * and their positions. Returns undefined if the node has ended its stream of the table's rows (the feed), so that the
+   * caller must open a new one.
+   */
+  async find(sought: Sought, ask: Ask, connection: DuckDBConnection, relation: string) {
+    const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, sought });
+    if (found === undefined) return undefined;
     const bytes = bufferOf(found.rows);
     // Parse the fetched rows a first time, and keep the indexes of those that are valid JSON. Parsing also updates the
     // column types: these rows may be newer than DuckDB's copy of the table, and so may need wider types. The argument
     // -1 means that their values are not yet collected for DuckDB.
     const rows = [...found.rows.ids.keys()].filter((i) => {
-      reader.forget(found.rows.ids[i]!);
-      return reader.read(found.rows, bytes, i, -1);
+      this.#reader.forget(found.rows.ids[i]!);
+      return this.#reader.read(found.rows, bytes, i, -1);
     });
-    reader.endBatch();
+    this.#reader.endBatch();
     this.#dropRowsIfCellsLost();
-    // The columns' buffers may hold values of other rows that are not written to DuckDB yet. Set those aside, and
-    // restore them afterwards.
-    const { columns } = reader;
-    const restorers = columns.map(({ cells }) => cells.setAside());
+    // The copy's own buffers may lack some columns, and may hold other rows that are not written to DuckDB yet.
+    const reader = this.#reader.fork();
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
+    const { columns } = reader;
     // If no row was found, one row of NULLs gives the view its column types. `where false` hides that row.
     const values = columns.map(({ cells, type, cellType = type }) =>
       literalsSql(cells.take(rows.length || 1), cellType),
     );
-    for (const restore of restorers) restore();
-    const selects = values[0]!.map(
-      (_, row) => `select ${values.map((all, i) => `${all[row]} ${columns[i]!.storedName}`)}`,
-    );
+    const storedNames = columns.map(({ storedName }) => storedName);
+    const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} ${storedNames[i]}`)}`);
     const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
     await connection.run(`create or replace temp view ${relation} as ${sql}`);
-    return found.moment;
+    return {
+      table: { ...this.shape, relation, storedNames },
+      rowCount: rows.length,
+      positions: found.moment.positions,
+    };
   }
 
   /** Drops the copy's rows, and resolves when DuckDB has dropped them too. Never rejects. */
@@ -263,8 +301,11 @@ export class Copy {
       const { pulled } = await reply;
       if (pulled === undefined) return false;
       // Only the last batch has a `moment`. If more batches follow, request the next one now, so that the node builds
-      // it while this one is applied.
-      if (pulled.moment === undefined) reply = pull(pulled.serial, false);
+      // it while this one is applied. The request leaves only in a later tick.
+      if (pulled.moment === undefined) {
+        reply = pull(pulled.serial, false);
+        await setImmediate();
+      }
       await this.#apply(pulled);
       if (needsRows && this.#stored === undefined && this.#batchCount <= earlyBatches) return true;
       this.moment = pulled.moment;
@@ -331,7 +372,7 @@ export class Copy {
   async flush(waits: boolean): Promise<void> {
     const stored = this.#stored!;
     try {
-      await stored.flush(this.#reader.columns);
+      await stored.flush(this.#reader.columns.filter(({ cells }) => cells.isWanted));
       if (waits) await stored.written();
     } catch (error) {
       await this.dropRows();
@@ -343,8 +384,4 @@ export class Copy {
 /** Returns the beginning of the notice that memory lacks a table's older records. */
 export function lacksRecordsBefore(name: string): string {
   return `"${name}" lacks records from before`;
-}
-
-export function bufferOf({ bytes }: RowBatch): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

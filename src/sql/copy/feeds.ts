@@ -1,6 +1,6 @@
 import type { RowFeed, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/consistency.ts';
-import type { FeedReply, FeedRequest } from './messages.ts';
+import type { FeedReply, FeedRequest, Sought } from './messages.ts';
 
 /** Gives one statement access to its tables, and says how current each must be. */
 export interface Reach {
@@ -34,7 +34,7 @@ export class Feeds {
     const reply = feed.lastCall.then(async () =>
       request.kind === 'pull'
         ? { pulled: await feed.rows.pull(request.received, request.beginsPass) }
-        : { found: await feed.rows.find(request.key) },
+        : { found: await found(feed.rows, request.sought) },
     );
     const forget = (): void => {};
     feed.lastCall = reply.then(forget, forget);
@@ -62,4 +62,8 @@ export class Feeds {
     }
     return { opened: { ...facts, feed: feed.number, unchanged: rows.unchanged() } };
   }
+}
+
+function found(rows: RowFeed, sought: Sought): Promise<FeedReply['found']> {
+  return 'key' in sought ? rows.find(sought.key) : rows.first(sought.rowCount);
 }

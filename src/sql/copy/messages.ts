@@ -1,4 +1,4 @@
-import type { FeedBatch, FeedFacts, FeedPoint, RowBatch, RowFeed } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedFacts, FoundRows, RowFeed } from '../../table/api/table-api.ts';
 
 /**
  * A request from the SQL process to the node for a table's rows. The node sends them through a *feed*: first all rows,
@@ -8,8 +8,11 @@ import type { FeedBatch, FeedFacts, FeedPoint, RowBatch, RowFeed } from '../../t
 export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'open' }
   | { readonly kind: 'pull'; readonly feed: number; readonly received: number; readonly beginsPass: boolean }
-  | { readonly kind: 'find'; readonly feed: number; readonly key: string }
+  | { readonly kind: 'find'; readonly feed: number; readonly sought: Sought }
 );
+
+/** Asks for the rows with one key, or for the first rows of a table. */
+export type Sought = { readonly key: string } | { readonly rowCount: number };
 
 /**
  * The node's reply to a `FeedRequest`. Only the member that matches the kind of the request is set.
@@ -24,7 +27,7 @@ export interface FeedReply {
     | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
     | undefined;
   readonly pulled?: FeedBatch | undefined;
-  readonly found?: { readonly rows: RowBatch; readonly moment: FeedPoint } | undefined;
+  readonly found?: FoundRows | undefined;
 }
 
 /**

@@ -2,11 +2,13 @@ import type { DeclaredFields } from '../../formats/declared.ts';
 import { rootOf, shown } from '../../formats/documents/path.ts';
 import { FieldType } from '../../formats/documents/types/field-type.ts';
 import {
+  backslash,
   type Document,
   documentOf,
   firstItem,
   isValid,
   itemAfter,
+  MemberPlaces,
   missing,
   openBrace,
   skipSpace,
@@ -59,8 +61,9 @@ const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' |
   ['type', ['_type']],
 ]);
 
+export const recordColumnNames: readonly string[] = [...recordColumns.values()].map(([name]) => name);
 const ownNames: readonly string[] = ['_rest', '_value', '_key', '_version', '_timestamp'];
-const recordNames = [...ownNames, '_partition', '_offset', ...[...recordColumns.values()].map(([name]) => name)];
+const recordNames = [...ownNames, '_partition', '_offset', ...recordColumnNames];
 
 /**
  * Parses the rows of one table, and infers its SQL columns from them. On request, it also buffers each row's values,
@@ -72,6 +75,9 @@ export class RowReader implements ColumnListener {
    * again. The caller resets it.
    */
   hasLostCells = false;
+  mayHaveEscapes = true;
+  /** If this is set, a new field's values are buffered only if it has the field's name. */
+  wantedFields: ReadonlySet<string> | undefined;
   /** The paths at which a value has been NULL because it did not fit its type. */
   readonly unfitPaths = new Set<string>();
   readonly #facts: FeedFacts;
@@ -107,6 +113,7 @@ export class RowReader implements ColumnListener {
   #names: Map<string, string> | undefined;
   #first: Column | undefined;
   #schema: DeclaredFields | undefined;
+  readonly #places = new MemberPlaces();
   #columnCount = 0;
   #rowSerial = 0;
   #id = 0;
@@ -180,9 +187,9 @@ export class RowReader implements ColumnListener {
     return fork;
   }
 
-  /** Stops buffering the values of all other fields. A field that appears later is buffered. */
-  bufferOnly(storedNames: ReadonlySet<string>): void {
-    for (const column of this.#all) column.isBuffered = storedNames.has(column.storedName);
+  /** Chooses which of the present columns buffer their values. */
+  bufferOnly(isWanted: (column: ReadColumn) => boolean): void {
+    for (const column of this.columns) column.cells.isWanted = isWanted(column);
   }
 
   shapeOf(table: string, unfilledFields: readonly string[]): TableShape {
@@ -268,7 +275,10 @@ export class RowReader implements ColumnListener {
       isTyped: form !== 'stored',
       types: undefined,
     };
-    if (form === 'undecoded' || (form === 'stored' && !isValid(document))) return false;
+    const places = this.#places;
+    places.count = 0;
+    if (form === 'undecoded' || (form === 'stored' && !isValid(document, 0, places))) return false;
+    this.mayHaveEscapes = form === 'text' || batch.ids.length < searchedRowsMin || hasBackslash(batch, bytes);
     this.#id = batch.ids[i]!;
     this.#rowSerial += 1;
     if (schema !== undefined && schema !== this.#schema) this.declare(schema);
@@ -277,8 +287,13 @@ export class RowReader implements ColumnListener {
     }
     if (form === 'bytes') this.#member('value').declare(bytesSchema, 'bytes');
     const root = rootOf(document);
-    if (root.bytes[root.start] === openBrace) this.#readFields(root, schema, row);
-    else this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
+    if (root.bytes[root.start] === openBrace) {
+      if (form !== 'stored' || root !== document) {
+        places.count = 0;
+        places.addAll(root.bytes, root.start, root.end);
+      }
+      this.#readFields(root, schema, row);
+    } else this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
     if (this.#rareKeys.size < this.#rareKinds.size) this.#rareKeys.set(this.#id, keyIn(batch, bytes, i));
     if (this.#looks.wantsNext()) this.#looks.add(keyIn(batch, bytes, i), root);
     if (this.#unfitValues.size > 0) this.#putUnfit(row);
@@ -370,16 +385,18 @@ export class RowReader implements ColumnListener {
   }
 
   #readFields(document: Document, schema: DeclaredFields | undefined, row: number): void {
-    const { bytes, end } = document;
+    const { bytes } = document;
+    const { places, count } = this.#places;
     let previous: Column | undefined;
     let rest = '';
-    for (let at = firstItem(bytes, document.start, end); at !== missing; ) {
+    for (let place = 0; place < 4 * count; place += 4) {
+      const at = places[place]!;
+      const nameEnd = places[place + 1]!;
+      const start = places[place + 2]!;
+      const valueEnd = places[place + 3]!;
       // Most rows have the same fields in the same order, so first try the field that came next last time.
       let column = previous === undefined ? this.#first : previous.next;
       const isExpected = column !== undefined && beginsWith(bytes, at, column.writtenName!);
-      const nameEnd = isExpected ? at + column!.writtenName!.length : skipString(bytes, at, end);
-      const start = valueAfter(bytes, nameEnd, end);
-      const valueEnd = skipValue(bytes, start, end);
       if (!isExpected && this.#facts.hasRecords && beginsWith(bytes, at, recordName)) {
         this.#readRecord(document, start, row);
         column = undefined;
@@ -399,7 +416,6 @@ export class RowReader implements ColumnListener {
         column.take(document, start, valueEnd, schema, row);
       }
       previous = column ?? previous;
-      at = itemAfter(bytes, valueEnd, end);
     }
     if (rest !== '') this.#rest?.putText(row, `{${rest.slice(1)}}`);
   }
@@ -430,7 +446,10 @@ export class RowReader implements ColumnListener {
     // columns, buffering values for still more would take too much memory, so the rest of the batch is parsed without
     // buffering.
     if (this.#rest || fields.size >= fieldsMax) this.lostCells();
-    return getOrAdd(fields, field, () => this.#newColumn(field, field));
+    const column = this.#newColumn(field, field);
+    column.cells.isWanted = this.wantedFields?.has(field) ?? true;
+    fields.set(field, column);
+    return column;
   }
 
   #member(member: string): Column {
@@ -449,7 +468,24 @@ export function keyIn({ keyEnds, valueEnds }: RowBatch, bytes: Buffer, i: number
   return bytes.toString('utf8', start, Math.min(keyEnds[i]!, start + 400));
 }
 
+const searchedRowsMin = 64;
+const backslashes = new WeakMap<RowBatch, boolean>();
+
+/** One search through a whole batch is much faster than a loop over each of its texts. */
+function hasBackslash(batch: RowBatch, bytes: Buffer): boolean {
+  let has = backslashes.get(batch);
+  if (has === undefined) {
+    has = bytes.includes(backslash);
+    backslashes.set(batch, has);
+  }
+  return has;
+}
+
 function beginsWith(bytes: Buffer, start: number, prefix: Buffer): boolean {
   for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
   return true;
+}
+
+export function bufferOf({ bytes }: RowBatch): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

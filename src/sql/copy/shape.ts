@@ -1,4 +1,5 @@
 import type { TypeList } from '../../formats/documents/types/types.ts';
+import { SqlError } from '../sql-error.ts';
 import type { Looks } from './looks.ts';
 import type { TableTyping } from './typing.ts';
 
@@ -72,8 +73,27 @@ export interface WidenedColumn {
 /** A table with rows in DuckDB. Its `relation` and `storedNames` need no quotes. */
 export interface CopiedTable extends TableShape {
   readonly relation: string;
-  /** The names of `columns` in DuckDB. */
+  /** The names of `columns` in DuckDB. A column that has not been copied has the name `absentName`. */
   readonly storedNames: readonly string[];
+}
+
+export const absentName = 'uncopied_column';
+
+/** Says that a statement reads a column which its text does not name. It is then run again with all columns. */
+export class LacksColumns extends SqlError {
+  constructor() {
+    super({ state: 'XX000', message: 'The copy of a table lacks a column that the statement reads.' });
+  }
+}
+
+/** Says which part of its tables a statement reads, as far as its text tells. */
+export interface Part {
+  /** The statement names no other columns. Without this member, it reads all of them. */
+  readonly columns?: ReadonlySet<string> | undefined;
+  /** The statement has one table, and reads only the rows with this `_key`. */
+  readonly key?: string | undefined;
+  /** The statement has one table, and is content with any rows if there are this many. */
+  readonly rowCount?: number | undefined;
 }
 
 /** Returns the type in which DuckDB holds a column. JSON is held as its text. */

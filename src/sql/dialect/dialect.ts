@@ -3,7 +3,8 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { type Uses, usesIn } from '../advice/column-uses.ts';
 import { noticesAbout } from '../advice/notices.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
-import type { CopiedTable } from '../copy/shape.ts';
+import { absentName, type CopiedTable, LacksColumns } from '../copy/shape.ts';
+import { encodedFromJson } from '../encoded-rows.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import type { Description, ResultColumn, Settings, Statement } from '../statement.ts';
 import { joinedTexts } from './chunks.ts';
@@ -19,8 +20,8 @@ import type { Session, Value } from './value.ts';
 
 export interface Rows {
   readonly columns: readonly ResultColumn[];
-  /** Returns the next rows in PostgreSQL's text forms, or undefined at the end. Throws a `SqlError`. */
-  next(): Promise<(string | null)[][] | undefined>;
+  /** Returns the next rows as DataRow messages with text forms, or undefined at the end. Throws a `SqlError`. */
+  next(): Promise<Buffer | undefined>;
   close(): void;
 }
 
@@ -134,7 +135,8 @@ export class Dialect {
       notices,
       async next() {
         const chunk = await result.fetchChunk().catch(fail);
-        return chunk?.rowCount ? JSON.parse(`[${joinedTexts(chunk).slice(0, -1)}]`) : undefined;
+        if (!chunk?.rowCount) return undefined;
+        return encodedFromJson(Buffer.from(joinedTexts(chunk)), chunk.rowCount, columns.length);
       },
       close: () => result.closeSync(),
     };
@@ -153,6 +155,8 @@ export class Dialect {
     const analysed = this.#analyse(statement, tables);
     const parameters = this.#parameters(statement, analysed);
     const sql = this.#sqlOf(statement, analysed, { session, tables, parameters });
+    const lacks = ({ storedNames }: CopiedTable): boolean => storedNames.includes(absentName);
+    if (sql.includes(absentName) && tables.some(lacks)) throw new LacksColumns();
     analysed.uses ??= usesIn(analysed.tree, this.#definitions, analysed);
     const notices = noticesAbout(analysed.uses, { tables, tableNames: analysed.tableNames, parameters });
     return { sql, columns: analysed.columns, notices };

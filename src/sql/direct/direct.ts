@@ -1,5 +1,5 @@
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
-import type { FeedFacts, TableApi } from '../../table/api/table-api.ts';
+import type { FeedState, TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
@@ -62,7 +62,7 @@ interface Kept {
 interface Prepared {
   readonly plan: Selection;
   readonly api: TableApi;
-  readonly facts: FeedFacts;
+  readonly facts: FeedState;
   readonly table: TypedTable;
 }
 
@@ -169,17 +169,18 @@ export class Direct {
     if (plan.kind === 'outline' && !plan.names.includes('_key') && !follows.hasIndexOn(plan.names)) decline(noIndex);
     const consistency: Consistency = asked.consistency?.(api, [api.topic]) ?? local;
     const reaching = feeds.reach(consistency);
-    await (consistency.level === 'local' ? reaching : unlessAborted(reaching, signal));
+    if (reaching !== undefined) await (consistency.level === 'local' ? reaching : unlessAborted(reaching, signal));
     if (signal.aborted) decline('The statement was canceled.');
-    const facts = await feeds.facts();
+    const facts = await feeds.state();
     if (hasGaps(facts)) decline('The table is empty, or lacks records or values.');
     const key = `${rights}\0${plan.table}`;
     const table = this.#tables.get(key);
-    const isCurrent = table !== undefined && follows.isServedBy(table.rows) && (await table.catchUp(facts));
+    const isServed = table !== undefined && follows.isServedBy(table.rows);
+    const isCurrent = isServed && (table.isCurrent(facts) || (await table.catchUp(facts)));
     if (isCurrent && plan.kind === 'selection' && fingerprint === table.fingerprint) return { plan, api, facts, table };
     // A table that a write has closed may have learned thousands of columns from that write.
     if (this.#tables.get(key)?.rows.isOpen === false) this.#tables.drop(key);
-    return this.#plan(asked, scanned, plan, api, facts);
+    return this.#plan(asked, scanned, plan, api);
   }
 
   async #outline(asked: Asked, scanned: Scanned): Promise<Kept> {
@@ -189,13 +190,8 @@ export class Direct {
     return kept;
   }
 
-  async #plan(
-    asked: Asked,
-    scanned: Scanned,
-    { table: name }: Outline | Selection,
-    api: TableApi,
-    facts: FeedFacts,
-  ): Promise<Prepared> {
+  async #plan(asked: Asked, scanned: Scanned, { table: name }: Outline | Selection, api: TableApi): Promise<Prepared> {
+    const facts = await api.feeds.facts();
     checkRightsOf(asked);
     // Follow the writes from now on, so that none falls between the process's reading and the node's.
     const rows = api.follows.open();
@@ -258,11 +254,12 @@ function checkRightsOf({ client, rights }: Asked): void {
 }
 
 /** Whether the table has notices or columns that do not follow from its rows. */
-function hasGaps({ completeSince = 'beginning', unavailable, keylessCount, expectedFields }: FeedFacts): boolean {
+function hasGaps({ completeSince = 'beginning', unavailable, keylessCount, expectedFields }: FeedState): boolean {
   return completeSince !== 'beginning' || unavailable.length > 0 || keylessCount > 0 || expectedFields !== undefined;
 }
 
 function noticesOf({ uses }: Selection, { shape, notices }: TypedTable, inputs: readonly Cell[]): readonly string[] {
+  if (uses.length === 0) return firstNotices(notices, noticesMax);
   const tableNames = new Map(uses.map(({ tableOid }) => [tableOid, shape.name]));
   // Only texts cause notices, and their binary form is the text itself.
   const parameters = inputs.map((cell) => (cell instanceof Uint8Array ? Buffer.from(cell).toString() : cell));

@@ -1,4 +1,6 @@
+import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { coverageOf, whyLog } from '../log/coverage.ts';
+import { SqlError } from '../sql-error.ts';
 import type { Cell } from '../statement.ts';
 import type { Answered, Asked, HandedOver } from './direct.ts';
 import type { Explained } from './plan.ts';
@@ -28,20 +30,32 @@ export async function explanationOf(
   explained: Explained,
   nowMs: number,
 ): Promise<Cell[][]> {
-  const { needs } = explained;
-  const [name, why] = ('why' in way && (await logWayOf(asked, explained, nowMs))) || wayOf(way, needs.length > 0);
-  return [`Way: ${name}`, `Why: ${why}`, ...needs].map((line) => [line]);
+  const { needs, misfit } = explained;
+  const logWay = 'why' in way && (await logWayOf(asked, explained, nowMs));
+  if (misfit !== undefined && !logWay) throw new SqlError(misfit);
+  const [name, why] = logWay || wayOf(way, needs.length > 0);
+  const rest = misfit ? [`With the columns of memory, ${misfit.message}. Older records are searched for more.`] : needs;
+  return [`Way: ${name}`, `Why: ${why}`, ...rest].map((line) => [line]);
 }
 
-/** Returns undefined if memory has all records that the query needs, or if the session has not chosen the log. */
-async function logWayOf(asked: Asked, { reaches }: Explained, nowMs: number): Promise<Way | undefined> {
+/**
+ * Returns undefined if memory has all records that the query needs, or if the session has not chosen the log. Throws as
+ * the query would if the client may not read the log.
+ */
+async function logWayOf(asked: Asked, { reaches, misfit }: Explained, nowMs: number): Promise<Way | undefined> {
   const { client, statement, signal } = asked;
   const reasons = new Map<string, string>();
   for (const { table, range, isNewestFirst } of reaches) {
-    const why = whyLog(statement.records, coverageOf(client, await client.table(table, signal), nowMs), range);
+    const api = await client.table(table, signal);
+    const why = whyLog(statement.records, coverageOf(client, api, nowMs), range);
+    // Without known bounds, and for the newest matches, memory may answer after all.
+    const refusal = why === undefined ? undefined : orError(() => api.feeds.logSource());
+    if (refusal instanceof BitacoraError && misfit !== undefined) continue;
+    if (refusal instanceof BitacoraError && range !== undefined && !isNewestFirst) throw refusal;
+    const refused = refusal instanceof BitacoraError ? ` Otherwise the statement fails. ${refusal.detail}` : '';
     const newest = isNewestFirst ? ' Memory may answer instead if it has enough of the newest matches.' : '';
     const bounded = range ? '' : ' Memory answers instead if the bounds on _timestamp lie within it.';
-    if (why !== undefined) reasons.set(`"${table}"`, `"${table}": ${why}${newest}${bounded}`);
+    if (why !== undefined) reasons.set(`"${table}"`, `"${table}": ${why}${newest}${bounded}${refused}`);
   }
   if (reasons.size === 0) return undefined;
   return [`DuckDB, on the log of ${[...reasons.keys()].join(' and ')}`, [...reasons.values()].join(' ')];

@@ -22,6 +22,9 @@ const joining = /[\w$&.\x80-\uffff]/;
 /** PostgreSQL joins two text literals that have only a line break and comments between them. */
 const continuation = /\s*(?:'|--)/y;
 
+const recentMax = 128;
+const recent = new Map<string, Scanned>();
+
 /**
  * Finds the plain numbers and texts of a statement. If it has a rarer form, such as `E'\n'`, `$$a$$` or `1e3`, it
  * counts as having no literals. Returns undefined for a text that is too long to keep, or that could pass for a
@@ -29,6 +32,17 @@ const continuation = /\s*(?:'|--)/y;
  */
 export function scan(text: string): Scanned | undefined {
   if (text.length > keptLengthMax || text.includes('\0')) return undefined;
+  // Each run of a prepared statement has the same text, and a new text is scanned for its split and for its run.
+  let scanned = recent.get(text);
+  if (scanned === undefined) {
+    scanned = scanAnew(text);
+    if (recent.size === recentMax) recent.clear();
+    recent.set(text, scanned);
+  }
+  return scanned;
+}
+
+function scanAnew(text: string): Scanned {
   const literals: string[] = [];
   const starts: number[] = [];
   let template = '';

@@ -5,6 +5,7 @@ import type { Use } from '../advice/column-uses.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import type { TimeRange } from '../log/coverage.ts';
 import type { Ordering, Sign } from '../needs/needs.ts';
+import type { SqlFault } from '../sql-error.ts';
 import type { NamedColumn, NamedDescription } from '../statement.ts';
 
 /** A value, or an array of values, that a statement compares a column with, or that limits its rows. */
@@ -77,6 +78,8 @@ export interface Explained {
   readonly needs: readonly string[];
   /** Has an item for each of the query's tables, if the statement has a `RecordsMode`. */
   readonly reaches: readonly Reach[];
+  /** Set if the query does not fit the columns of memory. Older records may have those that it needs. */
+  readonly misfit?: SqlFault;
 }
 
 /** Says how far back in time a query needs the rows of a table. */

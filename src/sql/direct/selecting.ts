@@ -4,7 +4,7 @@
 import { comparableText, parseTime } from '../../formats/times/time.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import type { FeedFacts, RowPage } from '../../table/api/table-api.ts';
+import type { FeedState, RowPage } from '../../table/api/table-api.ts';
 import type { Ordering, Sign } from '../needs/needs.ts';
 import type { Cell } from '../statement.ts';
 import { decline, type Operand, type Selection, type Test } from './plan.ts';
@@ -16,7 +16,7 @@ type BoundTest = Test<readonly string[]>;
 export interface SelectingOptions {
   readonly plan: Selection;
   readonly table: TypedTable;
-  readonly facts: FeedFacts;
+  readonly facts: FeedState;
   /** The statement's parameters, and then its literals. */
   readonly inputs: readonly Cell[];
   readonly isUtc: boolean;

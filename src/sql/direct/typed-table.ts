@@ -1,8 +1,14 @@
 import { createHash } from 'node:crypto';
 import { nextQueryTurn } from '../../runtime/turns.ts';
-import { type FeedFacts, type FollowedRows, noRowId, type RowBatch } from '../../table/api/table-api.ts';
+import {
+  type FeedFacts,
+  type FeedState,
+  type FollowedRows,
+  noRowId,
+  type RowBatch,
+} from '../../table/api/table-api.ts';
 import { textsOf } from '../copy/cells.ts';
-import { type ReadColumn, RowReader } from '../copy/row-reader.ts';
+import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
 import type { TableShape } from '../copy/shape.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import { decline } from './plan.ts';
@@ -39,6 +45,7 @@ export class TypedTable {
   constructor(name: string, rows: FollowedRows, facts: FeedFacts, typing: TableTyping) {
     const reader = new RowReader(facts);
     reader.typing = typing;
+    reader.bufferOnly(() => false);
     const { columns, widened } = reader;
     const contents = reader.shapeOf(name, facts.unfilledFields).contents!;
     this.rows = rows;
@@ -61,8 +68,13 @@ export class TypedTable {
     this.fingerprint = createHash('sha256').update(`${this.#summary}${facts.unfilledFields}`).digest('base64');
   }
 
+  /** Whether `catchUp` has nothing to do. */
+  isCurrent({ unfilledFields }: FeedState): boolean {
+    return this.rows.isOpen && !this.rows.hasChanges && unfilledFields.length + this.#unfilledFields.length === 0;
+  }
+
   /** Types the rows that have changed, a few in each turn. Resolves with whether the columns are still the same. */
-  async catchUp({ unfilledFields }: FeedFacts): Promise<boolean> {
+  async catchUp({ unfilledFields }: FeedState): Promise<boolean> {
     const { rows } = this;
     if (`${unfilledFields}` !== `${this.#unfilledFields}`) rows.close();
     while (rows.isOpen && rows.hasChanges) {
@@ -72,13 +84,18 @@ export class TypedTable {
     return rows.isOpen;
   }
 
-  /** Returns some columns of the rows. Call `catchUp` after fetching the rows, so that they surely fit the columns. */
+  /**
+   * Returns some columns of the rows, and uses the batch up. Call `catchUp` after fetching the rows, so that they
+   * surely fit the columns.
+   */
   read(batch: RowBatch, places: readonly number[]): Row[] {
     const rows = batch.ids.map((id): Row => ({ id, values: [] }));
     if (rows.length === 0) return rows;
+    for (const place of places) this.columns[place]!.cells.isWanted = true;
     try {
       // The reader has counted these rows already, so they pass without their ids.
-      if (!this.#read({ ...batch, ids: rows.map(() => noRowId) }, true)) decline('A row cannot be decoded.');
+      batch.ids.fill(noRowId);
+      if (!this.#read(batch, true)) decline('A row cannot be decoded.');
       for (const place of places) {
         const { cells, read } = this.columns[place]!;
         const texts = textsOf(cells.take(rows.length));
@@ -86,7 +103,11 @@ export class TypedTable {
       }
       return rows;
     } finally {
-      for (const { cells } of this.columns) cells.clear();
+      for (const place of places) {
+        const { cells } = this.columns[place]!;
+        cells.clear();
+        cells.isWanted = false;
+      }
     }
   }
 
@@ -101,7 +122,7 @@ export class TypedTable {
 
   /** Returns false if a row cannot be decoded. */
   #read(batch: RowBatch, keepsCells: boolean): boolean {
-    const bytes = Buffer.from(batch.bytes.buffer, batch.bytes.byteOffset, batch.bytes.length);
+    const bytes = bufferOf(batch);
     return batch.forms.every((form, i) => {
       const isRead = form !== 'partial' && this.#reader.read(batch, bytes, i, keepsCells ? i : -1);
       this.#reader.forget(noRowId);

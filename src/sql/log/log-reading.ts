@@ -27,7 +27,8 @@ export interface ReadingParts {
   /** Asks the node. That suspends the statement's time limit until `onWorking` is called. */
   ask<T>(ask: LogAsk): Promise<T>;
   onWorking(): void;
-  openMemory(tables: readonly string[]): Promise<OpenTables>;
+  /** `hasRange` says that --since or --until will hide some of the rows. */
+  openMemory(tables: readonly string[], hasRange: boolean): Promise<OpenTables>;
   fork(name: string): Promise<Fork>;
 }
 
@@ -115,6 +116,16 @@ export class LogReading {
     this.#coverages = await this.#parts.ask({ kind: 'coverage', tables: this.#parts.tables });
   }
 
+  #openMemory(tables: readonly string[]): Promise<OpenTables> {
+    const hasRange = tables.some((name) => this.#coverages.get(name)?.range !== undefined);
+    return this.#parts.openMemory(tables, hasRange);
+  }
+
+  /** Whether old records have changed the columns of a table that comes from the log. */
+  get hasOtherColumns(): boolean {
+    return [...this.fromLog].some((name) => this.#lacking.get(name)!.hasOtherColumns);
+  }
+
   /** Lists the tables that lack records, and have no `LogTable` yet. */
   get #newlyLacking(): string[] {
     const { statement, tables } = this.#parts;
@@ -132,7 +143,7 @@ export class LogReading {
     }
     const others = tables.filter((name) => isPinned || !this.#inMemory.has(name));
     if (others.length > 0 && (this.#lacking.size > 0 || !hasStarted)) {
-      const open = await this.#parts.openMemory(others);
+      const open = await this.#openMemory(others);
       await open.close();
       for (const table of open.tables) this.#inMemory.set(table.name, table);
       // All statements of a transaction read the log up to the positions at which it has pinned the table.
@@ -218,7 +229,7 @@ export class LogReading {
 
   /** Opens the tables that come from memory. Returns undefined if they have changed so that more has to be read. */
   async #tryToOpen(): Promise<OpenTables | undefined> {
-    const open = await this.#parts.openMemory(this.#parts.tables.filter((name) => !this.fromLog.has(name)));
+    const open = await this.#openMemory(this.#parts.tables.filter((name) => !this.fromLog.has(name)));
     let isSettled = false;
     try {
       // Memory may have dropped records while the tables were copied, or the log was read.

@@ -1,6 +1,7 @@
 import type { LogBatch, LogSelection, RowBatch } from '../../table/api/table-api.ts';
 import type { Fork } from '../copy/copies.ts';
-import { bufferOf, earlyBatches } from '../copy/copy.ts';
+import { earlyBatches } from '../copy/copy.ts';
+import { bufferOf, recordColumnNames } from '../copy/row-reader.ts';
 import type { CopiedTable } from '../copy/shape.ts';
 import { StoredRows } from '../copy/stored-rows.ts';
 import { aboutUndecoded, undecodedNotice } from '../copy/undecoded.ts';
@@ -93,7 +94,8 @@ export class LogTable {
     this.#skipped.clear();
     this.#keepOnly(wanted);
     reader.hasLostCells = false;
-    for await (const { rows, gaps } of this.#batches(wanted.range, isPlainLimit)) {
+    const needsRecord = reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name));
+    for await (const { rows, gaps } of this.#batches(wanted.range, { mayStopEarly: isPlainLimit, needsRecord })) {
       batchCount += 1;
       this.#parse(rows);
       // Once the rows are invalid, the rest of the log is only parsed, so that the next read knows all types.
@@ -115,7 +117,7 @@ export class LogTable {
    */
   async search(range: TimeRange, bytesMax: number, isFound: () => boolean): Promise<boolean> {
     let bytes = 0;
-    for await (const { rows } of this.#batches(range, true)) {
+    for await (const { rows } of this.#batches(range, { mayStopEarly: true, needsRecord: true })) {
       this.#parse(rows);
       if (isFound()) break;
       bytes += rows.bytes.length;
@@ -135,12 +137,15 @@ export class LogTable {
   }
 
   /** Yields the records in the range. Throws a `LogFailure` after the last ones if the read was cut short. */
-  async *#batches(needed: TimeRange, mayStopEarly: boolean): AsyncGenerator<LogBatch> {
+  async *#batches(
+    needed: TimeRange,
+    manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord'>,
+  ): AsyncGenerator<LogBatch> {
     const { ask, range = allTime } = this.#options;
     const table = this.inMemory.name;
     const bounds = overlapOf([needed, range]);
     const ends = bounds.sinceMs < bounds.untilMs ? this.ends : [];
-    const selection: LogSelection = { ...bounds, ends, mayStopEarly };
+    const selection: LogSelection = { ...bounds, ends, ...manner };
     this.gaps = [];
     this.#undecoded = { count: 0 };
     try {
@@ -178,7 +183,7 @@ export class LogTable {
   #keepOnly({ storedNames }: Wanted): void {
     const { reader } = this.#options.fork;
     for (const { storedName } of reader.columns) if (!storedNames.has(storedName)) this.#skipped.add(storedName);
-    reader.bufferOnly(storedNames);
+    reader.bufferOnly(({ storedName }) => storedNames.has(storedName));
   }
 
   /** Hands the buffered rows to DuckDB, which keeps those that are wanted. */

@@ -1,5 +1,5 @@
 import type { OpenTables } from '../copy/copies.ts';
-import { isOutOfMemory } from '../sql-error.ts';
+import { isOutOfMemory, type SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { type Define, LogReading, type ReadingParts } from './log-reading.ts';
 import { LogFailure, narrowing } from './log-table.ts';
@@ -28,7 +28,7 @@ export async function runWithLog<Result extends { readonly notices: readonly str
       reading = new LogReading({ ...parts, statement });
       return reading.open();
     });
-  let failure: LogFailure | undefined;
+  let failure: SqlError | undefined;
   for (let mayDrop = true; failure === undefined; mayDrop = false) {
     try {
       return await run(parts.statement);
@@ -36,19 +36,24 @@ export async function runWithLog<Result extends { readonly notices: readonly str
       const fromLog = [...(reading?.fromLog ?? [])];
       const inMemory = parts.tables.filter((name) => !fromLog.includes(name));
       if (error instanceof LogFailure) failure = error;
+      else if (concernsColumns(error) && reading?.hasOtherColumns) failure = error;
       else if (fromLog.length === 0 || !isOutOfMemory(error)) throw error;
       else if (!mayDrop || !(await parts.dropCopies(inMemory))) failure = tooManyRows(fromLog);
     }
   }
   if (parts.statement.records === 'complete') throw failure;
   const { message, hint } = failure.fault;
+  const cause =
+    failure instanceof LogFailure
+      ? message
+      : `Older records have other types, with which the statement fails: ${message}.`;
   const result = await run({ ...parts.statement, records: 'memory' }).catch((error: unknown) => {
     // The statement may name columns that only the log has.
     throw concernsColumns(error) ? failure : error;
   });
   return {
     ...result,
-    notices: [`The result covers only the records in memory. ${message} ${hint}`, ...result.notices],
+    notices: [`The result covers only the records in memory. ${cause} ${hint ?? ''}`.trimEnd(), ...result.notices],
   };
 }
 

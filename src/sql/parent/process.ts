@@ -45,10 +45,13 @@ export interface SqlProcessOptions {
 }
 
 /**
- * At most this many statements run concurrently in one SQL process. Each takes one of libuv's four threads, and one
- * must stay free for short calls.
+ * At most this many statements run concurrently in one SQL process. A statement that reads the log may take minutes, so
+ * up to `readingMax` of those do not count. Each statement takes one of libuv's threads, and one must stay free for
+ * short calls.
  */
 const runningMax = 3;
+const readingMax = 4;
+const threads = runningMax + readingMax + 1;
 /**
  * The limit holds for statements and for transactions apart, so that the statement which ends a transaction has room.
  */
@@ -75,7 +78,7 @@ export class SqlProcess {
    * The calls that the child process is working on, by the id of their job (one SQL statement). If a job is closed and
    * its call does not stop within `graceMs`, a timer kills the child. `cancelKill` stops that timer.
    */
-  readonly #sent = new Map<number, { readonly takesTurn: boolean; cancelKill?: () => void }>();
+  readonly #sent = new Map<number, { readonly takesTurn: boolean; readsLog?: true; cancelKill?: () => void }>();
   #lastJob = 0;
   /** The job whose statement PGlite is running, or 0. The child handles no messages meanwhile. */
   #blockingJob = 0;
@@ -84,13 +87,16 @@ export class SqlProcess {
   #isFull = false;
   #hasEnded = false;
   #cancelStart: () => void;
-  #cancelIdle: () => void = () => {};
+  #cancelIdle: () => void;
 
   constructor(options: SqlProcessOptions) {
     this.#options = options;
     this.#child = fork(packageFile('dist/sql/child.js'), [String(options.bytesMax), String(process.pid)], {
       // With Yarn's Plug'n'Play, the child needs NODE_OPTIONS to find the packages.
-      env: process.versions.pnp ? { NODE_OPTIONS: process.env.NODE_OPTIONS } : {},
+      env: {
+        UV_THREADPOOL_SIZE: `${threads}`,
+        ...(process.versions.pnp && { NODE_OPTIONS: process.env.NODE_OPTIONS }),
+      },
       // Optimizing all of PGlite's WebAssembly would cost seconds of processor time and hundreds of megabytes.
       execArgv: ['--liftoff-only'],
       serialization: 'advanced',
@@ -106,6 +112,7 @@ export class SqlProcess {
       this.#closed.resolve();
     });
     this.#cancelStart = options.clock.after(startWithinMs, () => this.#crashed('it did not start in time'));
+    this.#cancelIdle = options.clock.after(options.idleMs, () => void this.end('idle'));
   }
 
   get jobCount(): number {
@@ -164,7 +171,8 @@ export class SqlProcess {
   }
 
   #sendWaiting(): void {
-    let running = [...this.#sent.values()].filter(({ takesTurn }) => takesTurn).length;
+    const sent = [...this.#sent.values()].filter(({ takesTurn }) => takesTurn);
+    let running = sent.length - Math.min(readingMax, sent.filter(({ readsLog }) => readsLog).length);
     for (const [job, call] of this.#waiting) {
       const takesTurn = call.kind === 'run' || call.kind === 'next';
       if (takesTurn && running++ >= runningMax) continue;
@@ -204,7 +212,13 @@ export class SqlProcess {
       if (message.health === 'broken') this.#crashed('a statement has broken PGlite or DuckDB');
       else this.#sendWaiting();
     } else if (events !== undefined) {
-      void outcomeOf(() => events.onQuestion(message.question)).then((outcome) =>
+      const { question } = message;
+      const sent = this.#sent.get(job);
+      if (sent !== undefined && question.kind === 'log' && question.ask.kind === 'read') {
+        sent.readsLog = true;
+        this.#sendWaiting();
+      }
+      void outcomeOf(() => events.onQuestion(question)).then((outcome) =>
         this.#send({ kind: 'answer', job, id: message.id, outcome }),
       );
     }

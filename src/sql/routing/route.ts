@@ -1,5 +1,6 @@
 import { type Node, type RangeVar, type SelectStmt, scanSync, type WithClause } from 'libpg-query';
 import { addToCount } from '../../runtime/maps.ts';
+import type { Part } from '../copy/shape.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { codePointsIn, nameLengthMax, quoted, shortName } from './names.ts';
@@ -38,6 +39,8 @@ export interface Route {
    * key as a string in the first case, and the parameter's number in the second.
    */
   readonly key: string | number | undefined;
+  /** Set if the statement does nothing but show this many rows of a table, as `SELECT * FROM t LIMIT 5` does. */
+  readonly rowCount: number | undefined;
 }
 
 /** The OIDs of an unspecified type, text, unknown and varchar. */
@@ -77,7 +80,13 @@ export function routeOf(text: string): Route {
     constants,
     hasBrokenName,
     key: typeof key === 'number' && parameters.get(key)! > 1 ? undefined : key,
+    rowCount: 'SelectStmt' in node && relations.length === 1 ? rowCountIn(node.SelectStmt) : undefined,
   };
+}
+
+export function partOf(route: Route, statement: Statement): Part {
+  const { words, rowCount } = route;
+  return { columns: words.has('*') ? undefined : words, key: keyOf(route, statement), rowCount };
 }
 
 /** Returns the only `_key` that the statement reads with these parameters, if there is one. */
@@ -169,6 +178,24 @@ function withShortNames(text: string, relations: readonly Relation[]): string {
     }
   }
   return bytes.toString();
+}
+
+function rowCountIn(select: SelectStmt): Route['rowCount'] {
+  const { targetList = [], fromClause = [], limitCount, limitOffset } = select;
+  // A qualified name may be a call: `t.count` means `count(t)`.
+  const isColumn = (target: Node): boolean => {
+    const value = 'ResTarget' in target ? target.ResTarget.val! : target;
+    return 'ColumnRef' in value && (value.ColumnRef.fields!.length === 1 || !lastName(value.ColumnRef.fields));
+  };
+  const isPlain =
+    Object.keys(select).every((clause) => /^(targetList|fromClause|limit(Count|Offset|Option)|op)$/.test(clause)) &&
+    fromClause.length === 1 &&
+    'RangeVar' in fromClause[0]! &&
+    targetList.every(isColumn);
+  const numberIn = (node: Node | undefined): number =>
+    node !== undefined && 'A_Const' in node && node.A_Const.ival ? (node.A_Const.ival.ival ?? 0) : Number.NaN;
+  const count = numberIn(limitCount) + (limitOffset === undefined ? 0 : numberIn(limitOffset));
+  return isPlain && count >= 0 ? count : undefined;
 }
 
 function keyIn({ fromClause = [], whereClause, withClause }: SelectStmt): Route['key'] {

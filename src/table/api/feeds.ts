@@ -24,20 +24,24 @@ import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } fr
 /**
  * The metadata of a table that a reader with its own copy of the rows, such as the SQL engine, needs besides the rows.
  */
-export interface FeedFacts {
+export interface FeedFacts extends FeedState {
   readonly hasRecords: boolean;
   readonly types: TypeList;
   readonly hasStrictColumns: boolean;
-  /**
-   * The fields of the latest schema, which stand in for the rows of an empty table. They are undefined if the table has
-   * rows, or if the client is limited to key prefixes or a named view.
-   */
-  readonly expectedFields: DeclaredFields | undefined;
   /**
    * Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the
    * member.
    */
   readonly members?: readonly string[] | undefined;
+}
+
+/** The facts that may change with each write. */
+export interface FeedState {
+  /**
+   * The fields of the latest schema, which stand in for the rows of an empty table. They are undefined if the table has
+   * rows, or if the client is limited to key prefixes or a named view.
+   */
+  readonly expectedFields: DeclaredFields | undefined;
   /** For a table of records, the time since which it has all records. */
   readonly completeSince: string | undefined;
   readonly isCutByAge: boolean;
@@ -60,6 +64,11 @@ export interface FeedPoint {
    * expired by this time.
    */
   readonly nowMs: number;
+}
+
+export interface FoundRows {
+  readonly rows: RowBatch;
+  readonly moment: FeedPoint;
 }
 
 export interface FeedBatch {
@@ -86,6 +95,8 @@ const sliceMs = 4;
 const batchBytesMax = 1024 * 1024;
 const batchIdsMax = 8_192;
 const batchSlicesMax = 64;
+/** A view's filter has to read a row's value, so `first` tries only this many rows of a view. */
+const filteredIdsMax = 1_000;
 /**
  * Limits the memory for saved old values. A feed sends a table to the SQL process as of one point in time, so it saves
  * the old value of each row that changes before it is sent. Beyond this limit, the feed drops the saved values. It then
@@ -99,8 +110,11 @@ const savedRowBytes = 256;
  * engine.
  */
 export class FeedApi extends ApiGroup {
-  /** Waits until memory meets the consistency `asked`. Rejects as a query does. */
-  async reach(asked: Consistency): Promise<void> {
+  /**
+   * Waits until memory meets the consistency `asked`, and returns undefined if it does so already. Throws or rejects as
+   * a query does.
+   */
+  reach(asked: Consistency): Promise<void> | undefined {
     const { table } = this;
     this.#view();
     this.rights.checkAny('read');
@@ -108,9 +122,12 @@ export class FeedApi extends ApiGroup {
       const detail = `SQL needs all rows of "${table.name}" on one node, but this node has SHARD and keeps only a part of them. Ask a node without SHARD, or use a query.`;
       throw new BitacoraError('parameter_invalid', detail);
     }
+    const { replica, store, keys } = table;
+    if (asked.level === 'local' && replica.hasCaughtUp && store.isOrdered && !keys.finder?.haveSpellings) {
+      return undefined;
+    }
     const consistency = timed(asked, table);
-    await table.scanHere(consistency, 'bytes');
-    await table.keys.whole(consistency.deadline);
+    return table.scanHere(consistency, 'bytes').then(() => keys.whole(consistency.deadline));
   }
 
   /**
@@ -128,14 +145,23 @@ export class FeedApi extends ApiGroup {
 
   /**
    * Returns a feed of the records that the client may read in the log of a table of records. It ends when the signal
-   * aborts. The client needs the right `history` to all of these records, because it would otherwise get fewer rows
-   * from the log than from memory.
+   * aborts. Throws as `logSource` does.
    */
   openLog(
     limits: LogLimits,
     selection: LogSelection,
     options: { ignoresSince: boolean; signal: AbortSignal },
   ): LogFeed {
+    const source = this.logSource();
+    if (options.ignoresSince) source.ageMsMax = undefined;
+    return new LogFeed(limits, this.rights.name, source, selection, options.signal);
+  }
+
+  /**
+   * Throws unless the client may read the table's log. It needs the right `history` to all records that it may read,
+   * because it would otherwise get fewer rows from the log than from memory.
+   */
+  logSource() {
     const { table, rights } = this;
     const { name, client } = rights;
     if (rights.named !== undefined || table.openLog === undefined) {
@@ -148,26 +174,32 @@ export class FeedApi extends ApiGroup {
       const hasHistory = (keys: string): boolean => history.some((prefix) => keys.startsWith(prefix));
       if (!prefixesOf(client.entry, 'read', name).every(hasHistory)) throw rights.refusal('history');
     }
-    const source = { ...table.openLog(), ...own, view: rights.readable };
-    if (options.ignoresSince) source.ageMsMax = undefined;
-    return new LogFeed(limits, name, source, selection, options.signal);
+    return { ...table.openLog(), ...own, view: rights.readable };
   }
 
   async facts(): Promise<FeedFacts> {
-    const { kind, format, completeSince, isCutByAge, replica, rowCount } = this.table;
+    const { kind, format, hasStrictColumns } = this.table;
     const view = this.#view();
     const types = Object.entries(typeListOf(format.value.types) ?? {});
-    const unfilled = view.hidesRows ? undefined : format.versions?.unfilled;
-    await unfilled?.prepare();
     return {
+      ...(await this.state()),
       hasRecords: kind.hasRecords ?? false,
       types: Object.fromEntries(types.filter(([field]) => view.shows(field))),
-      hasStrictColumns: this.table.hasStrictColumns,
-      expectedFields: view.hidesRows || rowCount > 0 ? undefined : await format.value.latestFields?.(),
+      hasStrictColumns,
       members: view.shownFields?.names
         .map(Path.of)
         .filter(isValueField)
         .map(({ parts }) => parts[0]!),
+    };
+  }
+
+  async state(): Promise<FeedState> {
+    const { format, completeSince, isCutByAge, replica, rowCount } = this.table;
+    const view = this.#view();
+    const unfilled = view.hidesRows ? undefined : format.versions?.unfilled;
+    if (unfilled !== undefined) await unfilled.prepare();
+    return {
+      expectedFields: view.hidesRows || rowCount > 0 ? undefined : await format.value.latestFields?.(),
       completeSince,
       isCutByAge,
       unavailable: view.hidesRows ? [] : Object.keys(replica.unavailable.counts ?? {}),
@@ -318,24 +350,58 @@ export class RowFeed {
    * Looks up the rows whose key, as responses show it, equals `text`. It returns them even if the feed has sent them
    * before. Returns undefined if the feed has ended.
    */
-  async find(text: string): Promise<{ readonly rows: RowBatch; readonly moment: FeedPoint } | undefined> {
-    for (await this.#awaitKeys(); this.#isOpen(); await this.#awaitKeys()) {
+  find(text: string): Promise<FoundRows | undefined> {
+    return this.#found((writer, nowMs) => {
       const { store, format } = this.#table!;
-      const moment = this.#now();
-      const writer = new BatchWriter(format, this.#view);
-      const ids = this.#keysMeantBy(text).flatMap((key) => store.keysWithHash(store.hashOf(key, 0, key.length), 0));
+      const seen: number[] = [];
       let lacking: Lacking | undefined;
-      for (const id of new Set(ids.map((each) => each.id))) {
-        const entry = rowOf(store.rows!, this.#view, id, moment.nowMs);
-        if (entry === undefined || shownKey(format.key, entry.keyText) !== text) continue;
-        const added = writer.add(id, entry, typeOf(entry));
-        if (added === true) this.#sent.add(id);
-        else if (added !== false) lacking ??= added;
+      for (const key of this.#keysMeantBy(text)) {
+        for (const { id } of store.keysWithHash(store.hashOf(key, 0, key.length), 0)) {
+          const entry = seen.includes(id) ? undefined : rowOf(store.rows!, this.#view, id, nowMs);
+          seen.push(id);
+          if (entry === undefined || shownKey(format, entry.keyText) !== text) continue;
+          const own = this.#addFound(writer, id, entry);
+          lacking ??= own;
+        }
       }
+      return lacking;
+    });
+  }
+
+  /**
+   * Returns the rows with which a first pass would begin, as `find` returns its rows. There may be fewer than `count`
+   * although the table has more, because the search must fit into one turn and one batch.
+   */
+  first(count: number): Promise<FoundRows | undefined> {
+    return this.#found((writer, nowMs) => {
+      const rows = this.#rows;
+      const idEnd = Math.min(rows.idEnd, this.#view.filter === undefined ? batchIdsMax : filteredIdsMax);
+      for (let id = 0; id < idEnd && writer.rowCount < count && writer.byteLength < batchBytesMax; id += 1) {
+        const entry = rowOf(rows, this.#view, id, nowMs);
+        const lacking = entry && this.#addFound(writer, id, entry);
+        if (lacking !== undefined) return lacking;
+      }
+      return undefined;
+    });
+  }
+
+  /** Calls `fill` until it lacks no schema. It must add rows of one moment to the writer. */
+  async #found(fill: (writer: BatchWriter, nowMs: number) => Lacking | undefined): Promise<FoundRows | undefined> {
+    for (;;) {
+      if (this.#lacksKeys) await this.#awaitKeys();
+      if (!this.#isOpen()) return undefined;
+      const moment = this.#now();
+      const writer = new BatchWriter(this.#table!.format, this.#view);
+      const lacking = fill(writer, moment.nowMs);
       if (lacking === undefined) return { rows: writer.batch, moment };
       await awaitSchema(...lacking);
     }
-    return undefined;
+  }
+
+  #addFound(writer: BatchWriter, id: number, entry: EntryCursor): Lacking | undefined {
+    const added = writer.add(id, entry, typeOf(entry));
+    if (added === true) this.#sent.add(id);
+    return typeof added === 'object' ? added : undefined;
   }
 
   #keysMeantBy(text: string): Buffer[] {

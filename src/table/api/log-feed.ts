@@ -1,8 +1,8 @@
 import { awaitSchema } from '../../formats/documents/documents.ts';
-import { rowKeyBytes } from '../../formats/records/record-row.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import {
+  type Examined,
   type Gap,
   type LogLimits,
   type LogMatch,
@@ -11,7 +11,7 @@ import {
   parseLogRequest,
   runLogQuery,
 } from '../log/log-query.ts';
-import { BatchWriter, type RowBatch } from './row-batch.ts';
+import { BatchWriter, type Lacking, type RowBatch } from './row-batch.ts';
 
 /** Says which records of a topic a `LogFeed` sends. */
 export interface LogSelection {
@@ -22,6 +22,8 @@ export interface LogSelection {
   readonly ends: readonly number[];
   /** Whether the reader may need only the first rows. Otherwise the feed gives up once it expects too many bytes. */
   readonly mayStopEarly: boolean;
+  /** Whether the rows need their member `$record`. Otherwise only rows without fields have it. */
+  readonly needsRecord: boolean;
 }
 
 export interface LogBatch {
@@ -46,8 +48,10 @@ export class LogFeed {
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
   readonly #running: Promise<void>;
+  readonly #needsRecord: boolean;
   #writer: BatchWriter;
-  #rowCount = 0;
+  /** Whether a record waits for `#add`. Later ones must then wait too, to keep their order. */
+  #hasWaiting = false;
   #lastId = 0;
   #offered = deferred<LogBatch | Error>();
   #taken = deferred();
@@ -55,7 +59,8 @@ export class LogFeed {
   constructor(limits: LogLimits, name: string, source: LogSource, selection: LogSelection, signal: AbortSignal) {
     this.#source = source;
     this.#signal = AbortSignal.any([signal, this.#closing.signal]);
-    this.#writer = new BatchWriter(source.format);
+    this.#needsRecord = selection.needsRecord;
+    this.#writer = this.#newWriter();
     this.#running = this.#read(limits, name, selection).then(
       (last) => this.#offered.resolve(last),
       (error: Error) => this.#offered.resolve(error),
@@ -83,7 +88,8 @@ export class LogFeed {
     return this.#running;
   }
 
-  async #read(limits: LogLimits, name: string, { ends, mayStopEarly, ...bounds }: LogSelection): Promise<LogBatch> {
+  async #read(limits: LogLimits, name: string, selection: LogSelection): Promise<LogBatch> {
+    const { ends, mayStopEarly, ...bounds } = selection;
     const { bytesMax, clock } = limits.options;
     const [sinceMs, untilMs] = [bounds.sinceMs, bounds.untilMs].map((ms) => (Number.isFinite(ms) ? ms : undefined));
     // With `readToEnd`, the upper bound only filters. Otherwise it would end the read, and lose late records.
@@ -95,6 +101,7 @@ export class LogFeed {
       if (isHopeless && !mayStopEarly) givingUp.abort();
     };
     const { report } = await runLogQuery(limits, [{ name, open: () => this.#source }], request, {
+      takes: (row) => this.#takes(row),
       onMatch: (match) => this.#add(match),
       onProgress,
       signal: AbortSignal.any([this.#signal, givingUp.signal]),
@@ -103,28 +110,49 @@ export class LogFeed {
     return { rows: this.#writer.batch, gaps };
   }
 
+  #newWriter(): BatchWriter {
+    return new BatchWriter(this.#source.format, undefined, this.#needsRecord);
+  }
+
+  get #isFull(): boolean {
+    return this.#writer.rowCount >= batchRowsMax || this.#writer.byteLength >= batchBytesMax;
+  }
+
+  /** Adds a record at once, unless that needs a wait for the reader or for a schema. */
+  #takes(row: Examined): boolean {
+    this.#hasWaiting ||= this.#isFull || this.#write(row.chunk.bytes, row.valueEnd, row) !== true;
+    return !this.#hasWaiting;
+  }
+
   async #add({ stored }: LogMatch): Promise<void> {
-    const { latin1, value: bytes, partition, offset, timestampMs, contentType } = stored;
+    // The query examines no further record before it has sent all that wait.
+    this.#hasWaiting = false;
+    if (this.#isFull) {
+      this.#taken = deferred();
+      this.#offered.resolve({ rows: this.#writer.batch });
+      this.#writer = this.#newWriter();
+      await unlessAborted(this.#taken.promise, this.#signal);
+    }
+    const bytes = stored.value;
+    for (let added = this.#write(bytes, bytes.length, stored); typeof added === 'object'; ) {
+      await awaitSchema(...added);
+      added = this.#write(bytes, bytes.length, stored);
+    }
+  }
+
+  #write(bytes: Buffer, valueEnd: number, record: Examined | LogMatch['stored']): Lacking | boolean {
+    const { partition, offset, timestampMs, contentType } = record;
+    const droppableAtMs = Number.POSITIVE_INFINITY;
     const row = {
-      keyText: latin1.slice(0, rowKeyBytes),
+      keyText: '',
       chunk: { bytes },
       valueStart: 0,
-      valueEnd: bytes.length,
+      valueEnd,
       partition,
       offset,
       timestampMs,
-      droppableAtMs: Number.POSITIVE_INFINITY,
+      droppableAtMs,
     };
-    const id = ++this.#lastId;
-    for (let added = this.#writer.add(id, row, contentType); typeof added === 'object'; ) {
-      await awaitSchema(...added);
-      added = this.#writer.add(id, row, contentType);
-    }
-    if (++this.#rowCount < batchRowsMax && this.#writer.byteLength < batchBytesMax) return;
-    this.#taken = deferred();
-    this.#offered.resolve({ rows: this.#writer.batch });
-    this.#writer = new BatchWriter(this.#source.format);
-    this.#rowCount = 0;
-    await unlessAborted(this.#taken.promise, this.#signal);
+    return this.#writer.add(++this.#lastId, row, contentType);
   }
 }

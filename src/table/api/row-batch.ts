@@ -1,11 +1,13 @@
 import { isUtf8 } from 'node:buffer';
+import { plainText } from '../../formats/codec.ts';
 import type { DeclaredFields } from '../../formats/declared.ts';
-import { DocumentReader, isJson } from '../../formats/documents/documents.ts';
+import { DocumentReader, isJson, type NoDocument } from '../../formats/documents/documents.ts';
 import { ShownRow } from '../../formats/documents/shown-row.ts';
 import { Field } from '../../formats/fields/field.ts';
 import { RowFields } from '../../formats/fields/row-fields.ts';
-import type { Bytes, Format, TableFormat } from '../../formats/format.ts';
+import { type Bytes, type Format, plain, type TableFormat } from '../../formats/format.ts';
 import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
+import { rowParts } from '../../formats/records/record-row.ts';
 import { cutDocument } from '../../query/named-view.ts';
 import { isUndecoded } from '../../query/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
@@ -59,8 +61,9 @@ const keyOpening = '"key":"';
 export class BatchWriter {
   readonly #format: TableFormat;
   readonly #reader: DocumentReader;
-  readonly #fields: RowFields;
+  readonly #fields: RowFields | undefined;
   readonly #view: View;
+  readonly #needsRecord: boolean;
   readonly #lists: Omit<RowBatch, 'bytes'> = {
     ids: [],
     forms: [],
@@ -75,20 +78,28 @@ export class BatchWriter {
   #bytes = noBytes;
   #end = 0;
 
-  constructor(format: TableFormat, view = View.all) {
+  /** Without `needsRecord`, a row of a table of records has the member `$record` only if it has no fields. */
+  constructor(format: TableFormat, view = View.all, needsRecord = true) {
+    this.#needsRecord = needsRecord;
     this.#view = view;
     this.#format = format;
     this.#reader = new DocumentReader(format.value);
-    this.#fields = new RowFields(format.value, [], new Field(''));
+    this.#fields = format.value.documents && new RowFields(format.value, [], new Field(''));
   }
 
   get byteLength(): number {
     return this.#end;
   }
 
+  get rowCount(): number {
+    return this.#lists.ids.length;
+  }
+
   get batch(): RowBatch {
-    this.#fields.release();
-    return { ...this.#lists, bytes: this.#bytes.subarray(0, this.#end) };
+    const { ids, forms, schemas, partitions, offsets, timestampsMs, expiriesMs, keyEnds, valueEnds } = this.#lists;
+    const bytes = this.#bytes.subarray(0, this.#end);
+    this.#fields?.release();
+    return { ids, forms, schemas, partitions, offsets, timestampsMs, expiriesMs, keyEnds, valueEnds, bytes };
   }
 
   /**
@@ -102,8 +113,7 @@ export class BatchWriter {
     const { bytes } = row.chunk;
     if (keys.lacksSchema?.(keyText)) return [keys, { latin1: keyText, contentType: undefined }];
     const copy = (): Bytes => ({ latin1: bytes.toString('latin1', start, end), contentType });
-    const read =
-      this.#fields.decoded(bytes, start, end, contentType) ?? this.#reader.read(bytes, start, end, contentType);
+    const read = this.#fields?.decoded(bytes, start, end, contentType) ?? this.#read(bytes, start, end, contentType);
     if (read === 'lacking') return [values, copy()];
     let document: Document | undefined = read === 'not JSON' ? undefined : read;
     const { filter, shownFields, hidesFields } = this.#view;
@@ -135,7 +145,7 @@ export class BatchWriter {
     lists.offsets.push(row.offset);
     lists.timestampsMs.push(row.timestampMs);
     lists.expiriesMs.push(row.droppableAtMs);
-    const key = shownKey(keys, keyText);
+    const key = this.#format.hasRecords ? `${row.partition}:${row.offset}` : shownKey(this.#format, keyText);
     const needed = this.#end + 3 * key.length + (document === undefined ? 0 : document.end - document.start);
     if (needed > this.#bytes.length) {
       const larger = Buffer.allocUnsafe(Math.max(needed, 4 * this.#bytes.length));
@@ -147,6 +157,17 @@ export class BatchWriter {
     this.#end += document?.bytes.copy(this.#bytes, this.#end, document.start, document.end) ?? 0;
     lists.valueEnds.push(this.#end);
     return true;
+  }
+
+  #read(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | NoDocument {
+    const reader = this.#reader;
+    if (!this.#needsRecord) {
+      reader.parts = rowParts.fields;
+      const fields = reader.read(bytes, start, end, contentType);
+      reader.parts = rowParts.all;
+      if (typeof fields === 'string' || fields.end - fields.start > '{}'.length) return fields;
+    }
+    return reader.read(bytes, start, end, contentType);
   }
 }
 
@@ -164,7 +185,9 @@ function isPlainText({ documents }: Format, value: Buffer, contentType: string |
  * Returns the key as reads show it. A key with a character that SQL's texts cannot hold is returned in base64, like
  * other binary keys.
  */
-export function shownKey(format: Format, latin1: string): string {
+export function shownKey({ key: format, names, hasRecords }: TableFormat, latin1: string): string {
+  const isText = format === plain.key || (names.key === 'string' && !hasRecords);
+  if (isText && plainText.test(latin1)) return latin1;
   const members = format.members(latin1);
   const isPlain = members.indexOf('"', keyOpening.length) === members.length - 1 && !members.includes('\\');
   if (isPlain) return members.slice(keyOpening.length, -1);

@@ -25,7 +25,7 @@ export type { LiveOutcome, Subscription } from '../live/shared-query.ts';
 export type { QueryPage } from '../query-page.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
-export type { FeedBatch, FeedFacts, FeedPoint, RowFeed } from './feeds.ts';
+export type { FeedBatch, FeedFacts, FeedPoint, FeedState, FoundRows, RowFeed } from './feeds.ts';
 export { type FollowedRows, noRowId, type RowPage } from './followed-rows.ts';
 export type { LogBatch, LogFeed, LogSelection } from './log-feed.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';

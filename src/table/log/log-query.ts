@@ -23,6 +23,7 @@ export { planTopic } from './plan.ts';
 export { type Gap, gapCodes, gapsOf, type LogProgress, type LogReport } from './report.ts';
 export { boundMsOf, type LogRequest, type LogTexts, parseLogRequest } from './request.ts';
 export type { LogSource, NamedSource, TableLog } from './source.ts';
+export type { Examined } from './topic-matcher.ts';
 
 /** The count or the groups of the records that have been read so far. */
 export type Interim = Pick<Collected, 'count' | 'groups'>;
@@ -31,6 +32,11 @@ export type Interim = Pick<Collected, 'count' | 'groups'>;
 export interface LogListener {
   /** Gets each entry of the result. A stream's entries come as they are found, and sorted ones at the end. */
   onMatch(match: LogMatch): Promise<void> | undefined;
+  /**
+   * Gets each match of a stream that goes forwards without a limit, while the query examines it. If it returns true, no
+   * copy of the match is made, and `onMatch` does not get it.
+   */
+  takes?(row: Examined): boolean;
   /** Is called a few times a second. `interim` returns nothing for entries, and for too many groups. */
   onProgress?(progress: LogProgress, interim: () => Promise<Interim>): Promise<void> | undefined;
   /** Ends a stream's page before its limit, if it returns true. */
@@ -149,7 +155,7 @@ class LogRun {
       paths: collector.paths,
       add: (_, document, row) => {
         this.#matches += 1;
-        collector.add(document, row);
+        if (!this.#listener.takes?.(this.#row)) collector.add(document, row);
         return true;
       },
     };

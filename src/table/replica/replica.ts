@@ -437,6 +437,10 @@ export class Replica implements Service {
     return this.#waits.wait(partition, position, timeoutMs);
   }
 
+  get hiddenOffsets(): number {
+    return this.#follower.hiddenOffsets;
+  }
+
   status(): ReplicaStatus {
     const status = this.#follower.status();
     const { store, shard } = this.#options;

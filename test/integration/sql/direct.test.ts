@@ -15,6 +15,7 @@ import { Random } from '../../support/protocol/mutations.ts';
 import { CopiedTopic, readerOf, type TopicOptions } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { wrapped } from '../../support/samples/connect-records.ts';
+import { drawLookUp, drawRow, indexes } from '../../support/sql/look-ups.ts';
 import { until } from '../../support/until.ts';
 
 describe('statements that the node answers itself', function () {
@@ -89,29 +90,7 @@ describe('statements that the node answers itself', function () {
 
   it(`equal those of DuckDB under writes, new columns, views and changes of rights, with TEST_SEED=${testSeed}`, async () => {
     const random = new Random(testSeed);
-    const samples: Record<string, string[]> = {
-      n: ['0', '-0', '1', '2', '3', '-4', '70000'],
-      price: ['0', '1.5', '1.50', '-0.25', '2', '99.9'],
-      s: ['""', '"a"', '"A"', '"it\'s"', '"é"', '"\\u0001x"', '"😀"', '"\uffee"', '"5"', '"2026-01-01"', '"b c"'],
-      at: [
-        '"2026-01-01"',
-        '"2026-01-01T00:00:00Z"',
-        '"2026-01-01T00:00:00.0000005Z"',
-        '"2026-01-02T03:04:05.12+02:00"',
-      ],
-      ok: ['true', 'false'],
-      doc: ['{"a": [1, null]}', '[]'],
-    };
-    const operands: Record<string, string[]> = {
-      n: ['0', '1', '2', '-4', '3000000000'],
-      price: ['1.5', '2', '0', '-0.250', '50.123'],
-      s: ['', 'a', "it's", 'é', '😀', '\uffee', '5', '2026-01-01'],
-      at: ['2026-01-01', '2026-01-01 00:00:00.000001+00', '2026-01-02T01:04:05.12Z'],
-      ok: ['true', 'f'],
-      _key: ['a1', 'a2', 'b3', 'a4', 'none'],
-    };
     const surprises = ['"n":5000000000', '"price":0.125', '"fresh":1', '"n":0.5', '"ok":"yes"', '"n":[1]', '"at":""'];
-    const indexes = [['n', 'at'], ['price'], ['s'], ['at'], ['ok']];
     const topic = await open('g', indexes, { types: { at: 'time' } });
     topics.set('v', topic);
     const define = (where: string): void => {
@@ -119,38 +98,7 @@ describe('statements that the node answers itself', function () {
       topic.table.views = new Map([['v', view]]);
     };
     const write = (key: string): void => {
-      const fields = Object.entries(samples).filter(() => random.below(8) > 0);
-      const members = fields.map(([name, all]) => `"${name}":${random.below(9) === 0 ? 'null' : random.pick(all)}`);
-      topic.write(key, random.below(10) === 0 ? null : `{${members}}`);
-    };
-    const draw = (): Statement => {
-      const parameters: (string | null)[] = [];
-      const operand = (name: string): string => {
-        const value = random.below(25) === 0 ? null : random.pick(operands[name]!);
-        if (random.below(2) === 0 && value !== '3000000000') return `$${parameters.push(value)}`;
-        return value === null || /^(n|price)$/.test(name) ? `${value}` : `'${value.replaceAll("'", "''")}'`;
-      };
-      const test = (names: string[], forms: number): string => {
-        const name = random.pick(names);
-        const form = random.below(forms);
-        if (form < 2) return `${name} = ${operand(name)}`;
-        if (form === 2) return `${name} in (${operand(name)}, ${operand(name)})`;
-        if (form === 3) return `${name} = any($${parameters.push(`{"${random.pick(operands[name]!)}"}`)})`;
-        if (form < 7) return `${name} ${random.pick(['<', '<=', '>', '>='])} ${operand(name)}`;
-        if (form === 7) return `${name} ${random.pick(['is null', 'is not null'])}`;
-        return form === 8 ? `${name} <> ${operand(name)}` : `(${test(names, 9)} or ${test(names, 9)})`;
-      };
-      const fields = ['n', 'price', 's', 'at', 'ok'];
-      const tests = [random.below(5) === 0 ? test(['_key'], 4) : test(fields, 7)];
-      if (random.below(2) === 0) tests.push(test([...fields, '_key'], 11));
-      const way = (): string => random.pick(['', ' desc', ' nulls first', ' desc nulls last']);
-      const order = `order by ${random.pick(fields)}${way()}, _key${way()}`;
-      const rest = random.pick(['', order, `${order} limit ${random.below(4)}`, `${order} limit 2 offset 1`]);
-      const list = random.pick(['*', '*', '_key, s as text, price', 'at, _timestamp, n, n']);
-      return {
-        text: `select ${list} from ${random.pick(['g', 'g', 'v'])} where ${tests.join(' and ')} ${rest}`,
-        parameters,
-      };
+      topic.write(key, random.below(10) === 0 ? null : drawRow(random));
     };
     const key = (): string => `${random.pick(['a', 'b'])}${random.below(40)}`;
     define('{"ok":{"$ne":false}}');
@@ -166,7 +114,11 @@ describe('statements that the node answers itself', function () {
         if (i % 50 === 49) define(random.pick(['{}', '{"s":{"$gte":"a"}}']));
         prefix = i % 40 < 28 ? '' : 'a';
         // Half of the statements have run before, so that their plans meet the changes.
-        if (i < 5 || random.below(2) === 0) drawn.push(draw());
+        if (i < 5 || random.below(2) === 0) {
+          const tables = ['g', 'g', 'v'];
+          const lists = ['*', '*', '_key, s as text, price', 'at, _timestamp, n, n'];
+          drawn.push(drawLookUp(random, { tables, lists, keys: ['a1', 'a2', 'b3', 'a4', 'none'] }));
+        }
         const { text, parameters } = random.pick(drawn.slice(-6));
         if (await compare(text, { parameters })) direct += 1;
       }
@@ -313,6 +265,7 @@ describe('statements that the node answers itself', function () {
       topic.nowMs += 1_000;
       topic.write('k', JSON.stringify({ n, pad: 'x'.repeat(10_000) }));
     };
+    Object.assign(topic.table, { openLog: () => ({}) });
     write(0);
     let isFilled = false;
     const filling: SqlClient = {

@@ -148,6 +148,22 @@ describe('the guards of SQL', function () {
     expect(await Promise.all(counts)).to.deep.equal(panels);
   });
 
+  it('give a process that has started ahead to the first rights, and copy the columns that a text does not name', async () => {
+    const own = serviceWith();
+    const before = sqlProcessesOf(process.pid).length;
+    try {
+      expect(own.warmUp()).to.equal(undefined);
+      await until(() => sqlProcessesOf(process.pid).length > before);
+      const started = sqlProcessesOf(process.pid);
+      const result = await own.run(client, { text: "select max(t.to_json ->> 'n') from t" }, { signal });
+      expect(await result.next()).to.deep.equal([['999']]);
+      expect(sqlProcessesOf(process.pid)).to.deep.equal(started);
+    } finally {
+      await own.stop();
+    }
+    expect(serviceWith({ processesMax: 0 }).warmUp()).to.include('SQL is turned off');
+  });
+
   it('check settings, and convert cells to their binary form', async () => {
     expect(await sql.setting(client, 'timezone', 'europe/madrid', signal)).to.equal('Europe/Madrid');
     expect(await failure(sql.setting(client, 'timezone', 'Mars', signal))).to.match(/^22023/);

@@ -85,7 +85,7 @@ describe('SQL over HTTP', function () {
     expect(
       procFile(child!, 'environ')
         .split('\0')
-        .filter((each) => !/^(NODE_CHANNEL|$)/.test(each)),
+        .filter((each) => !/^(NODE_CHANNEL|UV_THREADPOOL_SIZE=|$)/.test(each)),
     ).to.deep.equal([]);
   });
 

@@ -298,6 +298,37 @@ describe('SQL over the whole log', function () {
     expect(await rows('select count(*), max(left(_record_key, 2)) from events')).to.deep.equal([['750', 'eu']]);
   });
 
+  it('answers from memory, with a warning, if an old record of another type fails the statement', async () => {
+    const { rows, failure, notices } = await session('ana', 'log');
+    expect(await rows('select max(code + 1) from events')).to.deep.equal([['13']]);
+    expect(notices[0]).to.match(/only the records in memory. Older records have other types.* json \+ integer/);
+    await rows(`set bitacora.records = 'complete'`);
+    expect(await failure('select max(code + 1) from events')).to.match(/^42883/);
+  });
+
+  it('explains a column that only the log has, and foresees a refusal', async () => {
+    const { rows, failure } = await session('ana', 'log');
+    expect((await rows('explain select old from events')).join()).to.match(/on the log.*"old" does not exist. Older/);
+    expect(await failure('explain select old from whole w where w.olde')).to.match(/^42703/);
+    const reader = await session('reader', 'log');
+    expect(await reader.failure('explain select id from events')).to.match(/^42501/);
+    expect(await reader.failure('explain select old from events')).to.match(/^42703/);
+  });
+
+  it('lets other statements run while three read the log', async () => {
+    const sessions = await Promise.all([1, 2, 3].map(() => session('ana', 'complete')));
+    const { isReading, release } = holdLog();
+    const counts = sessions.map(({ rows }) => rows('select count(*) from events'));
+    try {
+      await isReading;
+      await until(async () => (await node.metric('bitacora_sql_open_statements')) === 3);
+      expect(await (await session('ana')).rows('select count(*) from customers')).to.deep.equal([['4']]);
+    } finally {
+      release();
+    }
+    expect((await Promise.all(counts)).flat(2)).to.deep.equal(sessions.map(() => `${count}`));
+  });
+
   it('frees the place of a read that is canceled', async () => {
     const { client, rows, failure } = await session('ana', 'complete');
     // The node has places for four reads of the log.
@@ -359,6 +390,7 @@ describe('SQL over the whole log', function () {
       const { rows } = await session('explore', undefined, login);
       await rows('discard all');
       expect(await rows('select count(*) from events where id >= $1', [10])).to.deep.equal([[`${count - 10}`]]);
+      expect(await rows('select id from whole limit 101')).to.have.length(101);
       expect(await rows('select count(*) from whole')).to.deep.equal([['102']]);
     });
 

@@ -68,6 +68,8 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
         isAtStart ? new RegExp(`^C COPY ${items.stored.length - 1}$`) : /^C COPY/,
       ),
     ),
+    withRows(2, 'SELECT FROM people LIMIT 2'),
+    onPort(`SET bitacora.records = 'complete'; EXPLAIN ${all}; EXPLAIN SELECT bonus FROM people`, /^E ERROR 42703/),
     onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),
     onPort(`${repeatable} ${all}; SELECT email FROM people WHERE _key = '${hidden[1]}'; COMMIT`, /^C SELECT 0$/),
     onPort("SELECT reltuples > 0 FROM pg_class WHERE relname = 'people'", /^D t$/),

@@ -126,7 +126,7 @@ export class CopyRig {
   }
 
   async see(key?: string, name = 't', ask = this.ask): Promise<Seen> {
-    const open = await this.copies.open([name], ask, key);
+    const open = await this.copies.open([name], ask, { key });
     try {
       return await seenIn(open);
     } finally {

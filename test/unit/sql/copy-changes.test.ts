@@ -424,7 +424,7 @@ describe('the copy of a table for SQL', () => {
 
   it('is refused with SHARD', async () => {
     const { feeds } = new TableApi(Object.create((await rig.add()).table, { shard: { value: {} } }));
-    const error = await failureOf(feeds.reach(local));
+    const error = await failureOf((async () => feeds.reach(local))());
     expect(error).to.have.property('detail').that.includes('has SHARD and keeps only a part');
   });
 });

@@ -3,6 +3,7 @@ import { Postgres } from '../../../src/sql/catalogue/postgres.ts';
 import { type ColumnType, type CopiedTable, storedType } from '../../../src/sql/copy/shape.ts';
 import { Dialect, duckSettings } from '../../../src/sql/dialect/dialect.ts';
 import { quoted } from '../../../src/sql/dialect/value.ts';
+import { cellsOf } from '../../../src/sql/encoded-rows.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Cell, Statement } from '../../../src/sql/statement.ts';
 
@@ -167,7 +168,9 @@ export class Judge {
       const result = await this.dialect.run(statement, this.tables, this.#connection);
       const rows: Cell[][] = [];
       try {
-        for (let chunk = await result.next(); chunk; chunk = await result.next()) rows.push(...chunk);
+        for (let chunk = await result.next(); chunk; chunk = await result.next()) {
+          rows.push(...cellsOf({ length: 0, bytes: chunk }));
+        }
       } finally {
         result.close();
       }

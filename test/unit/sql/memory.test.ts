@@ -4,6 +4,7 @@ import { startInstance, workBytesOf } from '../../../src/sql/child/duck.ts';
 import { idleAfterMs, OpenResults } from '../../../src/sql/child/open-results.ts';
 import { PinnedTables } from '../../../src/sql/child/pinned-tables.ts';
 import type { Rows } from '../../../src/sql/dialect/dialect.ts';
+import { cellsOf, dataRows } from '../../../src/sql/encoded-rows.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { type CopiedTopic, CopyRig } from '../../support/rigs/copy-rig.ts';
 
@@ -49,7 +50,13 @@ describe('the memory of DuckDB', function () {
         const running = tables.connection.stream(sql).then((result): Rows => {
           const next = async () => {
             const chunk = await result.fetchChunk();
-            return chunk?.rowCount ? chunk.getRows().map((row) => row.map(String)) : undefined;
+            return chunk?.rowCount
+              ? dataRows(
+                  chunk.getRows().map((row) => row.map(String)),
+                  [],
+                  [],
+                )
+              : undefined;
           };
           return { columns: [], next, close: () => result.closeSync() };
         });
@@ -59,7 +66,9 @@ describe('the memory of DuckDB', function () {
 
     async function rowsOf({ next }: Result): Promise<unknown[][]> {
       const rows: unknown[][] = [];
-      for (let chunk = await next(); chunk !== undefined; chunk = await next()) rows.push(...chunk);
+      for (let chunk = await next(); chunk !== undefined; chunk = await next()) {
+        rows.push(...cellsOf({ length: 0, bytes: chunk }));
+      }
       return rows;
     }
 
