@@ -28,6 +28,7 @@ export function unopenedTopics(parts: UnopenedParts): Unopened {
   return {
     recordsMode: parts.isComplete ? 'complete' : 'log',
     keep: (names, signal) => open.keep(names, signal),
+    isEmpty: (name) => open.all.find(({ table }) => table.name === name)?.table.rowCount === 0,
     rangeOf(name, nowMs) {
       const { settings, since, until } = open.about(name) ?? {};
       if (settings?.rows !== 'records' || (since ?? until) === undefined) return undefined;

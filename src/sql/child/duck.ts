@@ -10,6 +10,7 @@ import { type Health, outOfMemory, type Phase, type Question, type ResultHead } 
 import type { Define } from '../log/log-reading.ts';
 import { Planner } from '../log/planner.ts';
 import { runWithLog } from '../log/run.ts';
+import { mayHaveNewest } from '../log/wanted.ts';
 import { shortName } from '../routing/names.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
@@ -113,22 +114,25 @@ export class Duck {
     const plan = new Planner({ statement, dialect, postgres, defining: (_, work) => work() }).plan(tables);
     return shapes.map(({ name }) => {
       const wanted = plan instanceof SqlError ? undefined : plan.get(name);
-      return { table: name, range: wanted?.range, isNewestFirst: wanted?.page?.isNewestFirst ?? false };
+      return { table: name, range: wanted?.range, isNewestFirst: wanted !== undefined && mayHaveNewest(wanted, statement) };
     });
   }
 
   /** Runs a statement on the copies of its tables. The result is freed when the task ends. */
   run(run: DuckRun, task: Task): Promise<DuckResult> {
-    const attempt = (own: DuckRun): Promise<DuckResult> =>
-      own.statement.records === undefined
-        ? this.#results.withRoom(() => this.#run(own, task))
-        : this.#runWithLog(own, task);
-    return attempt(run)
-      .catch((error: unknown) => {
-        if (!(error instanceof LacksColumns)) throw error;
-        return attempt({ ...run, part: { ...run.part, columns: undefined } });
-      })
-      .catch(this.#fail);
+    const own = { ...run };
+    const running =
+      run.statement.records === undefined ? this.#trying(own, () => this.#run(own, task)) : this.#runWithLog(own, task);
+    return running.catch(this.#fail);
+  }
+
+  /** Runs `work` again if idle results could give it memory, or with all columns if `reading.part` has lacked one. */
+  #trying(reading: { part?: Part | undefined }, work: () => Promise<DuckResult>): Promise<DuckResult> {
+    return this.#results.withRoom(work).catch((error: unknown) => {
+      if (!(error instanceof LacksColumns)) throw error;
+      reading.part = { ...reading.part, columns: undefined };
+      return this.#results.withRoom(work);
+    });
   }
 
   async #runWithLog(run: DuckRun, task: Task): Promise<DuckResult> {
@@ -148,7 +152,7 @@ export class Duck {
       fork: (name) => copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal)),
       dropCopies: (kept) => copies.dropIdle(kept),
       run: (statement, definer, open) =>
-        this.#results.withRoom(() => this.#run({ ...run, statement, definer }, task, open)),
+        this.#trying(run, () => this.#run({ ...run, statement, definer }, task, open)),
     });
   }
 

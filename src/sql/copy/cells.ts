@@ -109,6 +109,17 @@ export function cellsSql(blob: string): string {
   return `unnest(string_split(decode(${blob}), chr(0)))`;
 }
 
+/**
+ * Returns a query with these columns, whose parameters are the results of `Cells.take`. It may be followed by a WHERE
+ * on the cells' texts.
+ */
+export function rowsSql(columns: readonly { storedName: string; type: ColumnType; cellType?: CellType }[]): string {
+  const names = columns.map(({ storedName }) => storedName);
+  const blobs = `select ${names.map((name, i) => `$${i + 1}::blob ${name}`)}`;
+  const cells = `select ${names.map((name) => `${cellsSql(name)} ${name}`)} from (${blobs})`;
+  return `select ${columns.map(({ storedName, type, cellType = type }) => valueSql(storedName, cellType))} from (${cells})`;
+}
+
 /** Returns SQL that converts a cell's text to a value of `type`. `cell` is the SQL expression for that text. */
 export function valueSql(cell: string, type: CellType): string {
   const mark = `chr(${nullMark})`;

@@ -45,9 +45,8 @@ export interface Fork extends ReturnType<Copy['fork']> {
 type Use<T> = (versions: Version[]) => Promise<T>;
 
 const noticesMax = 20;
-/** DuckDB takes long to plan literals, so more rows or values than this come from a copy. */
-const foundRowsMax = 200;
-const foundCellsMax = 5_000;
+/** A preview with more rows or columns than these comes from a copy, which its repetitions can use again. */
+const previewMax = { rows: 2_000, columns: 200 };
 /** A copy takes columns that no statement has named only if it then fits into this share of DuckDB's memory. */
 const wholeShare = 1 / 2;
 
@@ -125,16 +124,16 @@ export class Copies {
 
   /** Returns undefined if the statement needs a copy after all, because too few first rows could be fetched. */
   async #openFew(name: string, sought: Sought, ask: Ask, signal?: AbortSignal): Promise<OpenTables | undefined> {
-    const rowCount = 'rowCount' in sought ? sought.rowCount : 0;
-    if (rowCount > foundRowsMax) return undefined;
+    if ('rowCount' in sought && sought.rowCount > previewMax.rows) return undefined;
     const connection = await this.#snapshots.instance.connect();
     const close = (): Promise<void> => disconnect(connection);
     let open: OpenTables | undefined;
     try {
       await this.#withCopy(name, ask, signal, async (copy) => {
-        if (rowCount * copy.storedNames.length > foundCellsMax) return false;
+        if ('rowCount' in sought && copy.storedNames.length > previewMax.columns) return false;
         const found = await copy.find(sought, ask, connection, 'found');
-        if (found === undefined || found.rowCount < rowCount) return found && false;
+        if (found === undefined) return undefined;
+        if (found === 'too few') return false;
         const own = { tables: [found.table], positions: { [name]: found.positions }, notices: noticesOf([copy]) };
         open = { ...own, outdatedBytes: () => 0, connection, close };
         return true;

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { DuckDBConnection } from '@duckdb/node-api';
+import { blobValue, type DuckDBConnection } from '@duckdb/node-api';
 import { shown } from '../../formats/documents/path.ts';
 import { unavailableAdvice } from '../../formats/documents/placeholders.ts';
 import { keylessHint } from '../../query/hints/keyless.ts';
@@ -7,7 +7,7 @@ import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import type { FeedBatch, FeedPoint } from '../../table/api/table-api.ts';
-import { literalsSql } from './cells.ts';
+import { literalsSql, rowsSql } from './cells.ts';
 import type { Ask, FeedReply, Sought } from './messages.ts';
 import { bufferOf, type ReadColumn, RowReader } from './row-reader.ts';
 import { absentName, type Part, type TableShape } from './shape.ts';
@@ -24,6 +24,8 @@ export type OpenedFeed = NonNullable<FeedReply['opened']>;
  */
 export const earlyBatches = 4;
 const examplesMax = 20;
+/** For up to this many rows, DuckDB plans literals faster than it converts cells. */
+const literalRowsMax = 2;
 
 /**
  * DuckDB's copy of one of the node's tables, shared by all statements of a SQL process. It always reads every row to
@@ -103,7 +105,7 @@ export class Copy {
     if (keylessCount > 0) notices.push(`"${name}": ${keylessHint(keylessCount, name).message}`);
     const cause = isCutByAge
       ? '--since, or the setting "since" of the table, leaves them out'
-      : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since";
+      : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since. On the SQL port, SET bitacora.records = 'log' reads them from Kafka";
     if (completeSince !== 'beginning') {
       notices.push(`${lacksRecordsBefore(name)} ${completeSince}, because ${cause}.`);
     }
@@ -204,9 +206,9 @@ export class Copy {
   }
 
   /**
-   * Fetches a few rows from the node into a temporary view named `relation`, and returns it with the number of its rows
-   * and their positions. Returns undefined if the node has ended its stream of the table's rows (the feed), so that the
-   * caller must open a new one.
+   * Fetches a few rows from the node into a temporary view or table named `relation`, and returns that with the rows'
+   * positions. Returns undefined if the node has ended its stream of the table's rows (the feed), so that the caller
+   * must open a new one.
    */
   async find(sought: Sought, ask: Ask, connection: DuckDBConnection, relation: string) {
     const { found } = await ask({ kind: 'find', table: this.name, feed: this.#opened!.feed, sought });
@@ -221,23 +223,25 @@ export class Copy {
     });
     this.#reader.endBatch();
     this.#dropRowsIfCellsLost();
+    if ('rowCount' in sought && rows.length < sought.rowCount) return 'too few';
     // The copy's own buffers may lack some columns, and may hold other rows that are not written to DuckDB yet.
     const reader = this.#reader.fork();
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
-    const { columns } = reader;
+    const storedNames = this.#reader.columns.map(({ storedName }) => storedName);
+    const forked = new Map(reader.columns.map((column) => [column.storedName, column]));
+    const columns = storedNames.map((name) => forked.get(name)!);
     // If no row was found, one row of NULLs gives the view its column types. `where false` hides that row.
-    const values = columns.map(({ cells, type, cellType = type }) =>
-      literalsSql(cells.take(rows.length || 1), cellType),
-    );
-    const storedNames = columns.map(({ storedName }) => storedName);
-    const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} ${storedNames[i]}`)}`);
-    const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
-    await connection.run(`create or replace temp view ${relation} as ${sql}`);
-    return {
-      table: { ...this.shape, relation, storedNames },
-      rowCount: rows.length,
-      positions: found.moment.positions,
-    };
+    const taken = columns.map(({ cells }) => cells.take(rows.length || 1));
+    if (rows.length > literalRowsMax) {
+      const sql = `create or replace temp table ${relation} (${storedNames}) as ${rowsSql(columns)}`;
+      await connection.run(sql, taken.map((cells) => blobValue(cells)));
+    } else {
+      const values = columns.map(({ type, cellType = type }, i) => literalsSql(taken[i]!, cellType));
+      const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} ${storedNames[i]}`)}`);
+      const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
+      await connection.run(`create or replace temp view ${relation} as ${sql}`);
+    }
+    return { table: { ...this.shape, relation, storedNames }, positions: found.moment.positions };
   }
 
   /** Drops the copy's rows, and resolves when DuckDB has dropped them too. Never rejects. */

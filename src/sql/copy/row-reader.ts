@@ -182,6 +182,7 @@ export class RowReader implements ColumnListener {
     for (const [member, column] of this.#members) fork.#members.set(member, column.fork(this.#rules, fork));
     fork.#rest = this.#rest && new Cells();
     fork.#unfit = this.#unfit && new Cells();
+    fork.#schema = this.#schema;
     fork.#columnCount = this.#columnCount;
     fork.#rowSerial = this.#rowSerial;
     return fork;

@@ -1,6 +1,6 @@
 import { blobValue, type DuckDBConnection, type DuckDBPreparedStatement, type DuckDBValue } from '@duckdb/node-api';
 import { withRoomFor } from '../../runtime/with-room.ts';
-import { Cells, cellsSql, valueSql } from './cells.ts';
+import { Cells, cellsSql, rowsSql, valueSql } from './cells.ts';
 import { isExact } from './column.ts';
 import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
@@ -196,10 +196,7 @@ export class StoredRows {
     if (added.length > 0) {
       const all: ReadColumn[] = [...columns, { name: '', storedName: 'id', type: 'integer', cells: cellsOf(added) }];
       const names = all.map(({ storedName }) => storedName);
-      const blobs = `select ${names.map((name, i) => `$${i + 1}::blob ${name}`)}`;
-      const cells = `select ${names.map((name) => `${cellsSql(name)} ${name}`)} from (${blobs})`;
-      const values = all.map(({ storedName, type, cellType = type }) => valueSql(storedName, cellType));
-      const rows = `select ${values} from (${cells}) where ${valueSql('id', 'integer')} is not null`;
+      const rows = `${rowsSql(all)} where ${valueSql('id', 'integer')} is not null`;
       const chosen = choice === undefined ? rows : `select * from (${rows}) added(${names}) ${choice}`;
       const sql = `insert into ${this.relation} (${names}) ${chosen}`;
       statements.push([sql, 'insert', all.map((column) => blobValue(column.cells.take(added.length)))]);

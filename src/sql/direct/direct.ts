@@ -172,7 +172,8 @@ export class Direct {
     if (reaching !== undefined) await (consistency.level === 'local' ? reaching : unlessAborted(reaching, signal));
     if (signal.aborted) decline('The statement was canceled.');
     const facts = await feeds.state();
-    if (hasGaps(facts)) decline('The table is empty, or lacks records or values.');
+    if ((facts.completeSince ?? 'beginning') !== 'beginning') decline("Memory lacks the table's older records.");
+    if (hasGaps(facts)) decline('The table is empty, or lacks values or records without a key.');
     const key = `${rights}\0${plan.table}`;
     const table = this.#tables.get(key);
     const isServed = table !== undefined && follows.isServedBy(table.rows);
@@ -254,8 +255,8 @@ function checkRightsOf({ client, rights }: Asked): void {
 }
 
 /** Whether the table has notices or columns that do not follow from its rows. */
-function hasGaps({ completeSince = 'beginning', unavailable, keylessCount, expectedFields }: FeedState): boolean {
-  return completeSince !== 'beginning' || unavailable.length > 0 || keylessCount > 0 || expectedFields !== undefined;
+function hasGaps({ unavailable, keylessCount, expectedFields }: FeedState): boolean {
+  return unavailable.length > 0 || keylessCount > 0 || expectedFields !== undefined;
 }
 
 function noticesOf({ uses }: Selection, { shape, notices }: TypedTable, inputs: readonly Cell[]): readonly string[] {

@@ -17,6 +17,7 @@ export interface ExploredTopics {
   readonly recordsMode: RecordsMode;
   /** Returns the range to which the user has limited an open table of records, if there is one. */
   rangeOf(name: string, nowMs: number): TimeRange | undefined;
+  isEmpty(name: string): boolean;
   /** Keeps the tables from being closed to make room for others, until the signal aborts. */
   keep(names: readonly string[], signal: AbortSignal): void;
 }
@@ -36,6 +37,8 @@ export interface Coverage {
   readonly isCutByAge: boolean;
   /** Only the records in this range exist for statements. It comes from --since and --until. */
   readonly range: TimeRange | undefined;
+  /** Whether the range has left memory without a record, so that only the log can tell the table's columns. */
+  readonly isEmpty: boolean;
 }
 
 export const allTime: TimeRange = { sinceMs: Number.NEGATIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
@@ -59,7 +62,7 @@ export function coverageOf({ explored }: LogClient, { name, facts }: TableApi, n
   const range = explored?.rangeOf(name, nowMs);
   if (completeSince === undefined || (completeSince === 'beginning' && range === undefined)) return undefined;
   const completeSinceMs = completeSince === 'beginning' ? Number.NEGATIVE_INFINITY : Date.parse(completeSince);
-  return { completeSinceMs, isCutByAge, range };
+  return { completeSinceMs, isCutByAge, range, isEmpty: range !== undefined && explored!.isEmpty(name) };
 }
 
 /** Whether memory may lack records that a statement needs, given its bounds on `_timestamp`. */

@@ -8,9 +8,10 @@ import { firstNotices } from '../limits.ts';
 import { SqlError } from '../sql-error.ts';
 import { areSameColumns, type Statement } from '../statement.ts';
 import type { Coverages, LogAsk } from './answers.ts';
-import { allTime, lacksRecords, type TimeRange, whyLog } from './coverage.ts';
+import { allTime, type Coverage, lacksRecords, type TimeRange, whyLog } from './coverage.ts';
 import { LogFailure, LogTable, narrowing } from './log-table.ts';
 import { concernsColumns, type Plan, Planner } from './planner.ts';
+import { mayHaveNewest } from './wanted.ts';
 
 /** Defines a table's columns in PGlite. The columns of a trial are not those with which the statement runs. */
 export type Define = (shape: TableShape, isTrial?: boolean) => void;
@@ -42,6 +43,8 @@ const readsMax = 32;
 export class LogReading {
   /** The names of the tables that come from the log. */
   readonly fromLog = new Set<string>();
+  /** Set if the statement has stopped fitting its tables' columns while their records were read. */
+  misfit: SqlError | undefined;
   readonly #parts: ReadingParts;
   /** The tables of which memory lacks some records. The statement's bounds decide whether it needs those. */
   readonly #lacking = new Map<string, LogTable>();
@@ -104,8 +107,9 @@ export class LogReading {
 
   #plan(): Plan {
     const plan = this.#planner.plan(this.#tables);
-    if (plan instanceof SqlError) throw plan;
-    return plan;
+    if (!(plan instanceof SqlError)) return plan;
+    if (concernsColumns(plan)) this.misfit = plan;
+    throw plan;
   }
 
   #needsLog(name: string, plan: Plan | undefined): boolean {
@@ -121,16 +125,12 @@ export class LogReading {
     return this.#parts.openMemory(tables, hasRange);
   }
 
-  /** Whether old records have changed the columns of a table that comes from the log. */
-  get hasOtherColumns(): boolean {
-    return [...this.fromLog].some((name) => this.#lacking.get(name)!.hasOtherColumns);
-  }
-
   /** Lists the tables that lack records, and have no `LogTable` yet. */
   get #newlyLacking(): string[] {
     const { statement, tables } = this.#parts;
     if (statement.records === 'memory') return [];
-    return tables.filter((name) => lacksRecords(this.#coverages.get(name)) && !this.#lacking.has(name));
+    const lacks = (coverage: Coverage | undefined): boolean => coverage?.isEmpty || lacksRecords(coverage);
+    return tables.filter((name) => lacks(this.#coverages.get(name)) && !this.#lacking.has(name));
   }
 
   /** Finds the columns that the tables have in memory, and the offsets at which reads of the log end. */
@@ -175,10 +175,12 @@ export class LogReading {
     const guessed = this.#planner.guess(this.#tables, [...this.#lacking.keys()]);
     let detail: string | undefined;
     for (const [name, table] of this.#lacking) {
-      if (!this.#needsLog(name, guessed)) continue;
+      const needsLog = this.#needsLog(name, guessed);
+      if (!needsLog && !this.#coverages.get(name)?.isEmpty) continue;
+      const range = needsLog ? (guessed?.get(name)?.range ?? allTime) : undefined;
       this.fromLog.add(name);
       try {
-        if (!(await table.search(guessed?.get(name)?.range ?? allTime, searchedBytesMax, isFound))) {
+        if (!(await table.search(range, searchedBytesMax, isFound))) {
           detail = `Only ${searchedBytesMax / 2 ** 20} MiB of older records of "${name}" were searched for columns. ${narrowing}.`;
         }
       } catch (error) {
@@ -200,7 +202,7 @@ export class LogReading {
       const plan = this.#plan();
       const names = [...this.#lacking.keys()];
       const next = names.find(
-        (name) => !this.fromLog.has(name) && this.#needsLog(name, plan) && !this.#mayHaveNewest(name, plan),
+        (name) => !this.fromLog.has(name) && this.#needsLog(name, plan) && !mayHaveNewest(plan.get(name)!, this.#parts.statement),
       );
       if (next !== undefined) {
         this.fromLog.add(next);
@@ -214,17 +216,6 @@ export class LogReading {
       }
       await this.#lacking.get(name)!.read(() => this.#plan().get(name)!);
     }
-  }
-
-  /**
-   * Whether the statement wants only the table's newest matches, which memory may have. Records without a timestamp may
-   * sort before those, so a statement that must be complete has to rule them out.
-   */
-  #mayHaveNewest(name: string, plan: Plan): boolean {
-    const { page, range } = plan.get(name)!;
-    if (!page?.isNewestFirst) return false;
-    const isBounded = Number.isFinite(range.sinceMs) || Number.isFinite(range.untilMs);
-    return this.#parts.statement.records !== 'complete' || isBounded || /^[^,]* nulls last/.test(page.order);
   }
 
   /** Opens the tables that come from memory. Returns undefined if they have changed so that more has to be read. */
@@ -255,7 +246,7 @@ export class LogReading {
   }
 
   async #hasNewest(name: string, plan: Plan, { connection }: OpenTables): Promise<boolean> {
-    if (!this.#mayHaveNewest(name, plan)) return false;
+    if (!mayHaveNewest(plan.get(name)!, this.#parts.statement)) return false;
     const { filter, page } = plan.get(name)!;
     const whole = { ...allTime, sinceMs: this.#coverages.get(name)!.completeSinceMs };
     const sql = `select count(*) from ${within(this.#inMemory.get(name)!, whole).relation} where ${filter}`;

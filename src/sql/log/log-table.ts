@@ -113,9 +113,9 @@ export class LogTable {
   }
 
   /**
-   * Reads records only for their columns, until `isFound` says so. Returns false if `bytesMax` has ended the search.
+   * Reads records only for their columns, until `isFound` says so. Returns false if `bytesMax` has ended the search. Without a `range`, it reads the whole topic, whatever --since and --until say.
    */
-  async search(range: TimeRange, bytesMax: number, isFound: () => boolean): Promise<boolean> {
+  async search(range: TimeRange | undefined, bytesMax: number, isFound: () => boolean): Promise<boolean> {
     let bytes = 0;
     for await (const { rows } of this.#batches(range, { mayStopEarly: true, needsRecord: true })) {
       this.#parse(rows);
@@ -138,12 +138,12 @@ export class LogTable {
 
   /** Yields the records in the range. Throws a `LogFailure` after the last ones if the read was cut short. */
   async *#batches(
-    needed: TimeRange,
+    needed: TimeRange | undefined,
     manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord'>,
   ): AsyncGenerator<LogBatch> {
     const { ask, range = allTime } = this.#options;
     const table = this.inMemory.name;
-    const bounds = overlapOf([needed, range]);
+    const bounds = needed === undefined ? allTime : overlapOf([needed, range]);
     const ends = bounds.sinceMs < bounds.untilMs ? this.ends : [];
     const selection: LogSelection = { ...bounds, ends, ...manner };
     this.gaps = [];

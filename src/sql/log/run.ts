@@ -1,5 +1,5 @@
 import type { OpenTables } from '../copy/copies.ts';
-import { isOutOfMemory, type SqlError } from '../sql-error.ts';
+import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { type Define, LogReading, type ReadingParts } from './log-reading.ts';
 import { LogFailure, narrowing } from './log-table.ts';
@@ -36,7 +36,7 @@ export async function runWithLog<Result extends { readonly notices: readonly str
       const fromLog = [...(reading?.fromLog ?? [])];
       const inMemory = parts.tables.filter((name) => !fromLog.includes(name));
       if (error instanceof LogFailure) failure = error;
-      else if (concernsColumns(error) && reading?.hasOtherColumns) failure = error;
+      else if (error instanceof SqlError && error === reading?.misfit) failure = error;
       else if (fromLog.length === 0 || !isOutOfMemory(error)) throw error;
       else if (!mayDrop || !(await parts.dropCopies(inMemory))) failure = tooManyRows(fromLog);
     }

@@ -12,6 +12,7 @@ import { constant, constantInPostgres, elementTexts } from '../dialect/texts.ts'
 import { elementType, integerTypes, type Value } from '../dialect/value.ts';
 import { type Condition, type Need, needsOf, type Sign } from '../needs/needs.ts';
 import { SqlError } from '../sql-error.ts';
+import type { Statement } from '../statement.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
 
 /** The rows and columns of one table that give a statement the same result as the whole table. */
@@ -49,6 +50,16 @@ export function wantedOf(foreseen: Foreseen, tables: readonly CopiedTable[], pos
     ),
   );
 }
+
+  /**
+   * Whether the statement wants only the table's newest matches, which memory may have. Records without a timestamp may
+   * sort before those, so a statement that must be complete has to rule them out.
+   */
+  export function mayHaveNewest({ page, range }: Wanted, { records }: Statement): boolean {
+    if (!page?.isNewestFirst) return false;
+    const isBounded = Number.isFinite(range.sinceMs) || Number.isFinite(range.untilMs);
+    return records !== 'complete' || isBounded || /^[^,]* nulls last/.test(page.order);
+  }
 
 class Chooser {
   readonly #foreseen: Foreseen;

@@ -302,6 +302,7 @@ describe('SQL over the whole log', function () {
     const { rows, failure, notices } = await session('ana', 'log');
     expect(await rows('select max(code + 1) from events')).to.deep.equal([['13']]);
     expect(notices[0]).to.match(/only the records in memory. Older records have other types.* json \+ integer/);
+    expect(await failure(`select max((case when id = 5 then level else '1' end)::int) from events`)).to.match(/^22P02/);
     await rows(`set bitacora.records = 'complete'`);
     expect(await failure('select max(code + 1) from events')).to.match(/^42883/);
   });
@@ -375,7 +376,7 @@ describe('SQL over the whole log', function () {
       await produceRaw(kafka, 'avro', avro);
       login.port = await freePort();
       const flags = ['--port', '0', '--sql-port', `${login.port}`, '--schema-registry-url', registry.url];
-      const range = ['--since', `whole:${at(100)}`, '--until', `whole:${at(200)}`];
+      const range = ['--since', `whole:${at(100)},moving:1m`, '--until', `whole:${at(200)}`];
       explored = await Explored.start([kafka.brokerList, ...flags, ...range, '--memory-max', '4MiB']);
       login.password = explored.token;
     });
@@ -392,6 +393,12 @@ describe('SQL over the whole log', function () {
       expect(await rows('select count(*) from events where id >= $1', [10])).to.deep.equal([[`${count - 10}`]]);
       expect(await rows('select id from whole limit 101')).to.have.length(101);
       expect(await rows('select count(*) from whole')).to.deep.equal([['102']]);
+    });
+
+    it('finds the columns of a table that --since has left empty', async () => {
+      const { rows, failure } = await session('explore', 'complete', login);
+      expect(await rows('select count(*), max(level) from moving')).to.deep.equal([['0', null]]);
+      expect(await failure('select levl from moving')).to.match(/^42703/);
     });
 
     it('decodes records of an older schema, and counts those that it cannot decode', async () => {

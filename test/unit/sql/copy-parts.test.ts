@@ -64,9 +64,10 @@ describe('the part of a table that SQL copies', () => {
   });
 
   it('is only the first rows for a preview, with the types of all, and serves no other statement', async () => {
-    await rig.add(['{"a":1}', '{"a":2}', '{"a":3.5}']);
+    await rig.add(['{"a":1}', '{"a":2}', '{}', '{"a":3.5}']);
     expect((await opened({ rowCount: 2 })).rows).to.deep.equal(['1.0', '2.0']);
-    expect(await opened({})).to.deep.include({ rows: ['1.0', '2.0', '3.5'], sentRows: 3 });
+    expect(await opened({ rowCount: 3 })).to.deep.include({ rows: ['1.0', '2.0', ''], sentRows: 0 });
+    expect(await opened({})).to.deep.include({ rows: ['1.0', '2.0', '', '3.5'], sentRows: 4 });
   });
 
   it('is a copy after all if the first rows are too few, and has none of other prefixes', async () => {
