@@ -12,7 +12,8 @@ import { procFile, sqlProcessesOf } from '../test/support/nodes/sql-processes.ts
 import type { Measure } from './bench.ts';
 import { batchRecords, hourMs, type OrderTopic, ordersOf, weekStartMs } from './log-orders.ts';
 
-// Runs SQL over a week of orders with 2 GiB of memory, and checks the results against DuckDB's on the generator's files.
+// Runs SQL over a week of orders with 2 GiB of memory, and checks the results against DuckDB's on the generator's
+// files.
 
 const memoryFlags = ['--memory-max', '256MiB', '--sql-memory-max', '1400MiB'];
 const dayAt = (day: number): string => `'${new Date(weekStartMs + day * 24 * hourMs).toISOString()}'::timestamptz`;
@@ -42,7 +43,12 @@ export async function sqlOverLog(kafka: Kafka, orders: OrderTopic): Promise<Meas
       const what = `SQL, ${name}`;
       measures.push(
         { what, unit: 'ms', rounds: [ms] },
-        { what: `${what}, peak resident memory of both processes`, unit: 'MB', rounds: [peakMb], aim: { atMost: 2_048 } },
+        {
+          what: `${what}, peak resident memory of both processes`,
+          unit: 'MB',
+          rounds: [peakMb],
+          aim: { atMost: 2_048 },
+        },
       );
     }
     return measures;
@@ -80,7 +86,10 @@ async function command({ brokerList }: Kafka, statement: string) {
     }
   }, 250);
   const { stdout } = await running.finally(() => clearInterval(timer));
-  const rows = stdout.trim().split('\n').map((line) => JSON.parse(line));
+  const rows = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
   const peakMb = [...peaksKb.values()].reduce((sum, kb) => sum + kb, 0) / 1_024;
   return { rows, ms: performance.now() - startMs, peakMb };
 }

@@ -22,7 +22,10 @@ interface PgClient {
 }
 
 const pg: { Client: new (options: object) => PgClient } = createRequire(import.meta.url)('pg');
-const rightsTo = (prefix: string) => ['sql', ...['read', 'history'].map((right) => (prefix ? `${right}:*/${prefix}` : right))];
+const rightsTo = (prefix: string) => [
+  'sql',
+  ...['read', 'history'].map((right) => (prefix ? `${right}:*/${prefix}` : right)),
+];
 const columns = '_key, n, price, s, at, ok';
 
 // Two topics get the same records. Memory holds all of `whole`, on which the node or DuckDB answers. It holds only the
@@ -70,10 +73,15 @@ describe('each way of a statement, compared with PostgreSQL', function () {
 
     const folder = mkdtempSync(join(tmpdir(), 'bitacora-ways-'));
     const access = new AccessFile({ app: rightsTo(''), part: rightsTo('a') });
-    stops.push(() => rmSync(folder, { recursive: true }), () => access.remove());
+    stops.push(
+      () => rmSync(folder, { recursive: true }),
+      () => access.remove(),
+    );
     const table = { rows: 'records', types: { at: 'time' }, indexes };
     const tables = { whole: { ...table, topic: topics[0] }, cut: { ...table, topic: topics[1], memoryMax: '1MiB' } };
-    const views = { chosen: { table: 'whole', where: { ok: { $ne: false } }, fields: ['n', 'price', 's', 'at', 'ok'] } };
+    const views = {
+      chosen: { table: 'whole', where: { ok: { $ne: false } }, fields: ['n', 'price', 's', 'at', 'ok'] },
+    };
     writeFileSync(join(folder, 'tables.json'), JSON.stringify({ tables, views }));
     const port = await freePort();
     const node = await InProcessNode.start({
@@ -98,7 +106,9 @@ describe('each way of a statement, compared with PostgreSQL', function () {
       const rows = written
         .filter(({ key, row }) => key.startsWith(prefixes[user]) && !(name === 'chosen' && row.includes('"ok":false')))
         .map(({ _key, row }) => `{"_key":"${_key}","row":${row.replace('.0000005Z', 'Z')}}`);
-      const values = listed.rows.map(([field, type]) => `coalesce(j->>'${field}', j->'row'->>'${field}')::${type} "${field}"`);
+      const values = listed.rows.map(
+        ([field, type]) => `coalesce(j->>'${field}', j->'row'->>'${field}')::${type} "${field}"`,
+      );
       await theirs(`drop table if exists ${name}`);
       await theirs(`create table ${name} as select ${values} from json_array_elements($1) j`, [`[${rows}]`]);
     }

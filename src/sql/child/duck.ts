@@ -114,7 +114,11 @@ export class Duck {
     const plan = new Planner({ statement, dialect, postgres, defining: (_, work) => work() }).plan(tables);
     return shapes.map(({ name }) => {
       const wanted = plan instanceof SqlError ? undefined : plan.get(name);
-      return { table: name, range: wanted?.range, isNewestFirst: wanted !== undefined && mayHaveNewest(wanted, statement) };
+      return {
+        table: name,
+        range: wanted?.range,
+        isNewestFirst: wanted !== undefined && mayHaveNewest(wanted, statement),
+      };
     });
   }
 
@@ -151,8 +155,7 @@ export class Duck {
       },
       fork: (name) => copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal)),
       dropCopies: (kept) => copies.dropIdle(kept),
-      run: (statement, definer, open) =>
-        this.#trying(run, () => this.#run({ ...run, statement, definer }, task, open)),
+      run: (statement, definer, open) => this.#trying(run, () => this.#run({ ...run, statement, definer }, task, open)),
     });
   }
 

@@ -234,7 +234,10 @@ export class Copy {
     const taken = columns.map(({ cells }) => cells.take(rows.length || 1));
     if (rows.length > literalRowsMax) {
       const sql = `create or replace temp table ${relation} (${storedNames}) as ${rowsSql(columns)}`;
-      await connection.run(sql, taken.map((cells) => blobValue(cells)));
+      await connection.run(
+        sql,
+        taken.map((cells) => blobValue(cells)),
+      );
     } else {
       const values = columns.map(({ type, cellType = type }, i) => literalsSql(taken[i]!, cellType));
       const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} ${storedNames[i]}`)}`);

@@ -202,7 +202,10 @@ export class LogReading {
       const plan = this.#plan();
       const names = [...this.#lacking.keys()];
       const next = names.find(
-        (name) => !this.fromLog.has(name) && this.#needsLog(name, plan) && !mayHaveNewest(plan.get(name)!, this.#parts.statement),
+        (name) =>
+          !this.fromLog.has(name) &&
+          this.#needsLog(name, plan) &&
+          !mayHaveNewest(plan.get(name)!, this.#parts.statement),
       );
       if (next !== undefined) {
         this.fromLog.add(next);

@@ -113,7 +113,8 @@ export class LogTable {
   }
 
   /**
-   * Reads records only for their columns, until `isFound` says so. Returns false if `bytesMax` has ended the search. Without a `range`, it reads the whole topic, whatever --since and --until say.
+   * Reads records only for their columns, until `isFound` says so. Returns false if `bytesMax` has ended the search.
+   * Without a `range`, it reads the whole topic, whatever --since and --until say.
    */
   async search(range: TimeRange | undefined, bytesMax: number, isFound: () => boolean): Promise<boolean> {
     let bytes = 0;

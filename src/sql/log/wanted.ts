@@ -51,15 +51,15 @@ export function wantedOf(foreseen: Foreseen, tables: readonly CopiedTable[], pos
   );
 }
 
-  /**
-   * Whether the statement wants only the table's newest matches, which memory may have. Records without a timestamp may
-   * sort before those, so a statement that must be complete has to rule them out.
-   */
-  export function mayHaveNewest({ page, range }: Wanted, { records }: Statement): boolean {
-    if (!page?.isNewestFirst) return false;
-    const isBounded = Number.isFinite(range.sinceMs) || Number.isFinite(range.untilMs);
-    return records !== 'complete' || isBounded || /^[^,]* nulls last/.test(page.order);
-  }
+/**
+ * Whether the statement wants only the table's newest matches, which memory may have. Records without a timestamp may
+ * sort before those, so a statement that must be complete has to rule them out.
+ */
+export function mayHaveNewest({ page, range }: Wanted, { records }: Statement): boolean {
+  if (!page?.isNewestFirst) return false;
+  const isBounded = Number.isFinite(range.sinceMs) || Number.isFinite(range.untilMs);
+  return records !== 'complete' || isBounded || /^[^,]* nulls last/.test(page.order);
+}
 
 class Chooser {
   readonly #foreseen: Foreseen;

@@ -60,6 +60,7 @@ describe('the tools of MCP', () => {
       recordCounts: unused,
       recordsMode: 'log',
       rangeOf: unused,
+      isEmpty: unused,
       keep: unused,
     };
     const { signal } = new AbortController();
