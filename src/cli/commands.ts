@@ -6,6 +6,8 @@ import { historyCommand } from './data/history-command.ts';
 import { dataCommands } from './data/key-commands.ts';
 import { loadCommand } from './data/load/load-command.ts';
 import { mcpCommand } from './data/mcp-command.ts';
+import { diffCommand } from './data/past/diff-command.ts';
+import { undoCommand } from './data/past/undo-command.ts';
 import { queryCommand } from './data/query/query-command.ts';
 import { searchCommand } from './data/search/search-command.ts';
 import { sqlCommand } from './data/sql/sql-command.ts';
@@ -44,6 +46,8 @@ const tools: readonly Command[] = [
   searchCommand,
   sqlCommand,
   historyCommand,
+  diffCommand,
+  undoCommand,
   typesCommand,
   loadCommand,
   dumpCommand,

@@ -47,13 +47,9 @@ export class NodeStream {
         this.#hasConnected = true;
         isLost = false;
         this.#events.opened?.(response);
-        let rest = '';
-        for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+        for await (const lines of linesOf(response)) {
           silence.refresh();
           backoff.reset();
-          const lines = chunk.split('\n');
-          lines[0] = rest + lines[0];
-          rest = lines.pop()!;
           yield* lines.filter((line) => line.startsWith('{'));
         }
       } catch (error) {
@@ -67,5 +63,16 @@ export class NodeStream {
       isLost = true;
       await sleep(backoff.nextMs(), undefined, { signal: stop }).catch(() => undefined);
     }
+  }
+}
+
+/** Yields the lines that each piece of a response's body completes. */
+export async function* linesOf(response: Response): AsyncGenerator<string[], void> {
+  let rest = '';
+  for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+    const lines = chunk.split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop()!;
+    yield lines;
   }
 }

@@ -20,6 +20,7 @@ import {
   type WrittenRecord,
   writeName,
 } from '../table/protocol/operation.ts';
+import { isContentType } from '../table/write/write-checks.ts';
 import type { RawAnswer } from './peer-answer.ts';
 import { fromJson, toJson } from './plain-data.ts';
 
@@ -157,9 +158,7 @@ function parseWrite(write: unknown): OwnedWrite | undefined {
     beatsMs,
   } = (write ?? {}) as Fields;
   const isValue = value === undefined || typeof value === 'string';
-  const isType =
-    contentType === undefined || (typeof contentType === 'string' && /^[\x20-\x7e]{1,256}$/.test(contentType));
-  if (typeof key !== 'string' || !isValue || !isType) return undefined;
+  if (typeof key !== 'string' || !isValue || !isContentType(contentType)) return undefined;
   if (expiresAtMs !== undefined && !isCount(expiresAtMs)) return undefined;
   const condition = conditionOf(onlyIf);
   const headers = fromJson(given);

@@ -2,6 +2,7 @@ import { prefixesOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { fits } from '../runtime/wildcards.ts';
 import {
+  type LogLimits,
   type LogListener,
   type LogRequest,
   type LogResult,
@@ -33,8 +34,8 @@ export async function queryLog(
   { names, request }: LogQuestion,
   listener: LogListener,
 ): Promise<LogResult> {
-  const { unopened, logLimits } = tables;
-  if (logLimits === undefined) throw new BitacoraError('path_not_found', 'This server runs no queries over the log.');
+  const { unopened } = tables;
+  const logLimits = limitsOfLog(tables);
   const sources = (await matchingNames(tables, login, names)).map((name): NamedSource => {
     return unopened ? { name, open: (signal) => unopened.openLog(name, signal) } : login.named(name, 'history').log;
   });
@@ -44,6 +45,11 @@ export async function queryLog(
   } finally {
     release?.();
   }
+}
+
+export function limitsOfLog({ logLimits }: Tables): LogLimits {
+  if (logLimits === undefined) throw new BitacoraError('path_not_found', 'This server runs no queries over the log.');
+  return logLimits;
 }
 
 /** Returns the names of the tables whose history the client may see. */

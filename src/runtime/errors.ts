@@ -133,6 +133,11 @@ export const errorTable = {
     title: 'The changes since this position are no longer available',
     cure: 'Forget all entries, and watch again with `initial=true` and without `Last-Event-ID`. Send a query over the log again without `after`.',
   },
+  past_unknown: {
+    status: 410,
+    title: 'The log no longer tells what the row was',
+    cure: 'Use a backup. To [keep the past](UNDO.md#keep-the-past), set `min.compaction.lag.ms`.',
+  },
   headers_gone: {
     status: 410,
     title: 'Kafka has deleted the record, so its headers are lost',
@@ -279,6 +284,16 @@ export const errorTable = {
     status: 422,
     title: 'The query takes too long',
     cure: 'Add the [index](QUERIES.md#indexes) that `detail` names, or raise `READ_TIMEOUT_MS`.',
+  },
+  past_too_large: {
+    status: 422,
+    title: 'The changes or the log of the table exceed a limit',
+    cure: 'Narrow the range; `detail` names the [limit](UNDO.md#limits).',
+  },
+  moment_unclear: {
+    status: 422,
+    title: 'The timestamps of records contradict the time',
+    cure: 'Give the undo a [position](UNDO.md#moments); `detail` has two candidates.',
   },
   too_many_groups: {
     status: 422,

@@ -1,4 +1,5 @@
 import { plain, type TableFormat } from '../formats/format.ts';
+import { isCompacted } from '../kafka/follow/retention.ts';
 import type { HeaderList } from '../kafka/log.ts';
 import { Relations } from '../query/include-plan.ts';
 import type { NamedView } from '../query/named-view.ts';
@@ -112,6 +113,7 @@ export class Table implements Service {
   /** The columns. They exist only if `indexes` does. */
   readonly columns: Columns | undefined;
   readonly history: History;
+  readonly log: TableLog['log'];
   readonly openLog: TableParts['openLog'];
   readonly recordsAuthors: boolean;
   /** Whether SQL takes a value that does not fit its declared type for NULL. */
@@ -177,6 +179,7 @@ export class Table implements Service {
       allowance: parts.memory?.queries.local ?? new Allowance(),
     };
     this.history = new History({ ...parts, reads, finder: keys, hasGzip: format.names.value === 'gzip' });
+    this.log = log;
     this.openLog = parts.openLog;
     this.hasStrictColumns = parts.strictColumns ?? false;
     this.recordsAuthors = parts.recordsAuthors ?? false;
@@ -341,6 +344,12 @@ export class Table implements Service {
    */
   get completeSince(): string | undefined {
     return this.#parts.window?.completeSince;
+  }
+
+  /** Whether this is a table of records whose topic Kafka compacts, so that it may lack overwritten records. */
+  get hasCompactedRecords(): boolean {
+    const { topic } = this.replica;
+    return this.kind.hasRecords === true && topic !== undefined && isCompacted(topic);
   }
 
   get isCutByAge(): boolean {

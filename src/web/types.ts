@@ -412,6 +412,8 @@ interface Page {
    * member.
    */
   readonly completeSince?: string;
+  /** This is set for a table of records whose topic Kafka compacts, so that overwritten records may be missing. */
+  readonly compacted?: true;
 }
 
 /** The result of the query `Q`. */

@@ -9,6 +9,8 @@ import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from '../prin
 import { escaped, printableJson } from '../print/escapes.ts';
 import { duration } from '../value-types.ts';
 import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
+import { readAsOf } from './past/as-of.ts';
+import { moment, momentForms } from './past/request.ts';
 import { watchCommand } from './watch-command.ts';
 
 interface ScanPageJson {
@@ -28,20 +30,32 @@ const getCommand = command({
   path: ['get'],
   summary: 'print the value of a key',
   takes: 'KEY',
-  flags: { include: includeFlag, ...nodeFlags },
+  flags: {
+    include: includeFlag,
+    asOf: { type: moment, help: `Print the value that the key had at this moment: ${momentForms}.` },
+    ...nodeFlags,
+  },
   notes: [
     'Exit code 1 means that the key has no value; 3 means that the node could not tell.',
     'A terminal gets escapes such as \\u001b for control characters, except line feeds and tabs. A pipe or a file gets the bytes as they are.',
     '--include prints JSON as --json does, with the related rows in "included".',
+    'With --as-of, the node reads the whole topic. A token needs the right history or admin.',
   ],
   examples: [
     'bitacora get city',
     'bitacora get photo > photo.jpg',
+    'bitacora get city --as-of 2h',
     'bitacora get 42 --table orders --include customer,lines',
   ],
   async run({ flags, positionals: [key] }, { output, note }) {
     const include = includeOf(flags.include)?.parameter;
-    const json = await askNode(flags, { query: { key, include } }).catch((error) => {
+    if (include !== undefined && flags.asOf !== undefined)
+      throw new UsageError('--include and --as-of exclude each other');
+    const read =
+      flags.asOf === undefined
+        ? askNode(flags, { query: { key, include } })
+        : readAsOf(flags, { key, asOf: flags.asOf }, note);
+    const json = await read.catch((error) => {
       throw explainInclude(flags, error);
     });
     if (flags.json || include !== undefined) {

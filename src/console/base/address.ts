@@ -25,13 +25,16 @@ const names = [
   'sql',
   'log',
   'topics',
+  'author',
+  'header',
   ...settingNames,
 ] as const;
 
 /**
  * The parsed address. `columns` lists the fields with cards, `fields` the shown columns,
  * `time` is the field of the histogram, and `every` is the length of its bars. `log` is set if the rows
- * are to come from the log, and `topics` has the names that the Search page reads.
+ * are to come from the log, and `topics` has the names that the Search page reads. On the page Changes, `time` is
+ * set if the page shows the past, and `author` and `header` narrow that.
  */
 export type Place = Record<'table' | (typeof names)[number], string>;
 

@@ -1,4 +1,4 @@
-import { type Place, unfiltered } from '../base/address.ts';
+import { addressOf, type Place, unfiltered } from '../base/address.ts';
 import type { WatchEvent } from '../base/api.ts';
 import { eventsMax, watch } from '../base/api.ts';
 import { cellsOf, recordKey, recordTime } from '../base/cells.ts';
@@ -12,6 +12,7 @@ import { fieldView } from '../base/value.ts';
 import { entryTable, moveFocus, toolbar } from '../rows/list.ts';
 import { readAll, readPage } from '../rows/query.ts';
 import { recordKeyView, timeLabel } from '../rows/rows.ts';
+import { differenceView } from './difference.ts';
 
 /** An event in the list. `difference` draws the fields that it has changed. */
 interface Change extends WatchEvent, Row {
@@ -20,7 +21,12 @@ interface Change extends WatchEvent, Row {
 
 /** Limits the earlier values that the page keeps to compare events with. */
 const knownMax = { rows: 10_000, characters: 4_000_000 };
-const fieldsMax = 20;
+const pastRanges = {
+  '': 'as they come',
+  'now-1h': 'of the last hour',
+  'now-24h': 'of 24 hours',
+  'now-7d': 'of 7 days',
+};
 
 export class ChangesPage {
   readonly host: Host;
@@ -34,6 +40,8 @@ export class ChangesPage {
   knownCharacters = 0;
   wasReset = false;
   problem: Error | undefined;
+  /** This is set if the address asks for the past, once the code for that has been loaded. */
+  past: { view: () => Child[] } | undefined;
 
   leave = new AbortController();
   drawing: ReturnType<typeof setTimeout> | undefined;
@@ -41,13 +49,37 @@ export class ChangesPage {
   constructor(host: Host, place: Place) {
     this.host = host;
     this.place = place;
-    if (host.table() === undefined || may(host.table(), 'read')) follow(this);
+    if (place.time !== '') void openPast(this);
+    else if (host.table() === undefined || may(host.table(), 'read')) follow(this);
   }
 
   close() {
     this.leave.abort();
     clearTimeout(this.drawing);
   }
+}
+
+async function openPast(page: ChangesPage) {
+  try {
+    const { PastPage } = await import('./past.ts');
+    if (!page.leave.signal.aborted) page.past = new PastPage(page.host, page.place, page.leave.signal);
+  } catch (error) {
+    page.problem = error as Error;
+  }
+  page.host.render();
+}
+
+/** Returns the links between the live changes and the past. */
+function pastLinks({ host, place }: ChangesPage) {
+  const table = host.table();
+  if (!may(table, 'history') || table?.rows === 'records') return undefined;
+  const links = Object.entries(pastRanges).map(([from, text]) => {
+    const range = from === '' ? {} : { time: encodeURIComponent(recordTime), from, to: 'now' };
+    const href = addressOf('changes', { table: place.table, prefix: place.prefix, zone: place.zone, ...range });
+    const isCurrent = from === '' ? place.time === '' : place.from === from && place.to === 'now';
+    return h('a', { href, 'aria-current': isCurrent && 'true' }, text);
+  });
+  return h('p.prefixes', { id: 'past-links' }, 'Show the changes', links);
 }
 
 function follow(page: ChangesPage) {
@@ -122,14 +154,8 @@ function compare(page: ChangesPage, event: Change) {
   remember(page, { ...event, fields: after });
   const names = changedNames(before, after);
   if (names.length === 0) return;
-  const side = (tag: string, json: string | undefined) =>
-    json === undefined ? h('i.muted', 'none') : h(tag, json.length > 200 ? `${json.slice(0, 200)}…` : json);
-  event.difference = () => [
-    ...names
-      .slice(0, fieldsMax)
-      .map((name) => h('div', h('b', name), ' ', side('del', before?.get(name)), ' → ', side('ins', after?.get(name)))),
-    names.length > fieldsMax && h('div.muted', `and ${names.length - fieldsMax} more`),
-  ];
+  event.difference = () =>
+    differenceView(names.map((name) => ({ name, before: before?.get(name), after: after?.get(name) })));
 }
 
 export function changesView(page: ChangesPage) {
@@ -144,10 +170,16 @@ export function changesView(page: ChangesPage) {
     ? 'Waiting for records. They appear here as soon as somebody produces one.'
     : 'Waiting for changes. They appear here as soon as somebody writes or deletes a key.';
   const address = (key: string) => `#/keys/${place.table}?key=${key}`;
-  return [
+  const isPast = place.time !== '';
+  const head = [
     h('h1.hidden', 'Changes'),
-    ...toolbar('changes', host, place, button('Pause', toggle, { 'aria-pressed': String(isPaused) })),
+    ...toolbar('changes', host, place, !isPast && button('Pause', toggle, { 'aria-pressed': String(isPaused) })),
+    pastLinks(page),
     problem !== undefined && h('p.problem', { id: 'watch-problem', role: 'alert' }, problem.message),
+  ];
+  if (isPast) return [...head, ...(page.past?.view() ?? [])];
+  return [
+    ...head,
     wasReset &&
       h('p.hint', { role: 'status' }, 'The list began again: the table was replaced, or changes were missed.'),
     changes.length > 0 && (isRecords ? recordTable : entryTable)(changes, address, host.context()),

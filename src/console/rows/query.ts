@@ -93,7 +93,7 @@ export function midnightNote({ filter }: Place, { table, zone }: Context) {
 }
 
 /** Translates the filter bar to JSON. Times without an offset are in the page's zone. Throws on a syntax error. */
-function whereOf({ filter }: Place, { table, zone }: Context) {
+export function whereOf({ filter }: Place, { table, zone }: Context) {
   return jsonOf(keyText(filter), (field, json) => {
     if (zone.name === 'UTC' || !isTimeField(table, field)) return json;
     return json.replace(/"(\d{4}-\d\d-\d\d([T ][\d:.]+)?)"/g, (quoted, text, clock) => {

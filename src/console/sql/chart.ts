@@ -4,8 +4,8 @@ import { h, show, svg } from '../base/dom.ts';
 import { timeOf, utc, type Zone } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
 import { roundUp } from '../overview/charts.ts';
+import { tickText } from '../rows/timeline/plot.ts';
 import { edgesOf, stepFor } from '../rows/timeline/time-counts.ts';
-import { tickText } from '../rows/timeline/timeline-view.ts';
 import { hasZone, isNumber, isTime, type Result } from './requests.ts';
 
 interface Point {

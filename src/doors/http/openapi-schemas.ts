@@ -1,4 +1,5 @@
 import { hintCodes } from '../../query/hints/field-check.ts';
+import { changeKinds, noteCodes, undoActions } from '../../query/past.ts';
 import { errorTable } from '../../runtime/errors.ts';
 import { gapCodes } from '../../table/log/log-query.ts';
 import { batchKeysMax } from './handlers/batch-body.ts';
@@ -37,6 +38,7 @@ const completeSince = {
   type: 'string',
   description: 'A table of records has all records since this time, or since the `beginning` of its topic.',
 };
+const compacted = { ...boolean, description: 'Kafka compacts the topic, so overwritten records may be missing.' };
 const base64 = choice('base64');
 const key = { key: string, 'keyEncoding?': base64 };
 const topic = {
@@ -55,6 +57,31 @@ const decoded = {
   }),
   'decodeError?': { ...string, description: 'Why the value is not in the format of the table.' },
   'unavailable?': object({ fields: { type: 'array', items: string }, advice: string }),
+};
+const moment = { ...string, description: 'A time, a duration that counts back from now, or a position.' };
+const cut = object({ position: string, 'time?': string, 'earliest?': string, 'latest?': string });
+const bar = object({ fromMs: long, toMs: long, writes: long });
+const tallies = listOf(object({ name: string, rows: long }));
+const pastValue = {
+  value: stored,
+  'encoding?': base64,
+  ...decoded,
+  partition: integer,
+  offset: long,
+  timestamp: long,
+  ...origin,
+  'author?': string,
+};
+const diffMembers = {
+  since: moment,
+  'until?': moment,
+  'prefix?': string,
+  'prefixEncoding?': base64,
+  'author?': string,
+  'headers?': listOf(object({ name: string, 'value?': string })),
+  'where?': { ...anyObject, description: 'A filter that a row must match before or after.' },
+  'limit?': { ...integer, description: 'The most rows to list of each kind, 100 by default.' },
+  'bars?': { ...integer, description: 'The most bars of the histogram, 60 by default.' },
 };
 const problem = { status: integer, code: choice(...Object.keys(errorTable)), detail: string };
 const troubles = listOf(
@@ -252,6 +279,7 @@ export const schemas = {
     'notJson?': long,
     'hints?': hints,
     'completeSince?': completeSince,
+    'compacted?': compacted,
   }),
   Query: object({
     ...queryMembers,
@@ -274,6 +302,7 @@ export const schemas = {
     examined: long,
     'notJson?': long,
     'completeSince?': completeSince,
+    'compacted?': compacted,
     'hints?': hints,
     'types?': { ...mapOf(listOf(string)), description: 'Only with `types`: what schemas declare for each field.' },
   }),
@@ -308,8 +337,52 @@ export const schemas = {
       ...logTotals,
       complete: { type: 'boolean', description: 'Whether the query has read all its offsets, and has missed nothing.' },
       gaps: listOf(object({ code: { ...string, enum: gapCodes }, 'table?': string, message: string })),
-      tables: listOf(open({ table: string, covered: listOf(object({ partition: integer, from: long, to: long })) })),
+      tables: listOf(
+        open({
+          table: string,
+          'compacted?': compacted,
+          covered: listOf(object({ partition: integer, from: long, to: long })),
+        }),
+      ),
       'after?': string,
+    }),
+    'error?': object(problem),
+  }),
+  PastValue: object({ ...key, ...pastValue, 'topic?': topic, asOf: cut, 'warning?': string }),
+  DiffQuery: object(diffMembers),
+  UndoQuery: object({
+    ...diffMembers,
+    'write?': { ...boolean, description: 'Write the plan. `since` and `until` must then be its positions.' },
+    'deleteAdded?': { ...boolean, description: 'Also delete the rows that have no earlier record.' },
+    'ifRecords?': { ...long, description: 'The `earlierRecords` of the plan. `write` with `deleteAdded` needs it.' },
+  }),
+  DiffLine: object({
+    'progress?': object({ stage: choice('reading', 'writing'), done: long, total: long }),
+    'writes?': object({ bars: listOf(bar), 'burst?': bar }),
+    'row?': object({
+      ...key,
+      change: choice(...changeKinds),
+      'action?': choice(...undoActions),
+      'error?': object({ code: string, detail: string }),
+      'authors?': listOf(string),
+      'before?': object(pastValue),
+      'after?': object(pastValue),
+      'fields?': listOf(object({ name: string, 'before?': {}, 'after?': {} })),
+    }),
+    'result?': object({
+      since: cut,
+      until: cut,
+      counts: mapOf(long),
+      unproven: { ...long, description: 'The added rows that have no earlier record.' },
+      fields: tallies,
+      authors: tallies,
+      compacted,
+      hasLostRecords: boolean,
+      notes: listOf(object({ code: choice(...noteCodes), message: string })),
+      'actions?': mapOf(long),
+      'earlierRecords?': long,
+      'addsOwners?': boolean,
+      'written?': object({ since: string, until: string }),
     }),
     'error?': object(problem),
   }),

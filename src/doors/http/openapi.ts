@@ -42,6 +42,8 @@ export function openApi(version: string, valueBytesMax: number): Json {
     query: { required: true, description: 'What to find.', content: jsonContent('Query') },
     queries: { required: true, description: 'The queries by their names.', content: jsonContent('LiveQueries') },
     log: { required: true, description: 'What to find, and where.', content: jsonContent('LogQuery') },
+    diff: { required: true, description: 'The range, and the rows in it.', content: jsonContent('DiffQuery') },
+    undo: { required: true, description: 'The range, and the rows in it.', content: jsonContent('UndoQuery') },
     sql: {
       required: true,
       description: 'The statement. A body of text is the statement alone.',
@@ -274,6 +276,15 @@ const results: Readonly<Record<ResultName, Result>> = {
       200: {
         description: 'Lines of entries and of progress, and a last line with the result or an error.',
         content: { 'application/x-ndjson': schemaOf('LogLine') },
+      },
+    },
+  },
+  pastValue: { responses: { 200: { description: 'The value at that moment.', content: jsonContent('PastValue') } } },
+  diffLines: {
+    responses: {
+      200: {
+        description: 'Lines of progress, of the histogram and of rows, and a last line with the result or an error.',
+        content: { 'application/x-ndjson': schemaOf('DiffLine') },
       },
     },
   },

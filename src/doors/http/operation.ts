@@ -85,6 +85,8 @@ export type BodyKind =
   | 'query'
   | 'queries'
   | 'log'
+  | 'diff'
+  | 'undo'
   | 'sql'
   | 'mcp';
 
@@ -101,6 +103,8 @@ export type ResultName =
   | 'changes'
   | 'results'
   | 'logLines'
+  | 'pastValue'
+  | 'diffLines'
   | 'rows'
   | 'sqlTables'
   | 'rehomed';

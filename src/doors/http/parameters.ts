@@ -92,6 +92,7 @@ export const include = text(
 export const queryLimit = integer('The most entries to return, 100 by default. A page may have fewer.', scanLimitMax);
 export const queryAfter = text('The `after` of the previous page.');
 export const versionLimit = integer('The most versions to return. A page may have fewer, or none.', 1_000, 20);
+export const asOf = text('Required: a time, a duration that counts back from now, or a position such as `0:41,1:7`.');
 export const withBytes = flag('Also return each value as it is stored, in base64.');
 export const withTypes = flag('Also return the types that the schemas of the returned rows give their fields.');
 export const count = flag('Count the matches, and return none.');

@@ -6,6 +6,7 @@ import { showHistory } from './handlers/history.ts';
 import { streamResults } from './handlers/live.ts';
 import { logBodyLimit, streamLog } from './handlers/log.ts';
 import { mcpBodyLimit, serveMcp } from './handlers/mcp.ts';
+import { showPast, streamDiff, streamUndo } from './handlers/past.ts';
 import { groupsLimit, holdKeys, writeAsOwner } from './handlers/peers.ts';
 import { queryBodyLimit, queryByBody, queryByParameters } from './handlers/query.ts';
 import { peekKey, readKey } from './handlers/read.ts';
@@ -19,6 +20,7 @@ import { deleteKey, patchKey, putKey } from './handlers/write.ts';
 import { type BodyKind, operation, type Routes, tableOperation } from './operation.ts';
 import {
   after,
+  asOf,
   asWritten,
   atomic,
   consistency,
@@ -85,6 +87,15 @@ const query = {
   ],
 } as const;
 
+const pastErrors = [
+  'past_too_large',
+  'too_many_log_queries',
+  'position_gone',
+  'not_caught_up',
+  'schema_unavailable',
+  'log_unavailable',
+  'log_rejected',
+] as const;
 const sqlErrors = [
   'sql_limit_exceeded',
   'sql_unsupported',
@@ -334,6 +345,42 @@ export const routes: Routes = {
       handle: showHistory,
     }),
   },
+  '/rpc/past': {
+    GET: tableOperation({
+      id: 'getPast',
+      summary: 'Reads the value that a key had at a moment, from Kafka.',
+      needs: 'history',
+      query: new Query({ table, key, asOf }),
+      returns: 'pastValue',
+      errors: ['key_not_found', 'key_reserved', 'past_unknown', ...pastErrors],
+      handle: showPast,
+    }),
+  },
+  '/rpc/diff': {
+    POST: tableOperation({
+      id: 'diff',
+      summary: 'Compares the rows of a table at two moments, and streams the differences.',
+      needs: 'history',
+      query: new Query({ table }),
+      body: 'diff',
+      returns: 'diffLines',
+      errors: ['request_malformed', ...pastErrors],
+      handle: streamDiff,
+    }),
+  },
+  '/rpc/undo': {
+    POST: tableOperation({
+      id: 'undo',
+      summary: 'Plans to put back the rows that have changed between two moments, or does it.',
+      // The handler checks the right `write` too.
+      needs: 'history',
+      query: new Query({ table }),
+      body: 'undo',
+      returns: 'diffLines',
+      errors: ['request_malformed', 'moment_unclear', 'read_only', 'topic_unusable', 'swap_in_progress', ...pastErrors],
+      handle: streamUndo,
+    }),
+  },
   '/rpc/rehome': {
     POST: tableOperation({
       id: 'rehome',
@@ -407,6 +454,8 @@ export function bodyLimitsFor(valueBytesMax: number): Record<BodyKind, BodyLimit
     query: queryBodyLimit,
     queries: queryBodyLimit,
     log: logBodyLimit,
+    diff: logBodyLimit,
+    undo: logBodyLimit,
     sql: sqlBodyLimit,
     mcp: mcpBodyLimit,
   };

@@ -61,9 +61,11 @@ export function ageFields(table: Pick<Table, 'staleMs' | 'completeSince'>, stale
   return staleMs === undefined ? since : `${since}Bitacora-Stale-Ms: ${staleMs}\r\n`;
 }
 
-/** Returns the JSON member `completeSince` with a comma before it, or nothing if the table has no such time. */
-export function sinceMember({ completeSince }: Pick<Table, 'completeSince'>): string {
-  return completeSince === undefined ? '' : `,"completeSince":"${completeSince}"`;
+/** Returns the JSON members that say what a table of records may lack, each with a comma before it. */
+export function sinceMember(table: Pick<Table, 'completeSince' | 'hasCompactedRecords'>): string {
+  const { completeSince } = table;
+  if (completeSince === undefined) return '';
+  return `,"completeSince":"${completeSince}"${table.hasCompactedRecords ? ',"compacted":true' : ''}`;
 }
 
 /**

@@ -44,6 +44,10 @@ export function policiesOf({ cleanupPolicy = '' }: TopicDescription): string[] {
   return cleanupPolicy.toLowerCase().match(/[^\s,]+/g) ?? [];
 }
 
+export function isCompacted(description: TopicDescription): boolean {
+  return policiesOf(description).includes('compact');
+}
+
 /** Returns the topic's retention limits, or undefined if it has none or this user may not read its settings. */
 export function retentionOf(description: TopicDescription): Retention | undefined {
   const { retentionMs: ms = defaultRetentionMs, retentionBytes: bytes = -1 } = description;

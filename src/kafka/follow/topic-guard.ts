@@ -147,14 +147,14 @@ export function topicFaults(
       { affectsReads: true },
     );
   }
-  if (minCompactionLagMs > dayMs) {
+  if (minCompactionLagMs > 7 * dayMs) {
     fault(
       `min.compaction.lag.ms=${minCompactionLagMs}`,
       `Kafka keeps overwritten values for at least ${Math.round(minCompactionLagMs / dayMs)} days, and a node without a snapshot reads them all`,
       'min.compaction.lag.ms=0',
       {
         advice:
-          'Keep the setting if anybody needs these values as the history of keys, or if the topic is not yours. ' +
+          'Keep the setting if anybody needs these values for the history of keys or for an undo, or if the topic is not yours. ' +
           `To let Kafka remove them for good, run ${alter(topic, 'min.compaction.lag.ms=0')}.`,
         affectsReads: true,
       },

@@ -2,12 +2,14 @@ import type { TableFormat } from '../../formats/format.ts';
 import type { NamedView } from '../../query/named-view.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { OtherTables } from '../include/includes.ts';
+import type { LogLimits } from '../log/limits.ts';
 import type { NamedSource } from '../log/source.ts';
 import { type Client, Rights } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
 import { FeedApi } from './feeds.ts';
 import { FollowApi } from './followed-rows.ts';
+import { PastApi } from './past.ts';
 import { PeerApi } from './peer-api.ts';
 import { QueryApi } from './queries.ts';
 import { ReadApi } from './reads.ts';
@@ -28,6 +30,7 @@ export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { FeedBatch, FeedFacts, FeedPoint, FeedState, FoundRows, RowFeed } from './feeds.ts';
 export { type FollowedRows, noRowId, type RowPage } from './followed-rows.ts';
 export type { LogBatch, LogFeed, LogSelection } from './log-feed.ts';
+export type { ChangedRow, DiffRequest, Moment, PastListener, PastRecord } from './past.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
 export type { RowBatch } from './row-batch.ts';
 export { type SampledRow, type TableSample, tableSample } from './sample.ts';
@@ -42,7 +45,14 @@ export type { Client };
  */
 export type TableFacts = Pick<
   Table,
-  'shard' | 'staleMs' | 'completeSince' | 'isCutByAge' | 'isPartitionerFollowed' | 'hasOwners' | 'hasKeysByValue'
+  | 'shard'
+  | 'staleMs'
+  | 'completeSince'
+  | 'isCutByAge'
+  | 'hasCompactedRecords'
+  | 'isPartitionerFollowed'
+  | 'hasOwners'
+  | 'hasKeysByValue'
 >;
 
 /**
@@ -115,6 +125,11 @@ export class TableApi {
       return { ...table.openLog(), ...own };
     };
     return { name: this.name, open };
+  }
+
+  /** Returns the table's past. `limits` are those of the process's queries over the log. */
+  past(limits: LogLimits): PastApi {
+    return new PastApi(this.#rights, limits);
   }
 
   get watches(): WatchApi {

@@ -12,6 +12,7 @@ import { errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
+import { isFrom, type Revival, writtenSince } from '../write/revive.ts';
 import { checkHash, checkSchema, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
 import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
@@ -183,6 +184,25 @@ export class WriteApi extends ApiGroup {
     const check = ([row]: readonly Row[]): void => patch && this.rights.check('read', row!.key);
     const changes = [{ key, effect: 'change', onlyIf } as const];
     return table.keys.write(this.#withRights({ changes, wait, check, make, recordsOf: () => [] }));
+  }
+
+  /**
+   * Gives a value to a row that has none, and has had no record from the position `quietFrom` on. Rejects with
+   * `condition_failed` otherwise.
+   */
+  async revive(write: Omit<Revival, 'buried' | 'beatsMs'>, wait: Wait): Promise<Written> {
+    const { keys, writes } = this.table;
+    const make = async ([plan]: readonly WritePlan[], rows?: RowTerms): Promise<Written> => {
+      const { key, beatsMs, buried = [] } = plan!;
+      const executed = await this.#execute(writes.revival, { ...write, key, beatsMs, buried }, wait, rows);
+      return writtenOf(executed.records[0]!, executed);
+    };
+    // The owner sees only the spellings in its own partition.
+    const check = ([row]: readonly Row[]): void => {
+      if (row!.spellings.some(({ copy }) => isFrom(copy, write.quietFrom))) throw writtenSince();
+    };
+    const changes = [{ key: write.key, effect: 'put', onlyIf: 'absent' } as const];
+    return keys.write(this.#withRights({ changes, wait, check, make, recordsOf: () => [] }));
   }
 
   /**

@@ -9,12 +9,13 @@ import type { Spelled } from '../index/spelled.ts';
 import type { KeyRules } from '../key-limits.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
-import { type Authorship, isOwnHeader, type KeyRecord } from '../protocol/records.ts';
+import { type Authorship, isOwnHeader } from '../protocol/records.ts';
 import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { inSlices } from '../slices.ts';
 import type { View } from '../view.ts';
 import { bytesOfHeaders, checkWrittenKey } from '../write/write-checks.ts';
+import { asApplied } from './as-applied.ts';
 import { badCursor, type Cursor, formatCursor, parseCursor, searchName } from './cursor.ts';
 import { type FoundRecord, matchesOf, PartitionSearch } from './partition-search.ts';
 import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
@@ -121,7 +122,7 @@ export class History {
         ...record,
         headers: record.headers.filter(([header]) => !isOwnHeader(header, this.#parts)),
         ...verdictOn(record, contest),
-        ...(await this.#asApplied(record)),
+        ...(await asApplied(replica.kind, record)),
       })),
       after: left() === 0 ? undefined : formatCursor(name, { places, hasHoles }),
       searched: { offsets: leftBefore - left(), offsetsLeft: left() },
@@ -207,22 +208,5 @@ export class History {
       return { below: partition === only?.partition ? Math.min(end, only.offset + 1) : end, latestMs };
     });
     return { places, hasHoles: false };
-  }
-
-  /** Returns the record's value as the table would store it. */
-  async #asApplied(record: KeyRecord): Promise<Pick<KeyVersion, 'value' | 'contentType' | 'isDeletion'>> {
-    const { value, contentType } = record;
-    const { decoding, kept } = this.#parts.replica.kind;
-    if (value === null || decoding === undefined) return { value, contentType, isDeletion: value === null };
-    const latin1 = value.toString('latin1');
-    await decoding.format.prepare?.(latin1, contentType);
-    if (kept !== undefined && decoding.format.lacksSchema?.(latin1, contentType)) {
-      const detail = 'The registry has not returned the schema of a version. Try again later.';
-      throw new BitacoraError('schema_unavailable', detail);
-    }
-    const row = decoding.rowOf(value, contentType);
-    if (kept === undefined) return { value, contentType, isDeletion: row !== 'row' };
-    if (typeof row === 'string') return { value: null, contentType: undefined, isDeletion: true };
-    return { value: Buffer.from(row.value), contentType: row.note, isDeletion: false };
   }
 }

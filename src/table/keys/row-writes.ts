@@ -270,8 +270,9 @@ export abstract class RowWrites extends Keys {
       throw new BitacoraError('log_unavailable', detail, { cause: error });
     });
     const latestMs = tombstones.reduce((ms, each) => Math.max(ms, rankMs(each?.timestampMs ?? 0)), 0);
+    const buried = tombstones.flatMap((each) => (each ? { partition: each.partition, offset: each.offset } : []));
     const plans = planned.map((plan) =>
-      plan.before.length === 0 ? plan : { ...plan, beatsMs: Math.max(plan.beatsMs!, latestMs) },
+      plan.before.length === 0 ? plan : { ...plan, buried, beatsMs: Math.max(plan.beatsMs!, latestMs) },
     );
     return { plans, hasChanged: tombstones.includes(undefined) };
   }

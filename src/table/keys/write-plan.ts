@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
 import { holdsValue, type Spelled } from '../index/spelled.ts';
-import type { Condition, OwnedWrite } from '../protocol/operation.ts';
+import { type Condition, impossible, type OwnedWrite, type Version } from '../protocol/operation.ts';
 import { ownElsewhere, type Row } from './row.ts';
 
 /** Describes what a write does to a row, as far as that matters to the row's other spellings. */
@@ -32,6 +32,8 @@ export interface WritePlan {
    * tombstone that came after a new value would hide it.
    */
   readonly before: readonly Spelled[];
+  /** The tombstones for `before`, once they have been written. */
+  readonly buried?: readonly Version[];
   /** The spelling under which the client's value or deletion is written. */
   readonly key: Buffer;
   /** The condition under which the client's value or deletion is written. */
@@ -51,11 +53,6 @@ export interface WritePlan {
   readonly refusal: BitacoraError | undefined;
 }
 
-/**
- * A condition that always fails, because no key has this version. It is used for a write that must be refused, so that
- * the owner refuses it with an error that names the key's present version.
- */
-const impossible: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 const none: readonly Spelled[] = [];
 
 /**

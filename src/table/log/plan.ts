@@ -1,4 +1,4 @@
-import { DamagedBatchError, type PartitionEnds } from '../../kafka/log.ts';
+import { DamagedBatchError, type PartitionEnds, type TopicDescription } from '../../kafka/log.ts';
 import { type OffsetRange, PartitionReader, type ReadableLog } from '../../kafka/read/partition-reader.ts';
 import { neededBy } from '../../query/expr.ts';
 import type { Filter } from '../../query/filter.ts';
@@ -20,6 +20,8 @@ const lookBytes = 64 * 1024;
 
 export interface PlanOptions {
   readonly log: LogSource['log'];
+  /** The topic's description, if the caller has it. */
+  readonly topic?: TopicDescription;
   /** Fetches from `log`, and counts the fetched bytes against the query's limits on bytes and on their rate. */
   readonly limited: ReadableLog;
   /** No earlier record can match. */
@@ -36,7 +38,7 @@ export interface PlanOptions {
 /** Finds the offsets to read in each partition. They end at the latest where the partitions end now. */
 export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
   const { log, sinceMs, untilMs, endsMax, nowMs } = options;
-  const topicId = await topicIdOf(log);
+  const { topicId = '' } = options.topic ?? (await describeTopic(log));
   const ends = await log.ends();
   const starts = await offsetsSince(log, ends, sinceMs);
   const beyondMs = untilMs !== undefined && untilMs + slackMs < nowMs ? untilMs + slackMs : undefined;
@@ -58,10 +60,10 @@ export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
 }
 
 /** Throws `table_unknown` if the topic does not exist. */
-export async function topicIdOf(log: LogSource['log']): Promise<string> {
+export async function describeTopic(log: LogSource['log']): Promise<TopicDescription> {
   const description = await log.describe();
   if (description === undefined) throw new BitacoraError('table_unknown', 'The topic does not exist.');
-  return description.topicId ?? '';
+  return description;
 }
 
 /** Returns the time before which the filter matches no record, or undefined if it names none. */
@@ -74,7 +76,7 @@ export function lowerBoundMsOf({ expr }: Filter): number | undefined {
 }
 
 /** Returns the offset in each partition before which all records are earlier than the time. */
-async function offsetsSince(
+export async function offsetsSince(
   log: LogSource['log'],
   ends: readonly PartitionEnds[],
   timeMs: number | undefined,

@@ -34,6 +34,8 @@ export interface TopicReport {
   /** Offsets that retention deleted before the query reached them. */
   readonly lost: number;
   readonly stoppedAtUntil: boolean;
+  /** This is set if Kafka compacts the topic, so that it may have removed all but the last record of a key. */
+  readonly compacted?: true | undefined;
   /** The time before which the table's own setting `since` has hidden records, if the query reached further back. */
   readonly since?: string | undefined;
   /** Sentences on what is uncertain about a guessed format. */
@@ -109,6 +111,6 @@ export function gapsOf(
   return gaps;
 }
 
-function counted(count: number, noun: string): string {
+export function counted(count: number, noun: string): string {
   return `${withCommas(count)} ${noun}${count === 1 ? '' : 's'}`;
 }

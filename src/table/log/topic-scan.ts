@@ -1,9 +1,11 @@
+import { isCompacted } from '../../kafka/follow/retention.ts';
+import type { TopicDescription } from '../../kafka/log.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicPlan } from './cursor.ts';
 import type { Meter } from './limits.ts';
 import { PartitionScan } from './partition-scan.ts';
-import { lowerBoundMsOf, planTopic, slackMs, topicIdOf } from './plan.ts';
+import { describeTopic, lowerBoundMsOf, planTopic, slackMs } from './plan.ts';
 import type { TopicReport } from './report.ts';
 import type { LogRequest } from './request.ts';
 import type { LogSource, NamedSource } from './source.ts';
@@ -29,6 +31,7 @@ export class TopicScan {
   /** The bound of the table's own setting `since`, if it is later than that of the query. */
   #ownSinceMs: number | undefined;
   #lost = 0;
+  #isCompacted = false;
   /** The bytes and the offsets of all pieces so far. */
   readonly #seen = { bytes: 0, offsets: 0 };
 
@@ -59,11 +62,13 @@ export class TopicScan {
     if (ownMs > askedMs) this.#ownSinceMs = ownMs;
     const sinceMs = this.#ownSinceMs ?? request.sinceMs;
     const limited = meter.limited(source.log);
-    if (continued !== undefined) await checkTopic(source, continued);
+    const topic = await (continued === undefined ? describeTopic(source.log) : checkTopic(source, continued));
+    this.#isCompacted = isCompacted(topic);
     const plan =
       continued ??
       (await planTopic({
         log: source.log,
+        topic,
         limited,
         sinceMs: Math.max(askedMs, ownMs),
         untilMs: request.readsToEnd ? undefined : untilMs,
@@ -117,6 +122,7 @@ export class TopicScan {
       hidden: this.#plan?.hidden ?? 0,
       lost: this.#lost,
       stoppedAtUntil: this.#plan?.stoppedAtUntil ?? false,
+      compacted: this.#isCompacted || undefined,
       since: this.#ownSinceMs === undefined ? undefined : new Date(this.#ownSinceMs).toISOString(),
       doubts: doubts?.length ? doubts : undefined,
       error: error && { code: error.code, detail: error.detail },
@@ -124,9 +130,10 @@ export class TopicScan {
   }
 }
 
-async function checkTopic({ log }: LogSource, { topicId, ranges }: TopicPlan): Promise<void> {
-  const isSame = (await topicIdOf(log)) === topicId;
+async function checkTopic({ log }: LogSource, { topicId, ranges }: TopicPlan): Promise<TopicDescription> {
+  const topic = await describeTopic(log);
+  const isSame = (topic.topicId ?? '') === topicId;
   const ends = await log.ends();
-  if (isSame && ranges.every(([partition, , to]) => to <= (ends[partition]?.end ?? 0))) return;
+  if (isSame && ranges.every(([partition, , to]) => to <= (ends[partition]?.end ?? 0))) return topic;
   throw new BitacoraError('position_gone', 'The topic was replaced or truncated during the query. Begin again.');
 }

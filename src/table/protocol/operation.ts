@@ -110,6 +110,12 @@ export interface KeyWrite {
  */
 export type Condition = 'absent' | 'present' | Version;
 
+/**
+ * A condition that always fails, because no key has this version. It is used for a write that must be refused, so that
+ * the owner refuses it with an error that names the key's present version.
+ */
+export const impossible: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
+
 export type Version = Pick<KeyCopy, 'partition' | 'offset'>;
 
 /** Returns the version of a record as `partition:offset`. */

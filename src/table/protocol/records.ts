@@ -160,6 +160,10 @@ export function contentTypeOf(headers: RecordHeaders): string | undefined {
   return withSchemaId(isNote(given) ? `?${given.slice(1)}` : given, headers);
 }
 
+export function authorIn(headers: RecordHeaders | undefined): string | undefined {
+  return headers?.get(authorHeader)?.toString('utf8', 0, authorBytesMax);
+}
+
 /** A record of a key, as Kafka has it. */
 export interface KeyRecord {
   readonly partition: number;
@@ -190,7 +194,7 @@ export function recordAt(slices: RecordSlices, i: number): KeyRecord {
     value: slices.valueLengths[i]! < 0 ? null : copy(slices.valueStarts[i]!, slices.valueLengths[i]!),
     contentType: headers && contentTypeOf(headers),
     expiresAtMs: headers && readTime(headers, 'expiresAt'),
-    author: headers?.get(authorHeader)?.toString('utf8', 0, authorBytesMax),
+    author: authorIn(headers),
     isSkipped: headers === excessiveHeaders,
   };
 }

@@ -19,7 +19,7 @@ export interface SideTopicOptions extends Pick<Basics, 'clock' | 'logger'> {
   readonly timeoutMs: number;
 }
 
-const lookEveryMs = 1_000;
+export const lookEveryMs = 1_000;
 /**
  * After a refusal, the node waits this long before it asks again, because brokers log each refusal and rights rarely
  * change.

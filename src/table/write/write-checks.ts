@@ -25,6 +25,11 @@ export function checkWrittenKey(key: Buffer, format: KeyRules): void {
   throw new BitacoraError('key_reserved', 'Keys that begin with "\\0bitacora/" are for the nodes. Use another key.');
 }
 
+/** Whether nodes accept this content type in a write that another node has forwarded. */
+export function isContentType(type: unknown): type is string | undefined {
+  return type === undefined || (typeof type === 'string' && /^[\x20-\x7e]{1,256}$/.test(type));
+}
+
 export function checkValueSize({ value }: KeyWrite, valueBytesMax: number): void {
   if (value === null || value.length <= valueBytesMax) return;
   const detail = `The value has ${value.length} bytes; up to ${valueBytesMax} are allowed (VALUE_BYTES_MAX).`;

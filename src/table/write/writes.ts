@@ -1,18 +1,19 @@
 import { plain } from '../../formats/format.ts';
 import type { Appended } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
-import { withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode, knownError, orThrow } from '../../runtime/errors.ts';
+import { pause, withDeadline } from '../../runtime/clock.ts';
+import { BitacoraError, type ErrorCode, hasCode, knownError, orThrow } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { type CallOutcome, type OwnerCall, topicName } from '../peers.ts';
-import type {
-  Operation,
-  OperationKeys,
-  Outcome,
-  OwnedWrite,
-  WriteGroup,
-  WrittenRecord,
+import {
+  impossible,
+  type Operation,
+  type OperationKeys,
+  type Outcome,
+  type OwnedWrite,
+  type WriteGroup,
+  type WrittenRecord,
 } from '../protocol/operation.ts';
 import { type HomeRecord, homeRecord, noCopies } from '../protocol/records.ts';
 import type { LoadMark } from '../protocol/side-records.ts';
@@ -39,8 +40,9 @@ import type { WriteParts } from './parts.ts';
 import { patchOperation } from './patch.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
 import { Restorer } from './restorer.ts';
+import { reviveOperation } from './revive.ts';
 import { Router } from './router.ts';
-import { SideTopic } from './side-topic.ts';
+import { lookEveryMs, SideTopic } from './side-topic.ts';
 import { checkGroup, checkWrite, checkWrittenKey } from './write-checks.ts';
 
 export interface WritesOptions extends WriteParts {
@@ -110,6 +112,7 @@ export class Writes {
   readonly #options: WritesOptions;
   readonly #operations: ReadonlyMap<string, Operation>;
   readonly admission: Admission;
+  readonly revival: ReturnType<typeof reviveOperation>;
   readonly #side: SideTopic;
   readonly agreement: Agreement;
   readonly #ownerParts: OwnerParts;
@@ -129,7 +132,8 @@ export class Writes {
     const { log, writeTimeoutMs: timeoutMs, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
     this.admission = new Admission(options);
-    const own = [writeOperation, expireOperation, patchOperation(options.format ?? plain)];
+    this.revival = reviveOperation(options);
+    const own = [writeOperation, expireOperation, patchOperation(options.format ?? plain), this.revival];
     this.#operations = new Map([...own, ...operations].map((each) => [each.name, each]));
     const recreates = () => this.#mayOwn;
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, timeoutMs, clock, logger });
@@ -188,6 +192,18 @@ export class Writes {
    */
   async removeExpired(keys?: readonly Buffer[]): Promise<boolean> {
     return this.#mayOwn && this.#expiry.remove(keys);
+  }
+
+  /**
+   * Gives the table owners if it has none, and waits until the other nodes have had time to notice. Until then, their
+   * plain writes go straight to Kafka, where no condition sees them in time. `key` is any key of the table.
+   */
+  async beginOwners(key: Buffer, signal: AbortSignal): Promise<void> {
+    if (this.#options.homes.agreed !== undefined) return;
+    await this.write({ key, value: null, onlyIf: impossible }, 'logged').catch((error: unknown) => {
+      if (!hasCode(error, 'condition_failed')) throw error;
+    });
+    await pause(this.#options.clock, 2 * lookEveryMs, signal);
   }
 
   /** Makes this node leave its partitions to other nodes from now on. */

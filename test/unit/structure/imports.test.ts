@@ -205,6 +205,7 @@ const tableParts = [
   'history',
   'log',
   'table.ts',
+  'past',
   'shard',
   'open-table.ts',
   'rights.ts',

@@ -2,15 +2,15 @@
 
 import { keyText } from '../../base/api.ts';
 import type { Child } from '../../base/dom.ts';
-import { button, count, h, part, rowCount, show, svg } from '../../base/dom.ts';
-import { dayMs, isTimeField, type Zone } from '../../base/time.ts';
-import { valueLabel } from '../cards/cards.ts';
+import { button, h, rowCount } from '../../base/dom.ts';
+import { isTimeField } from '../../base/time.ts';
 import { missingBeforeMs } from '../coverage.ts';
 import type { KeysPage } from '../keys.ts';
 import { timeFieldOf } from '../query.ts';
 import { offerValue } from '../value-menu.ts';
-import { type Bar, edgesOf, leftOutNote, type Step, stepFor } from './time-counts.ts';
-import { rangePicker, showSpan, spanText, zoomOut } from './time-picker.ts';
+import { entry, partsOf, plot, sumOf } from './plot.ts';
+import { leftOutNote } from './time-counts.ts';
+import { rangePicker, showSpan, zoomOut } from './time-picker.ts';
 import { type Chart, isOutdated, loadTimeline } from './timeline.ts';
 
 const unitNames: Record<string, string> = {
@@ -22,7 +22,6 @@ const unitNames: Record<string, string> = {
   mo: 'month',
   y: 'year',
 };
-const dayFormat = new Intl.DateTimeFormat('en-US', { timeZone: 'UTC', month: 'short', day: 'numeric' });
 
 export function timelineView(page: KeysPage) {
   const { place, host, timeline } = page;
@@ -81,7 +80,13 @@ export function timelineView(page: KeysPage) {
       h('p.hint', { id: 'timeline-notes' }, notes.filter(Boolean).join(' ')),
     ),
     chart
-      ? plot(page, field, chart)
+      ? plot(chart, {
+          pointer: timeline,
+          isNarrow: place.key !== '',
+          countText: rowCount,
+          onChoose: (span) => isOutdated(page) || showSpan(page, field, span),
+          shade: (share) => shadeView(page, share),
+        })
       : h('p.absent', { class: isPartial ? 'absent shaded' : 'absent' }, h('span', absence)),
     chart && chart.series.length > 0 && legend(page, chart),
   );
@@ -92,29 +97,6 @@ function perText(step: string) {
   const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(step) ?? [];
   if (amount === undefined) return step;
   return amount === '1' ? `per ${unitNames[unit]}` : `per ${amount} ${unitNames[unit]}s`;
-}
-
-/** Splits a bar's row count by color. */
-function partsOf({ series }: Chart, { rows, parts }: Pick<Bar, 'rows' | 'parts'>) {
-  const named = series.map(({ json, color }, at) => ({ json, color, rows: Number(parts[at]) }));
-  const other = Math.max(0, rows - named.reduce((sum, each) => sum + each.rows, 0));
-  return [...named, { json: undefined, color: series.length > 0 ? 'other' : 'all', rows: other }];
-}
-
-function sumOf({ series }: Chart, bars: Bar[]) {
-  const sum = (of: (bar: Bar) => number) => bars.reduce((total, bar) => total + of(bar), 0);
-  return { rows: sum(({ rows }) => rows), parts: series.map((_, at) => sum(({ parts }) => Number(parts[at]))) };
-}
-
-function entry({ series: all }: Chart, { json, color, rows }: ReturnType<typeof partsOf>[number]) {
-  const isMixed = all.some((each) => /^[-\dtf]/.test(each.json));
-  const label = json === undefined ? h('i', 'other') : valueLabel(json, isMixed);
-  return [
-    h('span.swatch', { style: `background:var(--${color})` }),
-    h('span.label', label),
-    ' ',
-    h('span.muted', count(rows)),
-  ];
 }
 
 function legend(page: KeysPage, chart: Chart) {
@@ -129,143 +111,6 @@ function legend(page: KeysPage, chart: Chart) {
   return h('ul.legend', { 'aria-label': `Legend of ${field}`, inert: isOutdated(page) }, items);
 }
 
-function plot(page: KeysPage, field: string, chart: Chart) {
-  const { timeline: own } = page;
-  const { bars, range, zone } = chart;
-  const span = spanOf(bars);
-  const share = (ms: number) => (100 * (ms - span.from)) / (span.to - span.from);
-  const heights = bars.map((bar) => partsOf(chart, bar).reduce((sum, { rows }) => sum + rows, 0));
-  const most = Math.max(1, ...heights);
-  const power = 10 ** Math.floor(Math.log10(most));
-  const top = Number(
-    [1.2, 1.6, 2, 3, 4, 6, 8, 10].map((round) => round * power).find((round) => round >= most && round % 2 === 0),
-  );
-  const rects = bars.flatMap((bar) => {
-    const width = share(bar.to) - share(bar.from);
-    const gap = Math.min(0.15 * width, 0.3);
-    let y = 100;
-    return partsOf(chart, bar).flatMap(({ color, rows }) => {
-      if (rows === 0) return [];
-      // The minimum height keeps one error visible among thousands of other rows.
-      const height = Math.max(2, (100 * rows) / top);
-      y -= height;
-      return svg('rect', { fill: `var(--${color})`, x: share(bar.from) + gap / 2, width: width - gap, y, height });
-    });
-  });
-  const tickStep = stepFor(span, innerWidth > 900 && page.place.key === '' ? 12 : 6);
-  const ticks = edgesOf(span, tickStep, zone).filter((ms) => ms >= span.from && share(ms) < 97);
-
-  const chosen = () => {
-    const ends = [own.cursor, own.anchor ?? own.cursor].map(Number);
-    return bars.filter(({ from, to }) => to > Math.min(...ends) && from <= Math.max(...ends));
-  };
-  const countedSpan = (all: Bar[]) => {
-    const { from, to } = spanOf(all);
-    return { from: Math.max(from, range.from), to: Math.min(to, range.to) };
-  };
-  const describe = () => {
-    const all = chosen();
-    const { rows } = sumOf(chart, all);
-    return all.length === 0 ? 'Choose a bar' : `${spanText(countedSpan(all), zone)}: ${rowCount(rows)}`;
-  };
-  const pointed = () => {
-    const all = chosen();
-    if (all.length === 0) return [];
-    const { from, to } = countedSpan(all);
-    const sum = sumOf(chart, all);
-    const side =
-      share(from) + share(to) < 100
-        ? `left:min(${share(to)}%,30vw + 10%)`
-        : `right:min(${100 - share(from)}%,30vw + 10%)`;
-    const parts = chart.series.length === 0 ? [] : partsOf(chart, sum).filter(({ rows }) => rows > 0);
-    return [
-      h('div.band', { style: `left:${share(from)}%;width:${share(to) - share(from)}%` }),
-      h(
-        'div.tip',
-        { style: side },
-        h('div.muted', spanText({ from, to }, zone).replace(' to ', ' to\n')),
-        h('strong', rowCount(sum.rows)),
-        parts.map((series) => h('div.entry', entry(chart, series))),
-      ),
-    ];
-  };
-  const indexOf = () => bars.findIndex(({ from }) => from === own.cursor);
-  /** Redraws only the selection, because redrawing the rows is too slow. */
-  const point = (cursor: number | undefined, anchor?: number) => {
-    if (cursor === own.cursor && anchor === own.anchor) return;
-    own.cursor = cursor;
-    own.anchor = anchor;
-    // Draw later, because blur also fires while the page removes the plot.
-    queueMicrotask(() => {
-      if (part('plot') === null) return;
-      show(part('pointed'), pointed());
-      part('plot').ariaValueText = describe();
-      part('plot').ariaValueNow = String(indexOf() + 1);
-    });
-  };
-  const narrow = () => {
-    const all = chosen();
-    point(undefined);
-    if (all.length > 0 && !isOutdated(page)) showSpan(page, field, countedSpan(all));
-  };
-  const under = ({ clientX }: PointerEvent) => {
-    const { left, width } = part('plot').getBoundingClientRect();
-    return (bars.find(({ to }) => share(to) > (100 * (clientX - left)) / width) ?? bars.at(-1))?.from;
-  };
-  const onkeydown = (event: KeyboardEvent) => {
-    const at = indexOf();
-    const next = { ArrowLeft: at < 0 ? Infinity : at - 1, ArrowRight: at + 1, Home: 0, End: Infinity }[event.key];
-    if (event.altKey || event.metaKey) return;
-    if (next !== undefined) {
-      const anchor = event.shiftKey ? (own.anchor ?? own.cursor) : undefined;
-      point(bars[Math.max(0, Math.min(bars.length - 1, next))]?.from, anchor);
-    } else if (event.key === 'Enter') narrow();
-    else if (event.key === 'Escape') point(undefined);
-    else return;
-    event.preventDefault();
-  };
-  return h(
-    'div',
-    {
-      id: 'plot',
-      tabindex: 0,
-      role: 'slider',
-      'aria-valuemin': 0,
-      'aria-valuemax': bars.length,
-      'aria-valuenow': indexOf() + 1,
-      'aria-valuetext': describe(),
-      'aria-label': 'Histogram. Arrow keys choose a bar, Shift adds more, and Enter narrows the time to them.',
-      onkeydown,
-      onpointerdown: (event) => {
-        if (event.button !== 0) return;
-        part('plot').setPointerCapture(event.pointerId);
-        point(under(event), under(event));
-      },
-      onpointermove: (event) => point(under(event), event.buttons === 0 ? undefined : own.anchor),
-      onpointerup: () => own.anchor !== undefined && narrow(),
-      onpointercancel: () => point(undefined),
-      onpointerleave: () => point(undefined),
-      onblur: () => point(undefined),
-    },
-    svg(
-      'svg',
-      { viewBox: '0 0 100 100', preserveAspectRatio: 'none' },
-      svg('path', { d: `M0 0H100M0 50H100${ticks.map((ms) => `M${share(ms)} 0V104`).join('')}` }),
-      ...rects,
-    ),
-    shadeView(page, share),
-    h(
-      'div.scale',
-      [top, top / 2, 0].map((rows) => h('span', rows.toLocaleString('en', { notation: 'compact' }))),
-    ),
-    h(
-      'div.ticks',
-      ticks.map((ms) => h('span', { style: `left:${share(ms)}%` }, tickText(ms, tickStep, zone))),
-    ),
-    h('div', { id: 'pointed' }, pointed()),
-  );
-}
-
 /**
  * Shades the time whose bars may lack rows. A read of the log that has not ended covers offsets but no span of time,
  * so all its bars are shaded.
@@ -275,15 +120,4 @@ function shadeView(page: KeysPage, share: (ms: number) => number) {
   const width = log ? (log.isAtEnd ? 0 : 100) : Math.min(100, share(missingBeforeMs(page) ?? -Infinity));
   const text = log ? 'Counted only in part' : '← Not in memory';
   return width > 0 && h('div.shade', { style: `width:${width}%` }, h('span', text));
-}
-
-function spanOf(bars: Bar[]) {
-  return { from: Number(bars[0]?.from), to: Number(bars.at(-1)?.to) };
-}
-
-export function tickText(ms: number, { unit, ms: stepMs }: Step, zone: Zone) {
-  const [date = '', time = ''] = zone.parts(ms);
-  if (unit === 'y' || unit === 'mo') return date.slice(0, unit === 'y' ? 4 : 7);
-  if (stepMs >= dayMs || time === '00:00:00') return dayFormat.format(zone.wall(ms));
-  return unit === 's' ? time : time.slice(0, 5);
 }

@@ -68,7 +68,7 @@ function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer,
 }
 
 /** Returns the JSON of an object's members without the braces, each with a comma before it. */
-function membersOf(object: object): string {
+export function membersOf(object: object): string {
   const members = JSON.stringify(object).slice(1, -1);
   return members === '' ? '' : `,${members}`;
 }

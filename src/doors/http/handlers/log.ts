@@ -1,27 +1,18 @@
 import { type LogQuestion, queryLog } from '../../../node/log-queries.ts';
-import { unlessAborted } from '../../../runtime/clock.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { type Interim, type LogListener, type LogResult, parseLogRequest } from '../../../table/log/log-query.ts';
 import type { BodyLimit } from '../body.ts';
 import { hintsMember } from '../json.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
-import { drainedOrClosed } from '../long-response.ts';
 import type { Call } from '../operation.ts';
-import { problemOf } from '../problem.ts';
-import { abortWhenClientLeaves } from '../transport/streams.ts';
+import { streamLines } from './log-lines.ts';
 import { objectInBody, queryMembers, textsOf, withoutUnset } from './query.ts';
 
 /** The body has room for the cursor of a query over many partitions. */
 const bodyBytesMax = 1024 * 1024;
 /** A page ends once its entries have this many bytes. */
 const pageBytesMax = 16 * 1024 * 1024;
-/** Few queries run at a time, so one whose client reads nothing for this long is cancelled. */
-const stalledMsMax = 60_000;
-/** A long line is written in slices, so that a slow client does not count as stalled. */
-const sliceBytes = 64 * 1024;
 const members = [...queryMembers, 'tables', 'since', 'until', 'readToEnd', 'oldestFirst', 'interim'];
-const fields =
-  'Content-Type: application/x-ndjson\r\nCache-Control: no-store, no-transform\r\nX-Accel-Buffering: no\r\n';
 
 export const logBodyLimit: BodyLimit = {
   bytesMax: bodyBytesMax,
@@ -31,54 +22,31 @@ export const logBodyLimit: BodyLimit = {
 
 /** Serves `POST /rpc/log`. It streams a line for each entry, lines of progress, and a last line with the result. */
 export async function streamLog(call: Call<{ readonly table: string | undefined }>): Promise<void> {
-  const { api, tables, values, body = Buffer.alloc(0), response } = call;
+  const { api, tables, values, body = Buffer.alloc(0) } = call;
   const given = withoutUnset(memberTexts(objectInBody(body, '{"where":{"$search":"10643"}}'), members, 'the body'));
   if (given.has('tables') && values.table !== undefined) {
     throw new BitacoraError('parameter_repeated', 'The request has "table" in the query and "tables" in the body.');
   }
   const question = logQuestionOf(given, () => values.table ?? api.tables.first.name, api.clock.nowMs());
   const sendsInterim = isSet(given, 'interim');
-  const ending = new AbortController();
-  const { signal } = ending;
-  const send = async (line: string): Promise<void> => {
-    if (!response.headersSent) api.responses.open(response, 200, fields);
-    // Stored JSON may have line breaks between its tokens.
-    const bytes = Buffer.from(`${line.replace(/[\r\n]+/g, ' ')}\n`);
-    for (let at = 0; at < bytes.length && !response.destroyed; at += sliceBytes) {
-      if (response.write(bytes.subarray(at, at + sliceBytes))) continue;
-      const cancel = api.clock.after(stalledMsMax, () => ending.abort());
-      await unlessAborted(drainedOrClosed(response), signal).finally(cancel);
-    }
-  };
-  let entriesBytes = 0;
-  const listener: LogListener = {
-    signal,
-    async onMatch(match) {
-      const json = await match.json(question.request.query.fields);
-      entriesBytes += Buffer.byteLength(json);
-      await send(`{"entry":${json}}`);
-    },
-    isFull: () => entriesBytes >= pageBytesMax,
-    onProgress: async (progress, interim) =>
-      send(`{"progress":${JSON.stringify(progress)}${sendsInterim ? interimMembers(await interim()) : ''}}`),
-  };
-  const stopListening = abortWhenClientLeaves(call, ending);
-  try {
+  await streamLines(call, async (send, signal) => {
+    let entriesBytes = 0;
+    const listener: LogListener = {
+      signal,
+      async onMatch(match) {
+        const json = await match.json(question.request.query.fields);
+        entriesBytes += Buffer.byteLength(json);
+        await send(`{"entry":${json}}`);
+      },
+      isFull: () => entriesBytes >= pageBytesMax,
+      onProgress: async (progress, interim) =>
+        send(`{"progress":${JSON.stringify(progress)}${sendsInterim ? interimMembers(await interim()) : ''}}`),
+    };
     // A node that shuts down cancels the query, and the client gets the part that is done.
-    api.watchers.add(ending);
     const result = await queryLog(api.tables, tables, question, listener);
     if (signal.reason instanceof BitacoraError) throw signal.reason;
-    await send(`{"result":${logResultJson(result)}}`);
-  } catch (error) {
-    if (!response.headersSent || !(error instanceof BitacoraError)) throw error;
-    await send(`{"error":${problemOf(error.code, error.detail).body.trimEnd()}}`);
-  } finally {
-    stopListening();
-    api.watchers.remove(ending);
-  }
-  // A client that does not read must not delay the node's shutdown.
-  if (signal.aborted && response.writableNeedDrain) response.destroy();
-  else response.end();
+    return logResultJson(result);
+  });
 }
 
 /** Parses the JSON members of a query over the log. `defaultTable` is asked if they name no tables. */
@@ -98,7 +66,7 @@ export function logQuestionOf(
   return { names, request: parseLogRequest({ ...textsOf(given, undefined), since, until, ...switches }, nowMs) };
 }
 
-function isSet(given: ReadonlyMap<string, string>, name: string): boolean {
+export function isSet(given: ReadonlyMap<string, string>, name: string): boolean {
   const json = given.get(name) ?? 'false';
   if (json !== 'true' && json !== 'false') throw invalid(`"${name}" must be true or false.`);
   return json === 'true';

@@ -1,0 +1,41 @@
+import { changeKinds } from '../../../query/past.ts';
+import { command } from '../../command.ts';
+import { printableJson } from '../../print/escapes.ts';
+import { nowNotes } from '../where.ts';
+import { groupLines, histogramLines, type Listed, listedOf, rangeLines, summaryLines } from './report.ts';
+import { askPast, rangeFlags } from './request.ts';
+
+const titles = { changed: 'Changed', added: 'Added', deleted: 'Deleted', unknown: 'Unknown' } as const;
+
+export const diffCommand = command({
+  path: ['diff'],
+  summary: 'print what has changed in a table between two moments',
+  flags: rangeFlags,
+  notes: [
+    'A filter may match a row before or after its change. Standard error says what the log does not prove.',
+    '--json prints a line for each row, and a last line with the member "result".',
+    'The node reads the whole topic, which takes time if that is large. A token needs the right history or admin.',
+  ],
+  examples: [
+    'bitacora diff --since 3h',
+    'bitacora diff --since 2026-03-01T12:00+01:00 --until 2026-03-01T12:10+01:00 --author deploy',
+    "bitacora diff --since 1d --where 'price>1000' --json",
+  ],
+  async run({ flags }, { output, note, terminal }) {
+    const listed: Listed[] = [];
+    const onRow = (json: string) => (flags.json ? output.line(printableJson(json)) : void listed.push(listedOf(json)));
+    for (const line of nowNotes(flags.where)) note(line);
+    const { writes, result } = await askPast('/diff', flags, {}, { terminal, onRow });
+    if (flags.json) await output.line(printableJson(JSON.stringify({ result, writes })));
+    else {
+      const groups = changeKinds.flatMap((kind) => {
+        const rows = listed.filter(({ change }) => change === kind);
+        return rows.length === 0 ? [] : groupLines(titles[kind], result.counts[kind], rows);
+      });
+      await output.line(
+        [...rangeLines(result), ...histogramLines(writes!), ...summaryLines(result), ...groups].join('\n'),
+      );
+    }
+    for (const { message } of result.notes) note(message);
+  },
+});

@@ -1,0 +1,107 @@
+import { compact, itemsOf } from '../../../formats/json/text.ts';
+import {
+  type ChangeKind,
+  type CutJson,
+  changeKinds,
+  type DiffSummary,
+  type Tally,
+  type UndoAction,
+  type WritesOverTime,
+} from '../../../query/past.ts';
+import { printable } from '../../../runtime/terminal-text.ts';
+import { withCommas } from '../../../runtime/with-commas.ts';
+import { memberOf } from '../../print/entry-text.ts';
+
+/** A listed row, with its line for people. */
+export interface Listed {
+  readonly change: ChangeKind;
+  readonly action: UndoAction | undefined;
+  readonly line: string;
+}
+
+interface RowJson extends Omit<Listed, 'line'> {
+  readonly key: string;
+  readonly keyEncoding?: 'base64';
+  readonly authors?: readonly string[];
+  readonly error?: { readonly detail: string };
+}
+
+const barWidth = 40;
+const valueLengthMax = 100;
+const fieldsMax = 8;
+const talliesMax = 10;
+
+/** Formats a time such as `2026-03-01 11:00:00 UTC (12:00:00 Europe/Madrid)`. */
+export function timeText(ms: number): string {
+  const clock = (at: number): string =>
+    new Date(at)
+      .toISOString()
+      .replace('T', ' ')
+      .replace(/(\.000)?Z$/, '');
+  const [utc, local] = [clock(ms), clock(ms - 60_000 * new Date(ms).getTimezoneOffset())];
+  const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+  if (utc === local) return `${utc} UTC (the same in local time)`;
+  return `${utc} UTC (${local.startsWith(utc.slice(0, 11)) ? local.slice(11) : local} ${timeZone})`;
+}
+
+export function cutText({ position, time }: CutJson): string {
+  return time === undefined ? `position ${position}` : `${timeText(Date.parse(time))}, position ${position}`;
+}
+
+export function rangeLines({ since, until }: DiffSummary): string[] {
+  return [`Since  ${cutText(since)}`, `Until  ${cutText(until)}`];
+}
+
+export function histogramLines({ bars, burst }: WritesOverTime): string[] {
+  if (bars.length === 0) return [];
+  const most = Math.max(...bars.map(({ writes }) => writes));
+  const iso = (ms: number): string => new Date(ms).toISOString().replace('.000', '');
+  const lines = bars.map(({ fromMs, writes }) => {
+    const bar = '#'.repeat(Math.ceil((barWidth * writes) / most)).padEnd(barWidth);
+    return `  ${iso(fromMs)}  ${bar}  ${withCommas(writes).padStart(withCommas(most).length)}`;
+  });
+  const standing = burst && [
+    `${withCommas(burst.writes)} writes stand out, from ${timeText(burst.fromMs)}:`,
+    `  --since ${iso(burst.fromMs)} --until ${iso(burst.toMs)}`,
+  ];
+  return ['', 'Writes', ...lines, ...(standing ?? [])];
+}
+
+export function summaryLines({ counts, fields, authors }: DiffSummary): string[] {
+  const kinds = changeKinds.filter((kind) => kind !== 'unknown' || counts.unknown > 0);
+  const tallies = (title: string, all: readonly Tally[]): string[] => {
+    const shown = all.slice(0, talliesMax).map(({ name, rows }) => `${printable(name)} ${withCommas(rows)}`);
+    return all.length === 0 ? [] : [`${title}  ${shown.join(', ')}${all.length > talliesMax ? ', and more' : ''}`];
+  };
+  const rows = kinds.map((kind) => `${withCommas(counts[kind])} ${kind}`).join(', ');
+  return ['', `Rows     ${rows}`, ...tallies('Fields ', fields), ...tallies('Authors', authors)];
+}
+
+/** Lists some rows under a title, and says how many of `count` are not listed. */
+export function groupLines(title: string, count: number, rows: readonly Listed[]): string[] {
+  const rest = count - rows.length;
+  const more = rest > 0 && rows.length > 0 ? [`  and ${withCommas(rest)} more, which --limit lists`] : [];
+  return count === 0 ? [] : ['', title, ...rows.map(({ line }) => `  ${line}`), ...more];
+}
+
+export function listedOf(json: string): Listed {
+  const { key, keyEncoding, change, action, authors, error } = JSON.parse(json) as RowJson;
+  const cut = (text: string): string => (text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text);
+  const side = (name: string): string => {
+    const entry = memberOf(json, name);
+    return entry && cut(compact(memberOf(entry, 'value')));
+  };
+  const fields = itemsOf(memberOf(json, 'fields') || '[]').map((field) => {
+    const [before, after] = ['before', 'after'].map((name) => cut(memberOf(field, name)) || 'none');
+    return `${JSON.parse(memberOf(field, 'name'))}: ${before} -> ${after}`;
+  });
+  const sides = [side('before'), side('after')].filter(Boolean).join(' -> ');
+  const difference = fields.slice(0, fieldsMax).join(', ') + (fields.length > fieldsMax ? ', and more' : '');
+  const parts = [
+    cut(keyEncoding === undefined ? key : `${key} (base64)`),
+    difference || sides,
+    authors && `by ${authors.join(', ')}`,
+    error?.detail,
+  ];
+  return { change, action, line: printable(parts.filter(Boolean).join('  ')) };
+}

@@ -1,0 +1,120 @@
+import type { DiffSummary, PastProgress, WritesOverTime } from '../../../query/past.ts';
+import { integer, text } from '../../../runtime/options/option-types.ts';
+import { UsageError, type ValuesOf } from '../../../runtime/options/read-options.ts';
+import { withCommas } from '../../../runtime/with-commas.ts';
+import type { CliContext } from '../../command.ts';
+import { NodeError, type NodeRequest, nodeFlags, olderNode, openResponse } from '../../node-request.ts';
+import { linesOf } from '../../node-stream.ts';
+import { memberOf } from '../../print/entry-text.ts';
+import { ProgressBar } from '../../print/progress-bar.ts';
+import { filterFlags, filterOf } from '../where.ts';
+
+export const moment = text(/\S/, 'a time, a duration or a position', 'MOMENT');
+export const momentForms =
+  'a time (2026-03-01T12:00+01:00; without an offset it is in UTC), a duration that counts back from now (90m, 5d), or a position (0:41,1:7)';
+
+export const rangeFlags = {
+  since: { type: moment, help: `Required: where the range begins. Give ${momentForms}.` },
+  until: { type: moment, help: 'Where the range ends. Default: now.' },
+  prefix: { type: text(/^.+$/s, 'the beginning of keys', 'PREFIX'), help: 'Only rows whose keys begin with this.' },
+  author: {
+    type: text(/^.+$/s, 'a name', 'NAME'),
+    help: 'Only rows that this author has written in the range. Nodes name authors with RECORD_AUTHOR.',
+  },
+  header: {
+    type: text(/^[^=]/, 'NAME or NAME=VALUE', 'NAME[=VALUE]'),
+    many: true,
+    help: 'Only rows that a record with this header has written in the range.',
+  },
+  ...filterFlags,
+  limit: {
+    type: integer(0, 1_000_000_000),
+    help: 'List up to this many rows of each kind. Default: 10, and all with --json.',
+  },
+  ...nodeFlags,
+} as const;
+
+export type RangeFlags = ValuesOf<typeof rangeFlags>;
+
+export interface PastAnswer<Result> {
+  readonly writes: WritesOverTime | undefined;
+  readonly result: Result;
+}
+
+const barsMax = 24;
+
+export function limitOf({ limit, json }: RangeFlags): number {
+  return limit ?? (json ? 1_000_000_000 : 10);
+}
+
+/** Sends a request about the past, and says so if the node is too old for it. */
+export function openPast(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<Response> {
+  return openResponse(flags, request).catch((error: unknown) => {
+    throw error instanceof NodeError && error.code === 'path_not_found' ? olderNode(flags, 'past', error) : error;
+  });
+}
+
+/**
+ * Sends a diff or an undo, and passes the JSON of each listed row to `onRow`. `more` adds members to the body, or
+ * replaces those of the flags. Throws a `NodeError`.
+ */
+export async function askPast<Result extends DiffSummary>(
+  path: '/diff' | '/undo',
+  flags: RangeFlags,
+  more: { readonly write?: boolean; readonly [member: string]: unknown },
+  { terminal, onRow }: Pick<CliContext, 'terminal'> & { onRow(json: string): Promise<void> | void },
+): Promise<PastAnswer<Result>> {
+  const body = Buffer.from(bodyOf(flags, more));
+  const response = await openPast(flags, { method: 'POST', isRead: !more.write, path, query: {}, body });
+  const bar = new ProgressBar(terminal);
+  let writes: WritesOverTime | undefined;
+  const broken = (cause?: unknown): NodeError =>
+    new NodeError(`the response of ${flags.node} has broken off`, { cause });
+  try {
+    for await (const lines of linesOf(response)) {
+      for (const line of lines) {
+        if (line.startsWith('{"row"')) {
+          bar.erase();
+          await onRow(memberOf(line, 'row'));
+          continue;
+        }
+        type Line = Partial<PastAnswer<Result>> & { progress?: PastProgress; error?: { code: string; detail: string } };
+        const { progress, result, error, writes: given } = JSON.parse(line) as Line;
+        writes ??= given;
+        if (error !== undefined) throw new NodeError(error.detail, { code: error.code });
+        if (result !== undefined) return { writes, result };
+        if (progress !== undefined) bar.show(progress.done / progress.total, progressText(progress));
+      }
+    }
+  } catch (error) {
+    throw error instanceof TypeError ? broken(error) : error;
+  } finally {
+    bar.erase();
+  }
+  throw broken();
+}
+
+function progressText({ stage, done, total }: PastProgress): string {
+  return `${stage} ${withCommas(done)} of ${withCommas(total)} ${stage === 'reading' ? 'offsets' : 'rows'}`;
+}
+
+function bodyOf(flags: RangeFlags, more: object): string {
+  const { since, until, prefix, author, header, where, filter } = flags;
+  if (since === undefined) throw new UsageError(`--since is missing. Give ${momentForms}`);
+  const headers = header.map((each) => {
+    const [name, value] = each.split(/=(.*)/s);
+    return { name, value };
+  });
+  const members = JSON.stringify({
+    since,
+    until,
+    prefix,
+    author,
+    headers,
+    limit: limitOf(flags),
+    bars: barsMax,
+    ...more,
+  });
+  // The filter stays text, so that its numbers keep their digits.
+  return where.length + filter.length === 0 ? members : `{"where":${filterOf(where, filter)},${members.slice(1)}`;
+}

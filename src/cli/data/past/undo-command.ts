@@ -1,0 +1,131 @@
+import { createInterface } from 'node:readline';
+import type { ReadStream } from 'node:tty';
+import {
+  actionWords,
+  commandLine,
+  ownersNote,
+  shortfalls,
+  type UndoSummary,
+  undoActions,
+} from '../../../query/past.ts';
+import { FatalError } from '../../../runtime/errors.ts';
+import { integer } from '../../../runtime/options/option-types.ts';
+import type { ValuesOf } from '../../../runtime/options/read-options.ts';
+import { withCommas } from '../../../runtime/with-commas.ts';
+import { type CliContext, command } from '../../command.ts';
+import { NodeError, nodeFlags } from '../../node-request.ts';
+import { printableJson } from '../../print/escapes.ts';
+import { nowNotes } from '../where.ts';
+import { groupLines, type Listed, listedOf, rangeLines, summaryLines } from './report.ts';
+import { askPast, rangeFlags } from './request.ts';
+
+const undoFlags = {
+  ...rangeFlags,
+  yes: { help: 'Write without asking.' },
+  deleteAdded: {
+    help: 'Also delete the added rows that have no earlier record. They may be new, or Kafka may have removed their old values.',
+  },
+  ifRecords: {
+    type: integer(0, Number.MAX_SAFE_INTEGER),
+    help: 'Refuse unless the log still has this many records before --since. The command that a plan prints has it with --delete-added.',
+  },
+} as const;
+
+type Flags = ValuesOf<typeof undoFlags>;
+
+export const undoCommand = command({
+  path: ['undo'],
+  summary: 'put back the rows that have changed between two moments',
+  flags: undoFlags,
+  notes: [
+    'It shows its plan, and writes only after a confirmation or with --yes. A row that somebody else has written in between or since is left alone.',
+    'Before it writes, it prints a command with fixed positions. If the undo is interrupted, run that one: a duration would mean another range.',
+    'Exit code 1 means that the plan was not confirmed, or that some rows are unknown or could not be written. A token needs the rights history and write, or admin.',
+  ],
+  examples: ['bitacora undo --since 1h --author deploy', 'bitacora undo --since 0:2000 --until 0:7100 --yes'],
+  async run({ flags }, context) {
+    const { note } = context;
+    const { deleteAdded, ifRecords } = flags;
+    for (const line of nowNotes(flags.where)) note(line);
+    const plan = await step(flags, { deleteAdded, ifRecords }, context);
+    const { restore, delete: deletions, added } = plan.actions;
+    for (const { message } of plan.notes) note(message);
+    if (added > 0) note(`To delete ${rowsText(added)} without an earlier record too, add --delete-added.`);
+    if (restore + deletions === 0) {
+      note('There is nothing to write.');
+      return checkWhole(plan);
+    }
+    if (plan.addsOwners) note(ownersNote);
+    const range = { since: plan.since.position, until: plan.until.position };
+    const consent = { 'delete-added': deleteAdded, 'if-records': deleteAdded && String(plan.earlierRecords) };
+    const { prefix, author, header, where, filter } = flags;
+    const fixed = undoLine(flags, { ...range, prefix, author, header, where, filter, ...consent, yes: true });
+    if (!flags.yes) await confirm(`Write ${rowsText(restore + deletions)}?`, fixed, context);
+    note(`If this is interrupted, finish it with: ${fixed}`);
+    const guard = deleteAdded ? plan.earlierRecords : ifRecords;
+    const done = await step(flags, { ...range, write: true, deleteAdded, ifRecords: guard }, context).catch((error) => {
+      if (!(error instanceof NodeError) || error.code === 'position_gone') throw error;
+      throw new NodeError(
+        `${error.message.replace(/\.$/, '')}. Some rows may have been written. To finish, run: ${fixed}`,
+      );
+    });
+    if (done.written !== undefined)
+      note(`To plan an undo of this undo, run: ${undoLine(flags, { ...done.written, prefix })}`);
+    checkWhole(done);
+  },
+});
+
+/** Plans the undo or writes it, and prints the outcome. */
+async function step(
+  flags: Flags,
+  members: { readonly write?: boolean; readonly [member: string]: unknown },
+  { output, terminal }: CliContext,
+): Promise<UndoSummary> {
+  const listed: Listed[] = [];
+  // With --yes, a program gets each row once, with its outcome.
+  const isQuiet = flags.json && flags.yes && !members.write;
+  const onRow = (json: string) => (flags.json ? output.line(printableJson(json)) : void listed.push(listedOf(json)));
+  const { result } = await askPast<UndoSummary>(
+    '/undo',
+    flags,
+    { ...members, ...(isQuiet && { limit: 0 }) },
+    { terminal, onRow },
+  );
+  if (flags.json) {
+    await output.line(printableJson(JSON.stringify({ [members.write ? 'result' : 'plan']: result })));
+    return result;
+  }
+  const groups = undoActions.flatMap((action) => {
+    const count = result.actions[action];
+    const isWrite = action === 'restore' || action === 'delete';
+    const isListed = action !== 'done' && !(isWrite && members.write);
+    const title = `${withCommas(count)} ${isWrite && !members.write ? 'to be ' : ''}${actionWords[action]}`;
+    return groupLines(title, count, isListed ? listed.filter((row) => row.action === action) : []);
+  });
+  const head = members.write ? ['', 'Outcome'] : [...rangeLines(result), ...summaryLines(result)];
+  await output.line([...head, ...groups].join('\n'));
+  return result;
+}
+
+function undoLine({ node, table }: Flags, more: Parameters<typeof commandLine>[1]): string {
+  return commandLine('undo', { node: node !== nodeFlags.node.default && node, table, ...more });
+}
+
+async function confirm(question: string, fixed: string, { stdin, note }: CliContext): Promise<void> {
+  if (!(stdin as Partial<ReadStream>).isTTY)
+    throw new FatalError(`nothing was written. To write this plan, run: ${fixed}`);
+  note(`${question} [y/N]`);
+  const lines = createInterface({ input: stdin, terminal: false });
+  const answer = await new Promise<string>((resolve) => lines.once('line', resolve).once('close', () => resolve('')));
+  lines.close();
+  if (!/^y(es)?$/i.test(answer.trim())) throw new FatalError('nothing was written');
+}
+
+function checkWhole({ actions }: UndoSummary): void {
+  const count = shortfalls.reduce((sum, action) => sum + actions[action], 0);
+  if (count > 0) throw new FatalError(`the undo is not complete: it could not put back ${rowsText(count)}`);
+}
+
+function rowsText(count: number): string {
+  return `${withCommas(count)} row${count === 1 ? '' : 's'}`;
+}

@@ -1,0 +1,165 @@
+// The past of the page Changes: a histogram of writes, and the rows that differ between two moments.
+
+import { type CutJson, changeKinds, type DiffSummary, type Tally, type WritesOverTime } from '../../query/past.ts';
+import { changedAddress, type Place } from '../base/address.ts';
+import { keyText } from '../base/api.ts';
+import { recordTime } from '../base/cells.ts';
+import { button, type Child, count, type EventAt, factList, h, verbatim } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
+import { may } from '../base/rights.ts';
+import { isoText, utc } from '../base/time.ts';
+import { plot } from '../rows/timeline/plot.ts';
+import { rangePicker, showSpan, spanText, zoomOut } from '../rows/timeline/time-picker.ts';
+import { PastRead, progressView, rowsView } from './past-read.ts';
+import { openUndo } from './undo.ts';
+
+const rowsMax = 50;
+const talliesMax = 12;
+const narrowings = {
+  author: 'Author',
+  header: 'Header, such as release=42',
+  filter: 'Filter, such as price>100',
+} as const;
+
+export class PastPage {
+  readonly host: Host;
+  readonly place: Place;
+  readonly read = new PastRead<DiffSummary>();
+  readonly pointer = { cursor: undefined as number | undefined, anchor: undefined as number | undefined };
+  readonly leave: AbortSignal;
+  /** The time at which the page was opened. Relative ends of the range count from it. */
+  readonly nowMs = Date.now();
+
+  constructor(host: Host, place: Place, leave: AbortSignal) {
+    this.host = host;
+    this.place = place;
+    this.leave = leave;
+    const members = { limit: rowsMax, bars: innerWidth > 600 ? 150 : 50 };
+    void this.read.run('/rpc/diff', place, members, host.options(leave), () => leave.aborted || host.render());
+  }
+
+  showRange(range: Partial<Place>) {
+    location.assign(changedAddress(range));
+  }
+
+  view(): Child[] {
+    const { read } = this;
+    const { writes, result, problem } = read;
+    return [
+      h(
+        'section',
+        { id: 'timeline', 'aria-label': 'Writes over time' },
+        h(
+          'div.tools',
+          rangePicker(this, recordTime),
+          button('Zoom out', () => zoomOut(this, recordTime), { id: 'zoom-out' }),
+          writes?.burst && burstView(this, writes.burst),
+        ),
+        writes?.bars.length
+          ? chartView(this, writes)
+          : h('p.absent', writes ? 'Nobody has written in this range.' : ''),
+      ),
+      narrowingView(this),
+      read.isRunning && progressView(read),
+      problem && h('p.problem', { role: 'alert' }, problem.message),
+      ...(result ? resultView(this, result) : []),
+    ];
+  }
+}
+
+function burstView(page: PastPage, { fromMs: from, toMs: to, writes }: NonNullable<WritesOverTime['burst']>) {
+  const text = `${count(writes)} writes stand out: ${spanText({ from, to }, page.host.zone)}`;
+  const isShown = [from, to].map(isoText).join() === [page.place.from, page.place.to].map(keyText).join();
+  return !isShown && button(text, () => showSpan(page, recordTime, { from, to }), { id: 'burst', class: 'link' });
+}
+
+function chartView(page: PastPage, { bars: given }: WritesOverTime) {
+  const { zone } = page.host;
+  const [first, last] = [given[0]!, given.at(-1)!];
+  const stepMs = first.toMs - first.fromMs;
+  const [from = 0, to = 0] = [page.place.from, page.place.to].map((end) => zone.moment(keyText(end), page.nowMs));
+  // An end that is no time, or that lies far from all writes, does not widen the chart.
+  const reach = (ms: number) => (ms > 0 && ms < 200 * stepMs ? Math.ceil(ms / stepMs) * stepMs : 0);
+  const counts = new Map(given.map(({ fromMs, writes }) => [fromMs, writes]));
+  const bars = [];
+  for (let at = first.fromMs - reach(first.fromMs - from); at < last.toMs + reach(to - last.toMs); at += stepMs) {
+    bars.push({ from: at, to: at + stepMs, rows: counts.get(at) ?? 0, parts: [] });
+  }
+  return plot(
+    { bars, series: [], zone, range: { from: -Infinity, to: Infinity } },
+    {
+      pointer: page.pointer,
+      isNarrow: false,
+      countText: (writes) => `${count(writes)} write${writes === 1 ? '' : 's'}`,
+      onChoose: (span) => showSpan(page, recordTime, span),
+    },
+  );
+}
+
+function narrowingView(page: PastPage) {
+  const onsubmit = (event: EventAt<HTMLFormElement>) => {
+    event.preventDefault();
+    const inputs = [...event.currentTarget.querySelectorAll('input')];
+    page.showRange(Object.fromEntries(inputs.map(({ name, value }) => [name, encodeURIComponent(value.trim())])));
+  };
+  const inputs = Object.entries(narrowings).map(([name, title]) =>
+    h('input', {
+      name,
+      value: keyText(page.place[name as keyof Place]),
+      placeholder: title,
+      'aria-label': title,
+      ...verbatim,
+    }),
+  );
+  return h('form.toolbar', { id: 'narrowing', onsubmit }, inputs, h('button', 'Narrow'));
+}
+
+function resultView(page: PastPage, result: DiffSummary): Child[] {
+  const { host, place, read } = page;
+  const { counts, fields, authors, notes, since, until } = result;
+  const total = changeKinds.reduce((sum, kind) => sum + counts[kind], 0);
+  const kinds = changeKinds.filter((kind) => kind !== 'unknown' || counts.unknown > 0);
+  const tallies = (all: readonly Tally[], nameView: (name: string) => Child) =>
+    all.length > 0 &&
+    all.slice(0, talliesMax).map(({ name, rows }) => h('span.tally', nameView(name), ` ${count(rows)}`));
+  const authorLink = (name: string) => h('a', { href: changedAddress({ author: encodeURIComponent(name) }) }, name);
+  const isClear = since.earliest === undefined && until.earliest === undefined;
+  const undo = () => openUndo(host, place, result, page.leave);
+  const rows = changeKinds.flatMap((kind) => read.rows.filter(({ change }) => change === kind));
+  return [
+    h(
+      'div.actions',
+      h('strong', { id: 'diff-counts' }, kinds.map((kind) => `${count(counts[kind])} ${kind}`).join(', ')),
+      total > 0 &&
+        may(host.table(), 'write') &&
+        button('Undo…', undo, { id: 'undo', class: 'primary', disabled: !isClear }),
+    ),
+    h(
+      'div',
+      { id: 'diff-facts' },
+      factList([
+        ['Since', cutView(page, since, 'from')],
+        ['Until', cutView(page, until, 'to')],
+        ['Fields', tallies(fields, (name) => h('b', name))],
+        ['Authors', tallies(authors, authorLink)],
+      ]),
+    ),
+    ...notes.map(({ message }) => h('p', { class: 'problem advice' }, message)),
+    total > 0 && rowsView(rows, place, host.context()),
+    rows.length < total &&
+      h('p.hint', `The list has up to ${rowsMax} rows of each kind. "bitacora diff --json" prints all.`),
+  ];
+}
+
+function cutView({ host: { zone } }: PastPage, { time, position, earliest, latest }: CutJson, end: 'from' | 'to') {
+  const times = time === undefined ? [] : new Set([zone, utc].map((each) => each.text(Date.parse(time))));
+  const link = (text: string, to = '') => h('a', { href: changedAddress({ [end]: encodeURIComponent(to) }) }, text);
+  const choice = earliest && [
+    ' Take ',
+    link('the earliest', earliest),
+    ' or ',
+    link('the latest', latest),
+    ' position.',
+  ];
+  return [[...times].join(' = '), h('span.muted', ` position ${position}`), ...(choice || [])];
+}

@@ -1,0 +1,113 @@
+// The results of a diff and of an undo, and their words. The node makes them, and the commands and the console show them.
+
+export const changeKinds = ['changed', 'added', 'deleted', 'unknown'] as const;
+export type ChangeKind = (typeof changeKinds)[number];
+
+/** What an undo does with a row, or why it leaves the row alone. */
+export const actionWords = {
+  restore: 'put back to the old value',
+  delete: 'deleted, because the range has added them',
+  added: 'kept, because the log does not prove that they are new',
+  done: 'already as they were',
+  touched: 'left alone, because somebody else has written them',
+  expired: 'left alone, because the old value has expired',
+  unknown: 'left alone, because the old value is unknown',
+  denied: 'left alone, because the token may not write them',
+  failed: 'not written, because of an error',
+  unconfirmed: 'perhaps written: look at their history',
+  left: 'not written, because the undo has stopped at an error',
+} as const;
+export type UndoAction = keyof typeof actionWords;
+export const undoActions = Object.keys(actionWords) as readonly UndoAction[];
+/** An undo with rows of these actions has not done all that it was asked for. */
+export const shortfalls: readonly UndoAction[] = ['unknown', 'denied', 'failed', 'unconfirmed', 'left'];
+export const ownersNote =
+  'These are the first conditional writes to the table. It gets owners, through which all its writes go from then on.';
+
+export const noteCodes = [
+  'contradicted',
+  'unknown',
+  'unproven',
+  'traceless',
+  'changes_lost',
+  'keys_lost',
+  'hidden',
+] as const;
+
+/** Says what a result does not prove. */
+export interface PastNote {
+  readonly code: (typeof noteCodes)[number];
+  readonly message: string;
+}
+
+export interface PastProgress {
+  readonly stage: 'reading' | 'writing';
+  /** These count offsets while the node reads, and rows while it writes. */
+  readonly done: number;
+  readonly total: number;
+}
+
+/** The writes from `fromMs` up to `toMs`. */
+export interface Bar {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly writes: number;
+}
+
+export interface WritesOverTime {
+  /** Only bars with writes are listed. They have equal lengths, and begin at round times in UTC. */
+  readonly bars: readonly Bar[];
+  /** The stretch of time whose writes stand out, if there is one. */
+  readonly burst?: Bar | undefined;
+}
+
+export interface CutJson {
+  readonly position: string;
+  /** The time that the client has named. */
+  readonly time?: string | undefined;
+  /** These are set if timestamps contradict the time. Its true position lies between them. */
+  readonly earliest?: string | undefined;
+  readonly latest?: string | undefined;
+}
+
+export interface Tally {
+  readonly name: string;
+  readonly rows: number;
+}
+
+export interface DiffSummary {
+  readonly since: CutJson;
+  readonly until: CutJson;
+  readonly counts: Readonly<Record<ChangeKind, number>>;
+  /** The number of added rows that have no earlier record. */
+  readonly unproven: number;
+  readonly fields: readonly Tally[];
+  readonly authors: readonly Tally[];
+  readonly compacted: boolean;
+  /** Whether the offsets show that Kafka has removed records before `since`. */
+  readonly hasLostRecords: boolean;
+  readonly notes: readonly PastNote[];
+}
+
+export interface UndoSummary extends DiffSummary {
+  readonly actions: Readonly<Record<UndoAction, number>>;
+  /** The number of records before `since`. It falls when Kafka removes one, which can make a changed row look added. */
+  readonly earlierRecords: number;
+  /** Whether the undo makes the table's first conditional writes. */
+  readonly addsOwners: boolean;
+  /** The range in which the undo's own records lie, if it has written any. */
+  readonly written?: { readonly since: string; readonly until: string } | undefined;
+}
+
+type FlagValue = string | boolean | undefined | readonly string[];
+
+/** Returns a command of the program for a POSIX shell. A flag with a list is repeated, and an unset one is left out. */
+export function commandLine(name: string, flags: Readonly<Record<string, FlagValue>>): string {
+  const quoted = (text: string): string =>
+    /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  const words = Object.entries(flags).flatMap(([flag, value]) => {
+    if (typeof value === 'boolean' || value === undefined) return value ? `--${flag}` : [];
+    return [value].flat().map((each) => `--${flag}${each.startsWith('-') ? '=' : ' '}${quoted(each)}`);
+  });
+  return ['bitacora', name, ...words].join(' ');
+}

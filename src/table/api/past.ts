@@ -1,0 +1,235 @@
+import { invalid } from '../../formats/documents/path.ts';
+import type { Filter } from '../../query/filter.ts';
+import {
+  type CutJson,
+  type DiffSummary,
+  type UndoAction,
+  type UndoSummary,
+  undoActions,
+  type WritesOverTime,
+} from '../../query/past.ts';
+import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { local } from '../consistency.ts';
+import { isWithin } from '../keys/row.ts';
+import type { LogLimits } from '../log/limits.ts';
+import { Changes } from '../past/changes.ts';
+import type { Moment } from '../past/cut.ts';
+import { Past, type PastParts, type Selection } from '../past/read-past.ts';
+import type { ReadListener } from '../past/reader.ts';
+import type { PastRecord } from '../past/rows.ts';
+import { liveAt } from '../past/states.ts';
+import { contradictionOf, cutJson, type PositionText, summaryOf } from '../past/summary.ts';
+import type { Rights } from '../rights.ts';
+import { checkWrittenKey } from '../write/write-checks.ts';
+import { ApiGroup } from './api-group.ts';
+import { type Step, Undo } from './undo.ts';
+
+export type { Moment, PastRecord };
+
+export interface DiffRequest extends Selection {
+  /** A filter in JSON, which a row must match before or after. */
+  readonly where?: string | undefined;
+  /** The most rows to list of each kind of change, or in an undo of each action. */
+  readonly limit: number;
+  /** The most bars of the histogram. */
+  readonly bars: number;
+  readonly positionText: PositionText;
+}
+
+export interface UndoRequest extends DiffRequest {
+  /** Without this, the undo is only planned. */
+  readonly writes: boolean;
+  readonly deletesAdded: boolean;
+  /** The `earlierRecords` of the plan that the user has seen. */
+  readonly ifRecords?: number | undefined;
+}
+
+export type ChangedRow = Pick<Step, 'change'> & Partial<Step>;
+
+export interface PastListener extends ReadListener {
+  /** Is called once, before the whole log is read. */
+  onWrites(writes: WritesOverTime): Promise<void>;
+  onRow(row: ChangedRow): Promise<void>;
+}
+
+export interface PastValue {
+  readonly record: PastRecord;
+  readonly asOf: CutJson;
+  /** Says that timestamps contradict the time. */
+  readonly warning: string | undefined;
+}
+
+/**
+ * Reads what a table was, and puts it back. See docs/adr/0057-undo.md. All methods need the right `history`. They reject
+ * as queries over the log do, and with `past_too_large`.
+ */
+export class PastApi extends ApiGroup {
+  readonly #limits: LogLimits;
+
+  constructor(rights: Rights, limits: LogLimits) {
+    super(rights);
+    this.#limits = limits;
+    rights.checkIsTable();
+    rights.checkAny('history');
+    this.table.kind.refuse?.('history', this.table.name);
+    if (this.table.shard !== undefined)
+      throw invalid("A node with SHARD does not read a table's past. Ask a node without it.");
+  }
+
+  /** Returns a row's value at a moment. Rejects with `key_not_found` if it had none, and with `past_unknown`. */
+  get(text: Buffer, asOf: Moment, positionText: PositionText, signal: AbortSignal): Promise<PastValue> {
+    const { rights, table } = this;
+    return this.#run({ signal }, async (parts) => {
+      const [found] = (await table.keys.rowsToRead([{ text }], parts.view, local)).rows;
+      if (!isWithin(parts.view, found!)) throw rights.refusal('history');
+      checkWrittenKey(found!.key, table.format);
+      const past = await Past.open(parts, { since: asOf, until: asOf }, ['asOf']);
+      await past.rows.add(found!.key);
+      const { before } = await past.trace();
+      const [row] = past.rows.all.values();
+      const { record, isDoubtful } = before.of(row!);
+      const cut = cutJson(past.since, positionText);
+      const warning = contradictionOf('asOf', cut);
+      const value = liveAt(record, past.since.momentMs);
+      if (value !== undefined && !isDoubtful) return { record: value, asOf: cut, warning };
+      const sentences = (...all: (string | undefined)[]): string => all.filter(Boolean).join(' ');
+      if (isDoubtful) {
+        const detail = `Kafka has removed records that may have decided the key's value at ${cut.position}.`;
+        throw new BitacoraError('past_unknown', sentences(detail, warning));
+      }
+      const detail =
+        record === undefined
+          ? `The log has no record of the key before ${cut.position}. If the topic is a copy, the original may have lost one.`
+          : `The key had no value at ${cut.position}.`;
+      throw new BitacoraError('key_not_found', sentences(detail, warning));
+    });
+  }
+
+  diff(request: DiffRequest, listener: PastListener): Promise<DiffSummary> {
+    const changes = new Changes(this.table.format, this.#filterOf(request.where));
+    const list = listing(request, listener);
+    return this.#run(listener, async (parts) => {
+      const { past, states } = await this.#trace(parts, request, listener);
+      for await (const change of changes.of(past, states)) await list(change.kind, { change });
+      return summaryOf(past, states.before, changes, request.positionText);
+    });
+  }
+
+  /**
+   * Plans an undo, or writes it. It also needs the right `write`. Rejects with `moment_unclear` if timestamps
+   * contradict a time, and with `position_gone` if `ifRecords` no longer holds.
+   */
+  undo(request: UndoRequest, listener: PastListener): Promise<UndoSummary> {
+    const { rights, table } = this;
+    const { since, until, writes, deletesAdded, ifRecords, positionText } = request;
+    rights.checkAny('write');
+    table.writes.admission.begin();
+    if (writes && [since, until].some((moment) => moment === undefined || 'timeMs' in moment)) {
+      throw invalid('An undo writes only between two positions. Send the "since" and "until" of its plan.');
+    }
+    if (writes && deletesAdded && ifRecords === undefined) {
+      throw invalid('To delete added rows, send the "earlierRecords" of the plan as "ifRecords".');
+    }
+    const changes = new Changes(table.format, this.#filterOf(request.where, 'An undo'));
+    const actions = Object.fromEntries(undoActions.map((action) => [action, 0])) as Record<UndoAction, number>;
+    const list = listing(request, listener);
+    const report = (step: Step): Promise<void> | undefined => {
+      actions[step.action] += 1;
+      return list(step.action, step);
+    };
+    return this.#run(listener, async (parts) => {
+      const { past, states } = await this.#trace(parts, request, listener);
+      checkPlannable(past, request);
+      const undo = new Undo(rights, past, deletesAdded);
+      const steps: Step[] = [];
+      const hadOwners = table.hasOwners;
+      for await (const change of changes.of(past, states)) {
+        const step = { change, action: undo.actionFor(change) };
+        if (writes && (step.action === 'restore' || step.action === 'delete')) steps.push(withoutFields(step));
+        else await report(step);
+      }
+      for await (const step of undo.write(steps, listener.signal)) await report(step);
+      const writeCount = actions.restore + actions.delete;
+      const range = { since: positionText(past.ends), until: positionText(undo.writtenTo) };
+      return {
+        ...summaryOf(past, states.before, changes, positionText),
+        actions,
+        earlierRecords: past.earlierRecords,
+        addsOwners: !hadOwners && writeCount > 0,
+        written: writes && writeCount > 0 ? range : undefined,
+      };
+    });
+  }
+
+  /** `fixedFor` names the user of a filter that must not have `$now`. */
+  #filterOf(where: string | undefined, fixedFor?: string): Filter | undefined {
+    const { kind, format, clock } = this.table;
+    if (where === undefined) return undefined;
+    const query = parseQuery({ where });
+    kind.checkQuery?.(query);
+    if (fixedFor !== undefined) query.filter.fixedFor(fixedFor);
+    return queryAt(typedQuery(query, format.value.types), clock.nowMs()).filter;
+  }
+
+  async #trace(parts: PastParts, request: DiffRequest, listener: PastListener) {
+    const past = await Past.open(parts, request);
+    const histogram = await past.select();
+    await listener.onWrites(histogram.result(request.bars, past.since.timeMs !== undefined && past.since.timeMs > 0));
+    return { past, states: await past.trace() };
+  }
+
+  #run<T>(listener: ReadListener, work: (parts: PastParts) => Promise<T>): Promise<T> {
+    const { rights, table } = this;
+    const limits = this.#limits;
+    const { checkRights = () => {} } = rights.log;
+    const view = rights.view('history');
+    const run = async (): Promise<T> => {
+      const ended = new AbortController();
+      const memory = limits.options.allowance.reserve();
+      const signal = AbortSignal.any([listener.signal, ended.signal]);
+      try {
+        return await work({ table, limits, memory, view, checkRights, listener: { ...listener, signal } });
+      } finally {
+        // A piece that was to be fetched ahead may still wait for its turn.
+        ended.abort();
+        memory.release();
+      }
+    };
+    return this.running(() => limits.run(run));
+  }
+}
+
+/** Returns a function that passes on the first rows of each sort. */
+function listing(
+  { limit }: DiffRequest,
+  listener: PastListener,
+): (sort: string, row: ChangedRow) => Promise<void> | undefined {
+  const counts = new Map<string, number>();
+  return (sort, row) => {
+    const count = counts.get(sort) ?? 0;
+    counts.set(sort, count + 1);
+    return count < limit ? listener.onRow(row) : undefined;
+  };
+}
+
+/** The memory of the rows does not include their changed fields, so a step that waits gives them up. */
+function withoutFields({ change, action }: Step): Step {
+  return { change: { ...change, fields: [] }, action };
+}
+
+function checkPlannable({ since, until, earlierRecords }: Past, { ifRecords, positionText }: UndoRequest): void {
+  const contradiction =
+    contradictionOf('since', cutJson(since, positionText)) ?? contradictionOf('until', cutJson(until, positionText));
+  if (contradiction !== undefined) {
+    throw new BitacoraError(
+      'moment_unclear',
+      `${contradiction} Look at the diff from each, and give the undo a position.`,
+    );
+  }
+  if (ifRecords !== undefined && ifRecords !== earlierRecords) {
+    const detail =
+      'Kafka has removed earlier records since the plan was made, so changed rows may now look added. Nothing was written. Make a new plan.';
+    throw new BitacoraError('position_gone', detail);
+  }
+}

@@ -1,0 +1,119 @@
+import type { UndoAction } from '../../query/past.ts';
+import { BitacoraError, errorTable, hasCode } from '../../runtime/errors.ts';
+import { hasExpired } from '../../store/expiry.ts';
+import { isSameValue, type RowChange } from '../past/changes.ts';
+import { type Past, replaced } from '../past/read-past.ts';
+import { stages } from '../past/rows.ts';
+import { liveAt, winnerOf } from '../past/states.ts';
+import { keptHeaders } from '../protocol/records.ts';
+import type { Rights } from '../rights.ts';
+import { errorAsAnswer, inSlices, sliceEnd } from '../slices.ts';
+import type { Written } from '../write/after-append.ts';
+import { isContentType } from '../write/write-checks.ts';
+import { WriteApi } from './writes.ts';
+
+export interface Step {
+  readonly change: RowChange;
+  readonly action: UndoAction;
+  /** Says why the write has failed, or is unconfirmed. */
+  readonly error?: BitacoraError | undefined;
+}
+
+const chunkRowsMax = 1_000;
+const chunkBytesMax = 4 * 1024 * 1024;
+
+/** Decides what puts each row back, and writes that on the condition that nobody has written the row since the read. */
+export class Undo {
+  /** For each partition, the offset after the last record that the undo has written there, or else the read's end. */
+  readonly writtenTo: number[];
+  readonly #rights: Rights;
+  readonly #past: Past;
+  readonly #deletesAdded: boolean;
+  readonly #nowMs: number;
+
+  /** `past` must have been traced. */
+  constructor(rights: Rights, past: Past, deletesAdded: boolean) {
+    this.#rights = rights;
+    this.#past = past;
+    this.#deletesAdded = deletesAdded;
+    this.#nowMs = rights.table.clock.nowMs();
+    this.writtenTo = [...past.ends];
+  }
+
+  actionFor({ row, kind, earlier: { record } }: RowChange): UndoAction {
+    const old = liveAt(record, this.#nowMs);
+    const hasOldExpired = old === undefined && record?.isTombstone === false;
+    const present = liveAt(winnerOf(row, stages.later), this.#nowMs);
+    const mayWrite = row.lanes.every(({ key }) => this.#rights.allow('write', Buffer.from(key, 'latin1')));
+    if (kind !== 'unknown' && !hasOldExpired && isSameValue(old, present)) return 'done';
+    if (row.hasHidden) return 'denied';
+    if (row.isTouched) return 'touched';
+    if (kind === 'unknown') return 'unknown';
+    if (hasOldExpired) return 'expired';
+    if (!mayWrite) return 'denied';
+    if (old !== undefined) return 'restore';
+    return record !== undefined || this.#deletesAdded ? 'delete' : 'added';
+  }
+
+  /** Writes the steps, and yields each with its outcome. After an error that concerns the table, the rest is `left`. */
+  async *write(steps: readonly Step[], signal: AbortSignal): AsyncGenerator<Step, void> {
+    const { writes, replica } = this.#rights.table;
+    const { reader, topic } = this.#past;
+    if (steps.length > 0) await writes.beginOwners(Buffer.from(steps[0]!.change.row.key, 'latin1'), signal);
+    const bytesOf = ({ change }: Step): number =>
+      chunkBytesMax / chunkRowsMax + (change.earlier.record?.latin1.length ?? 0);
+    let done = 0;
+    for (let isStuck = false; done < steps.length && !isStuck; ) {
+      await reader.tick({ stage: 'writing', done, total: steps.length });
+      if (replica.topic?.topicId !== topic.topicId) throw replaced();
+      const chunk = steps.slice(done, sliceEnd(steps, bytesOf, done, chunkBytesMax));
+      const api = new WriteApi(this.#rights.renew(), undefined);
+      const begun = await inSlices(chunk, async (step) => ({ outcome: this.#writeStep(api, step) }));
+      done += chunk.length;
+      for (const step of await Promise.all(begun.map(({ outcome }) => outcome))) {
+        isStuck ||= step.error !== undefined && errorTable[step.error.code].status >= 500;
+        yield step;
+      }
+    }
+    for (const { change } of steps.slice(done)) yield { change, action: 'left' };
+  }
+
+  #writeStep(api: WriteApi, step: Step): Promise<Step> {
+    const { change, action } = step;
+    if (action === 'restore' && hasExpired(change.earlier.record!.expiresAtMs, this.#rights.table.clock.nowMs())) {
+      return Promise.resolve({ change, action: 'expired' });
+    }
+    const written = errorAsAnswer(() => this.#send(api, step)).then((outcome): Step => {
+      if (hasCode(outcome, 'condition_failed')) return { change, action: 'touched' };
+      if (outcome instanceof BitacoraError) {
+        const mayBeWritten = outcome.code === 'write_outcome_unknown' || outcome.code === 'condition_unconfirmed';
+        return { change, action: mayBeWritten ? 'unconfirmed' : 'failed', error: outcome };
+      }
+      this.writtenTo[outcome.partition] = Math.max(this.writtenTo[outcome.partition] ?? 0, outcome.offset + 1);
+      return step;
+    });
+    // The caller gets the rejection once all writes of the chunk have begun.
+    written.catch(() => {});
+    return written;
+  }
+
+  #send(api: WriteApi, { change: { row, earlier }, action }: Step): Promise<Written> {
+    const present = liveAt(winnerOf(row, stages.later), this.#nowMs);
+    const key = Buffer.from((present ?? earlier.record!).key, 'latin1');
+    const onlyIf = present && { partition: present.partition, offset: present.offset };
+    if (action === 'delete') return api.one({ key, value: null, onlyIf }, 'applied');
+    const { latin1, contentType, expiresAtMs, headers = [] } = earlier.record!;
+    if (!isContentType(contentType)) {
+      throw new BitacoraError(
+        'parameter_invalid',
+        'The old record has a content type that nodes do not write. Use a Kafka client.',
+      );
+    }
+    const old = headers.map(([name, value]) => [name, value === null ? null : Buffer.from(value, 'latin1')] as const);
+    const value = Buffer.from(latin1, 'latin1');
+    const write = { key, value, contentType, expiresAtMs, headers: keptHeaders(old, { recordsAuthors: true }) };
+    return onlyIf === undefined
+      ? api.revive({ ...write, quietFrom: this.#past.ends }, 'applied')
+      : api.one({ ...write, onlyIf }, 'applied');
+  }
+}

@@ -1,0 +1,123 @@
+import { invalid } from '../../formats/documents/path.ts';
+import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
+import { offsetsSince } from '../log/plan.ts';
+import type { LogSource } from '../log/source.ts';
+
+/** A moment of a table as a client names it: by a time, or by the next offset of each partition. */
+export type Moment = { readonly timeMs: number } | { readonly positions: ReadonlyMap<number, number> };
+
+/** The first and the last position that a contradicted time may mean. */
+export interface Candidates {
+  readonly earliest: readonly number[];
+  readonly latest: readonly number[];
+}
+
+/** The last record before the cut in one partition, and the one with the latest timestamp. */
+interface Tail {
+  lastOffset: number;
+  lastMs: number;
+  peakOffset: number;
+  peakMs: number;
+}
+
+/** Timestamps may be out of order by this much without contradicting a time. docs/UNDO.md states the number. */
+const toleranceMs = 5_000;
+
+/** Divides each partition into the records before a moment and those from it on, and checks that against timestamps. */
+export class Cut {
+  readonly offsets: readonly number[];
+  /** The time that the client has named, or undefined if it has named a position or nothing. */
+  readonly timeMs: number | undefined;
+  readonly #isNow: boolean;
+  readonly #nowMs: number;
+  readonly #tails: Tail[];
+  /** For each partition, the offset after the last record that lies behind the cut and may belong before it. */
+  readonly #latest: number[];
+
+  /** Without a moment, the cut lies at the ends. `name` names the moment in errors. Throws `parameter_invalid`. */
+  static async of(
+    name: string,
+    moment: Moment | undefined,
+    { log, ends, nowMs }: { log: LogSource['log']; ends: readonly PartitionEnds[]; nowMs: number },
+  ): Promise<Cut> {
+    if (moment === undefined)
+      return new Cut(
+        ends.map(({ end }) => end),
+        moment,
+        nowMs,
+      );
+    if (!('timeMs' in moment)) return new Cut(offsetsOf(name, moment.positions, ends), moment, nowMs);
+    return new Cut(await offsetsSince(log, ends, moment.timeMs), moment, nowMs);
+  }
+
+  private constructor(offsets: readonly number[], moment: Moment | undefined, nowMs: number) {
+    this.offsets = offsets;
+    this.timeMs = moment !== undefined && 'timeMs' in moment ? moment.timeMs : undefined;
+    this.#isNow = moment === undefined;
+    this.#nowMs = nowMs;
+    this.#tails = offsets.map(() => ({ lastOffset: -1, lastMs: 0, peakOffset: -1, peakMs: 0 }));
+    this.#latest = [...offsets];
+  }
+
+  /** The time by which values count as expired at the cut. For a position, it is the latest timestamp before it. */
+  get momentMs(): number {
+    if (this.#isNow) return this.#nowMs;
+    return this.timeMs ?? this.#tails.reduce((ms, { peakMs }) => Math.max(ms, peakMs), 0);
+  }
+
+  /** Returns a time before which the partition got none of the records behind the cut. */
+  notBeforeMs(partition: number): number {
+    return this.#tails[partition]?.peakMs ?? 0;
+  }
+
+  /**
+   * This is set if timestamps contradict the time. Either the last records before the cut are dated back, so that they
+   * may have been written after it, or the cut lies at a record that is later than records behind it.
+   */
+  get candidates(): Candidates | undefined {
+    if (this.timeMs === undefined) return undefined;
+    const earliest = this.#tails.map(({ lastMs, peakMs, peakOffset }, partition) =>
+      lastMs < peakMs - toleranceMs && peakOffset >= 0 ? peakOffset + 1 : this.offsets[partition]!,
+    );
+    return earliest.every((offset, i) => offset === this.#latest[i]) ? undefined : { earliest, latest: this.#latest };
+  }
+
+  /** Takes the records from the index `from` up to `to`, which lie on one side of the cut. Their order is free. */
+  note({ partition, offsets, timestampsMs }: RecordSlices, from: number, to: number): void {
+    const cut = this.offsets[partition];
+    if (cut === undefined) return;
+    const futureMs = this.#nowMs + toleranceMs;
+    if (offsets[from]! < cut) {
+      const tail = this.#tails[partition]!;
+      if (offsets[to - 1]! > tail.lastOffset) {
+        tail.lastOffset = offsets[to - 1]!;
+        tail.lastMs = timestampsMs[to - 1]!;
+      }
+      for (let i = to - 1; i >= from; i -= 1) {
+        const ms = timestampsMs[i]!;
+        if (ms < tail.peakMs || ms > futureMs || (ms === tail.peakMs && offsets[i]! < tail.peakOffset)) continue;
+        tail.peakMs = ms;
+        tail.peakOffset = offsets[i]!;
+      }
+    } else if (this.timeMs !== undefined) {
+      const earlyMs = this.timeMs - toleranceMs;
+      for (let i = from; i < to; i += 1) {
+        const isMisplaced = timestampsMs[i]! < earlyMs || (offsets[i] === cut && timestampsMs[i]! > futureMs);
+        if (isMisplaced) this.#latest[partition] = Math.max(this.#latest[partition]!, offsets[i]! + 1);
+      }
+    }
+  }
+}
+
+function offsetsOf(name: string, positions: ReadonlyMap<number, number>, ends: readonly PartitionEnds[]): number[] {
+  if ([...positions].some(([partition, offset]) => offset > (ends[partition]?.end ?? -1))) {
+    throw invalid(`"${name}" lies beyond the end of the table's topic, or is a position of another topic.`);
+  }
+  return ends.map(({ partition }) => {
+    const offset = positions.get(partition);
+    if (offset !== undefined) return offset;
+    throw invalid(
+      `"${name}" needs an offset for each of the ${ends.length} partitions. If partition ${partition} was added since, add ,${partition}:0 to it.`,
+    );
+  });
+}

@@ -1,0 +1,129 @@
+import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
+import { PartitionReader, type Piece, type ReadableLog } from '../../kafka/read/partition-reader.ts';
+import type { PastProgress } from '../../query/past.ts';
+import { type Clock, unlessAborted } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { paced } from '../../runtime/turns.ts';
+import { type LogLimits, Meter } from '../log/limits.ts';
+import type { LogSource } from '../log/source.ts';
+import type { Reservation } from '../memory/allowance.ts';
+import { Losses } from './losses.ts';
+
+export interface ReadListener {
+  readonly signal: AbortSignal;
+  /** Is called a few times a second. The work waits for its promise. */
+  onProgress?(progress: PastProgress): Promise<void>;
+}
+
+export interface ReaderParts {
+  readonly log: LogSource['log'];
+  readonly limits: LogLimits;
+  readonly memory: Reservation;
+  readonly listener: ReadListener;
+  readonly ends: readonly PartitionEnds[];
+  /** Returns the memory of the rows that the caller keeps. */
+  heldBytes(): number;
+  /** Throws if the client's rights have changed. */
+  checkRights(): void;
+}
+
+/** Gets the records from the index `from` up to `to`. */
+export type Visit = (slices: RecordSlices, from: number, to: number) => Promise<void>;
+
+const progressEveryMs = 250;
+
+/**
+ * Reads ranges of a topic whole, or fails. It reads each partition backwards, because Kafka's cleaner works forwards:
+ * once a record has been found missing, the older ones of its key are missing too. A forward read could see an old
+ * value, and then miss its successor.
+ */
+export class PastReader {
+  readonly losses: Losses;
+  /** The number of offsets that the caller is going to read, for the progress. */
+  offsetsTotal = 0;
+  readonly #parts: ReaderParts;
+  readonly #clock: Clock;
+  readonly #meter: Meter;
+  readonly #log: ReadableLog;
+  readonly #readers = new Map<number, PartitionReader>();
+  readonly #pace = paced();
+  #offsetsDone = 0;
+  #progressAtMs = 0;
+
+  constructor(parts: ReaderParts) {
+    const { log, limits, listener, ends } = parts;
+    this.#parts = parts;
+    this.#clock = limits.options.clock;
+    this.#meter = new Meter(limits, listener.signal);
+    this.#log = this.#meter.limited(log);
+    this.losses = new Losses(ends.map(({ earliest }) => earliest));
+  }
+
+  /**
+   * Reads the records between two positions. A partition that `from` lacks is read from its beginning. Resolves with
+   * whether compaction has removed any. Rejects with `past_too_large`, with the signal's reason, and as `Log` does.
+   */
+  async read(from: readonly number[], to: readonly number[], visit: Visit): Promise<boolean> {
+    let hasHoles = false;
+    for (const [partition, end] of to.entries()) {
+      const reader = getOrAdd(this.#readers, partition, () => new PartitionReader(this.#log, partition));
+      const start = Math.max(from[partition] ?? 0, this.losses.deletedTo(partition));
+      for (let ahead = this.#fetch(reader, start, end); ahead !== undefined; ) {
+        const piece = await ahead;
+        ahead = this.#fetch(reader, start, piece.from);
+        this.losses.note(partition, piece);
+        hasHoles ||= piece.hasHoles;
+        await this.#examine(piece, visit);
+        this.#offsetsDone += piece.to - piece.from;
+        await this.tick({
+          stage: 'reading',
+          done: this.#offsetsDone,
+          total: Math.max(this.offsetsTotal, this.#offsetsDone),
+        });
+      }
+    }
+    return hasHoles;
+  }
+
+  /** Call this between steps of long work. It throws if the work has to end, and reports the progress. */
+  async tick(progress: PastProgress): Promise<void> {
+    const { listener, memory, heldBytes, checkRights } = this.#parts;
+    const report = async (): Promise<void> => {
+      listener.signal.throwIfAborted();
+      checkRights();
+      if (this.#clock.monotonicMs() < this.#progressAtMs) return;
+      if (this.#progressAtMs > 0) await listener.onProgress?.(progress);
+      this.#progressAtMs = this.#clock.monotonicMs() + progressEveryMs;
+    };
+    const room = memory.hold(this.#meter.roomBytes + heldBytes());
+    if (room !== undefined) await unlessAborted(room, listener.signal);
+    await report();
+  }
+
+  #fetch(reader: PartitionReader, from: number, to: number): Promise<Piece> | undefined {
+    if (from >= to) return undefined;
+    if (this.#meter.isSpent) {
+      const detail = "The table's log has more bytes than one request may read. Raise BITACORA_LOG_BYTES_MAX.";
+      throw new BitacoraError('past_too_large', detail);
+    }
+    const piece = reader.last({ from, to }, this.#meter.pieceBytes);
+    // The read may end without this piece.
+    piece.catch(() => {});
+    return piece;
+  }
+
+  async #examine(piece: Piece, visit: Visit): Promise<void> {
+    for (const batch of piece.batches.toReversed()) {
+      for (const slices of await batch.open({ freesBytes: true })) {
+        const { offsets } = slices;
+        let from = 0;
+        let to = slices.count;
+        while (from < to && offsets[from]! < piece.from) from += 1;
+        while (from < to && offsets[to - 1]! >= piece.to) to -= 1;
+        if (from < to) await visit(slices, from, to);
+        await this.#pace();
+      }
+    }
+  }
+}
