@@ -35,6 +35,7 @@ import { comparisons, writeSummary } from './summary.ts';
 import { threads } from './threads.ts';
 import { times } from './times.ts';
 import { tpchBench } from './tpch.ts';
+import { undo } from './undo.ts';
 import { views } from './views.ts';
 import { watch } from './watch.ts';
 import { write } from './write.ts';
@@ -68,6 +69,7 @@ const benches: readonly Bench[] = [
   log,
   sql,
   tpchBench,
+  undo,
   nodes,
   broker,
   embed,

@@ -24,6 +24,8 @@ export const shortfalls: readonly UndoAction[] = ['unknown', 'denied', 'failed',
 export const ownersNote =
   'These are the first conditional writes to the table. It gets owners, through which all its writes go from then on.';
 
+export const othersNote = 'Others have written during the undo. Without authors, its range has their changes too.';
+
 export const noteCodes = [
   'contradicted',
   'unknown',
@@ -96,7 +98,16 @@ export interface UndoSummary extends DiffSummary {
   /** Whether the undo makes the table's first conditional writes. */
   readonly addsOwners: boolean;
   /** The range in which the undo's own records lie, if it has written any. */
-  readonly written?: { readonly since: string; readonly until: string } | undefined;
+  readonly written?: WrittenRange | undefined;
+}
+
+export interface WrittenRange {
+  readonly since: string;
+  readonly until: string;
+  /** The author of the undo's records, if the node names authors. */
+  readonly author?: string | undefined;
+  /** Whether the range has other records too. */
+  readonly hasOthers: boolean;
 }
 
 type FlagValue = string | boolean | undefined | readonly string[];

@@ -4,6 +4,7 @@ import {
   actionWords,
   commandLine,
   type DiffSummary,
+  othersNote,
   ownersNote,
   shortfalls,
   type UndoSummary,
@@ -83,7 +84,11 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
   const outcomeView = (read: PastRead<UndoSummary>, result: UndoSummary): Child[] => {
     const { written, actions } = result;
     const isWhole = shortfalls.every((action) => actions[action] === 0);
-    const ends = written && { from: encodeURIComponent(written.since), to: encodeURIComponent(written.until) };
+    const ends = written && {
+      from: encodeURIComponent(written.since),
+      to: encodeURIComponent(written.until),
+      author: encodeURIComponent(written.author ?? ''),
+    };
     const href = ends && addressOf('changes', { table: place.table, prefix: place.prefix, time: place.time, ...ends });
     return [
       h(
@@ -92,6 +97,7 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
         isWhole ? 'The undo is done.' : 'The undo is not complete.',
       ),
       ...actionsView(read, result, ''),
+      written?.hasOthers && written.author === undefined && h('p.hint', othersNote),
       h(
         'div.actions',
         button('Close', () => dialog.close()),

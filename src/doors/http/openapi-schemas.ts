@@ -362,6 +362,7 @@ export const schemas = {
     'row?': object({
       ...key,
       change: choice(...changeKinds),
+      'unproven?': { ...boolean, description: 'The row was added, and the log has no earlier record of it.' },
       'action?': choice(...undoActions),
       'error?': object({ code: string, detail: string }),
       'authors?': listOf(string),
@@ -382,7 +383,7 @@ export const schemas = {
       'actions?': mapOf(long),
       'earlierRecords?': long,
       'addsOwners?': boolean,
-      'written?': object({ since: string, until: string }),
+      'written?': object({ since: string, until: string, 'author?': string, hasOthers: boolean }),
     }),
     'error?': object(problem),
   }),

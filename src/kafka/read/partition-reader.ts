@@ -59,8 +59,11 @@ export class PartitionReader {
   /**
    * Fetches the end of a range that is not empty. The piece has about `bytesWanted`, and at most twice as much plus
    * one response. Kafka reads only forwards, so the reader has to guess at which offset such a piece begins.
+   *
+   * With `isStrict`, the piece has no record that was fetched before a hole behind it was seen. Compaction may have
+   * removed such a record meanwhile, together with its successor.
    */
-  async last(range: OffsetRange, bytesWanted: number): Promise<Piece> {
+  async last(range: OffsetRange, bytesWanted: number, { isStrict = false } = {}): Promise<Piece> {
     const { to } = range;
     for (let lowest = range.from; ; ) {
       if (to <= this.#earliest) return lostPiece(range.from, to);
@@ -71,6 +74,7 @@ export class PartitionReader {
       while (next < to && bytes < 2 * bytesWanted) {
         const stretch = await this.#fetch(next, to, margin * bytesWanted);
         if (stretch === undefined) break;
+        if (isStrict && stretch.hasHoles) stretches.length = 0;
         stretches.push(stretch);
         next = stretch.next;
         bytes += stretch.bytes;

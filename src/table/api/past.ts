@@ -145,13 +145,19 @@ export class PastApi extends ApiGroup {
       const steps: Step[] = [];
       const hadOwners = table.hasOwners;
       for await (const change of changes.of(past, states)) {
-        const step = { change, action: undo.actionFor(change) };
+        const step = undo.stepFor(change);
         if (writes && (step.action === 'restore' || step.action === 'delete')) steps.push(withoutFields(step));
         else await report(step);
       }
       for await (const step of undo.write(steps, listener.signal)) await report(step);
       const writeCount = actions.restore + actions.delete;
-      const range = { since: positionText(past.ends), until: positionText(undo.writtenTo) };
+      const { written } = undo;
+      const range = {
+        ...written,
+        since: positionText(written.since),
+        until: positionText(written.until),
+        author: rights.author,
+      };
       return {
         ...summaryOf(past, states.before, changes, positionText),
         actions,

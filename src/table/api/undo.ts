@@ -1,15 +1,15 @@
 import type { UndoAction } from '../../query/past.ts';
-import { BitacoraError, errorTable, hasCode } from '../../runtime/errors.ts';
+import { BitacoraError, errorTable, hasCode, orError } from '../../runtime/errors.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import { isSameValue, type RowChange } from '../past/changes.ts';
 import { type Past, replaced } from '../past/read-past.ts';
-import { stages } from '../past/rows.ts';
+import { type PastRecord, stages } from '../past/rows.ts';
 import { liveAt, winnerOf } from '../past/states.ts';
 import { keptHeaders } from '../protocol/records.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer, inSlices, sliceEnd } from '../slices.ts';
 import type { Written } from '../write/after-append.ts';
-import { isContentType } from '../write/write-checks.ts';
+import { checkWrite, isContentType } from '../write/write-checks.ts';
 import { WriteApi } from './writes.ts';
 
 export interface Step {
@@ -24,8 +24,8 @@ const chunkBytesMax = 4 * 1024 * 1024;
 
 /** Decides what puts each row back, and writes that on the condition that nobody has written the row since the read. */
 export class Undo {
-  /** For each partition, the offset after the last record that the undo has written there, or else the read's end. */
-  readonly writtenTo: number[];
+  /** The offsets of the records that the undo has written, by partition. `to` is not among them. */
+  readonly #written = new Map<number, { from: number; to: number; count: number }>();
   readonly #rights: Rights;
   readonly #past: Past;
   readonly #deletesAdded: boolean;
@@ -37,10 +37,25 @@ export class Undo {
     this.#past = past;
     this.#deletesAdded = deletesAdded;
     this.#nowMs = rights.table.clock.nowMs();
-    this.writtenTo = [...past.ends];
   }
 
-  actionFor({ row, kind, earlier: { record } }: RowChange): UndoAction {
+  /** The range in which the written records lie, and whether it has other records too. */
+  get written(): { readonly since: number[]; readonly until: number[]; readonly hasOthers: boolean } {
+    const { ends } = this.#past;
+    return {
+      since: ends.map((end, partition) => this.#written.get(partition)?.from ?? end),
+      until: ends.map((end, partition) => this.#written.get(partition)?.to ?? end),
+      hasOthers: [...this.#written.values()].some(({ from, to, count }) => to - from > count),
+    };
+  }
+
+  stepFor(change: RowChange): Step {
+    const action = this.#actionFor(change);
+    const write = action === 'restore' ? orError(() => this.#oldWriteOf(change.earlier.record!)) : undefined;
+    return write instanceof BitacoraError ? { change, action: 'failed', error: write } : { change, action };
+  }
+
+  #actionFor({ row, kind, earlier: { record } }: RowChange): UndoAction {
     const old = liveAt(record, this.#nowMs);
     const hasOldExpired = old === undefined && record?.isTombstone === false;
     const present = liveAt(winnerOf(row, stages.later), this.#nowMs);
@@ -84,12 +99,14 @@ export class Undo {
       return Promise.resolve({ change, action: 'expired' });
     }
     const written = errorAsAnswer(() => this.#send(api, step)).then((outcome): Step => {
-      if (hasCode(outcome, 'condition_failed')) return { change, action: 'touched' };
+      if (hasCode(outcome, 'condition_failed')) return this.#refused(step);
       if (outcome instanceof BitacoraError) {
         const mayBeWritten = outcome.code === 'write_outcome_unknown' || outcome.code === 'condition_unconfirmed';
         return { change, action: mayBeWritten ? 'unconfirmed' : 'failed', error: outcome };
       }
-      this.writtenTo[outcome.partition] = Math.max(this.writtenTo[outcome.partition] ?? 0, outcome.offset + 1);
+      const { partition, offset } = outcome;
+      const { from = offset, to = offset, count = 0 } = this.#written.get(partition) ?? {};
+      this.#written.set(partition, { from: Math.min(from, offset), to: Math.max(to, offset + 1), count: count + 1 });
       return step;
     });
     // The caller gets the rejection once all writes of the chunk have begun.
@@ -102,18 +119,30 @@ export class Undo {
     const key = Buffer.from((present ?? earlier.record!).key, 'latin1');
     const onlyIf = present && { partition: present.partition, offset: present.offset };
     if (action === 'delete') return api.one({ key, value: null, onlyIf }, 'applied');
-    const { latin1, contentType, expiresAtMs, headers = [] } = earlier.record!;
-    if (!isContentType(contentType)) {
-      throw new BitacoraError(
-        'parameter_invalid',
-        'The old record has a content type that nodes do not write. Use a Kafka client.',
-      );
-    }
-    const old = headers.map(([name, value]) => [name, value === null ? null : Buffer.from(value, 'latin1')] as const);
-    const value = Buffer.from(latin1, 'latin1');
-    const write = { key, value, contentType, expiresAtMs, headers: keptHeaders(old, { recordsAuthors: true }) };
+    const write = { ...this.#oldWriteOf(earlier.record!), key };
     return onlyIf === undefined
       ? api.revive({ ...write, quietFrom: this.#past.ends }, 'applied')
       : api.one({ ...write, onlyIf }, 'applied');
+  }
+
+  /** Returns the write that repeats an old record. Throws if nodes do not write such a record. */
+  #oldWriteOf({ key, latin1, contentType, expiresAtMs, headers = [] }: PastRecord) {
+    const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+    const old = headers.map(([name, value]) => [name, value === null ? null : bytesOf(value)] as const);
+    const kept = keptHeaders(old, { recordsAuthors: true });
+    const write = { key: bytesOf(key), value: bytesOf(latin1), contentType, expiresAtMs, headers: kept };
+    checkWrite(write, this.#rights.table);
+    if (isContentType(contentType)) return write;
+    const detail = 'The old record has a content type that nodes do not write. Use a Kafka client.';
+    throw new BitacoraError('parameter_invalid', detail);
+  }
+
+  /** Returns the outcome of a step whose condition was false. An expiry does that as well as another writer. */
+  #refused({ change }: Step): Step {
+    const last = winnerOf(change.row, stages.later);
+    if (last?.isTombstone !== false || liveAt(last, this.#rights.table.clock.nowMs()))
+      return { change, action: 'touched' };
+    const error = new BitacoraError('condition_failed', 'The present value has just expired. Run the undo again.');
+    return { change, action: 'failed', error };
   }
 }

@@ -65,6 +65,14 @@ export class Cut {
     return this.timeMs ?? this.#tails.reduce((ms, { peakMs }) => Math.max(ms, peakMs), 0);
   }
 
+  /**
+   * The first offsets that may belong behind the cut. Kafka finds a time among the records that it still has, so
+   * removed records just before the cut may be later than that time.
+   */
+  get lowest(): readonly number[] {
+    return this.timeMs === undefined ? this.offsets : this.#tails.map(({ lastOffset }) => lastOffset + 1);
+  }
+
   /** Returns a time before which the partition got none of the records behind the cut. */
   notBeforeMs(partition: number): number {
     return this.#tails[partition]?.peakMs ?? 0;

@@ -107,7 +107,7 @@ export class PastReader {
       const detail = "The table's log has more bytes than one request may read. Raise BITACORA_LOG_BYTES_MAX.";
       throw new BitacoraError('past_too_large', detail);
     }
-    const piece = reader.last({ from, to }, this.#meter.pieceBytes);
+    const piece = reader.last({ from, to }, this.#meter.pieceBytes, { isStrict: true });
     // The read may end without this piece.
     piece.catch(() => {});
     return piece;

@@ -37,6 +37,8 @@ export interface PastRow {
   readonly lanes: Lane[];
   /** The authors of the selected records. */
   readonly authors: string[];
+  /** Whether a selected record has been found. */
+  isWritten: boolean;
   /** Whether a record in the range has a value. */
   hasValueWithin: boolean;
   /** Whether the row has a record that is not selected, in the range or later. An expiry's tombstone does not count. */
@@ -98,6 +100,7 @@ export class PastRows {
       key: latin1,
       lanes: [],
       authors: [],
+      isWritten: false,
       hasValueWithin: false,
       isTouched: false,
       hasHidden: false,
@@ -165,6 +168,11 @@ export class PastRows {
     row.hasHidden ||= !isSeen;
     if (stage === stages.within && isSeen && this.isByWriters(headers)) {
       const author = authorIn(headers);
+      // A patch keeps the headers of the value that it changes. So only an author shows that two records with the same
+      // header come from the same writer.
+      const isSameWriter = author !== undefined && row.authors.includes(author);
+      if (this.#parts.writers.headers?.length && row.isWritten && !isSameWriter) row.isTouched = true;
+      row.isWritten = true;
       if (author !== undefined && row.authors.length < authorsMax && !row.authors.includes(author)) {
         row.authors.push(author);
         this.bytes += overheadBytes.header + author.length;

@@ -50,10 +50,10 @@ function lastOf({ records }: Lane, stage: Stage): PastRecord | undefined {
 
 /** Tells the states of rows at one cut, and whether removed records leave them in doubt. See docs/adr/0057-undo.md. */
 export class States {
-  /**
-   * The partitions that may have lost all records of a key since the cut, together with the tombstone that ended them.
-   */
-  readonly forgetful: readonly number[];
+  /** Whether a key may have lost all its records since the moment, together with the tombstone that ended them. */
+  readonly mayLackKeys: boolean;
+  /** The partitions in which that may have happened since the cut's position. */
+  readonly #forgetful: readonly number[];
   readonly #cut: Cut;
   readonly #stage: Stage;
   readonly #facts: TopicFacts;
@@ -68,11 +68,14 @@ export class States {
     this.#stage = stage;
     this.#facts = facts;
     this.#shortened = partitions.filter((partition) => losses.deletedTo(partition) > 0);
-    this.forgetful = partitions.filter(
-      (partition) =>
-        losses.hasHoles(partition, { from: cut.offsets[partition]!, to: Number.POSITIVE_INFINITY }) &&
-        !tombstonesLast(nowMs - cut.notBeforeMs(partition), deleteRetentionMs),
-    );
+    const forgetfulFrom = (offsets: readonly number[]): number[] =>
+      partitions.filter(
+        (partition) =>
+          losses.hasHoles(partition, { from: offsets[partition]!, to: Number.POSITIVE_INFINITY }) &&
+          !tombstonesLast(nowMs - cut.notBeforeMs(partition), deleteRetentionMs),
+      );
+    this.#forgetful = forgetfulFrom(cut.offsets);
+    this.mayLackKeys = forgetfulFrom(cut.lowest).length > 0;
   }
 
   of(row: PastRow): State {
@@ -91,9 +94,9 @@ export class States {
   /** Whether a lane that has left no record at all may have beaten the winner. */
   #mayLackLane(winner: PastRecord | undefined): boolean {
     const { haveSpellings, areHomesKept, hasSplitKeys, firstMs } = this.#facts;
-    if (winner === undefined) return this.forgetful.length + this.#shortened.length > 0;
+    if (winner === undefined) return this.mayLackKeys || this.#shortened.length > 0;
     if (areHomesKept && !haveSpellings) return false;
-    if (this.forgetful.some((partition) => haveSpellings || partition !== winner.partition)) return true;
+    if (this.#forgetful.some((partition) => haveSpellings || partition !== winner.partition)) return true;
     // Retention deletes the oldest records, so a later winner stands, unless keys are known to change partitions.
     const mayBeLater = (partition: number): boolean =>
       hasSplitKeys || winner.timestampMs <= (firstMs[partition] ?? Number.POSITIVE_INFINITY);

@@ -49,12 +49,12 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
   );
   note(
     'changes_lost',
-    past.hasLost(past.since.offsets, past.until.offsets) &&
+    past.hasLost(past.since.lowest, past.until.offsets) &&
       'Kafka has removed records from this range, so some changes may be missing.',
   );
   note(
     'keys_lost',
-    before.forgetful.length > 0 &&
+    before.mayLackKeys &&
       'The range may reach beyond delete.retention.ms. Keys that were deleted since may be missing altogether.',
   );
   note('hidden', past.isEndHidden && 'An open transaction hides the newest records until it ends.');

@@ -30,7 +30,10 @@ export function reviveOperation(rules: WriteRules): Operation<Revival, undefined
       const last = transaction.last(key);
       const isOwn = buried.some(({ partition, offset }) => partition === last?.partition && offset === last.offset);
       const mayHaveForgotten = transaction.droppedTo.some((to, partition) => to > (quietFrom[partition] ?? 0));
-      if (mayHaveForgotten || last?.isLive || (last && !isOwn && isFrom(last, quietFrom))) throw writtenSince();
+      if (last?.isLive || (last && !isOwn && isFrom(last, quietFrom))) throw writtenSince();
+      if (mayHaveForgotten) {
+        throw new BitacoraError('position_gone', 'The node has forgotten newer deletions. Run the undo again.');
+      }
       transaction.write(write);
     },
   };
@@ -42,7 +45,7 @@ export function isFrom({ partition, offset }: Version, position: readonly number
 }
 
 export function writtenSince(): BitacoraError {
-  return new BitacoraError('condition_failed', 'The row may have been written meanwhile, so nothing was written.');
+  return new BitacoraError('condition_failed', 'The row has been written meanwhile, so nothing was written.');
 }
 
 function isRevival(args: unknown): boolean {

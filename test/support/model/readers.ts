@@ -6,6 +6,7 @@ import { compareHistories } from './histories.ts';
 import { includeReaders } from './includes.ts';
 import type { Row } from './key-kinds.ts';
 import { compareLog } from './logs.ts';
+import { comparePast } from './pasts.ts';
 import { rowNodeReaders } from './row-nodes.ts';
 import { note, type Value } from './value-kinds.ts';
 import { readViews } from './view-readers.ts';
@@ -186,6 +187,7 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   GET: (reading) => getEach(reading, reading.doors),
   batch: ({ world, compare, doors }) => getInBatch(compare, doors, world.keys.rows),
   history: ({ world, number }) => compareHistories(world, number),
+  past: ({ world, number }) => comparePast(world, number),
   log: ({ world, number }) => compareLog(world, number),
   scan: scan('bytes', false),
   'scan with prefix': scan('bytes', true),

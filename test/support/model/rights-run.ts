@@ -1,3 +1,4 @@
+import { pastReads, undos } from './rights-past.ts';
 import { Random } from '../protocol/mutations.ts';
 import { ignoreTimeout, until } from '../until.ts';
 import type { Query, WatchEvent } from './doors.ts';
@@ -55,6 +56,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       ...groupings(random, rows - 1),
       ...includes(keys, rightsCase, true),
       ...logQueries(random, keep),
+      ...pastReads(keys, rightsCase),
     ];
     await run.groupForeignRows();
     // With SHARD, /tables counts what the node keeps.
@@ -86,6 +88,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.compareWatches();
       await run.send('part', [...includes(keys, rightsCase, false), ...statements(keys, rightsCase, false)]);
       run.faults.push(...(await live.finish()));
+      await run.keepingForeignRows(undos(rightsCase));
     }
     if (keep) await run.searchSnapshots();
   } catch (error) {

@@ -2,10 +2,11 @@ import kafkajs, { type Admin, type Message, type Producer } from 'kafkajs';
 import type { Log } from '../../../src/kafka/log.ts';
 import { CollectingReader, type ReadRecord } from '../clients/read-log.ts';
 import { kafkajsClient } from '../kafka/client.ts';
+import type { Kafka } from '../kafka/kafka.ts';
 import { makeKafkaLog } from '../rigs/kafka-log.ts';
 import { until } from '../until.ts';
-import type { Stage } from './stage.ts';
 
+export type OnBroker = { readonly broker: Kafka };
 type Settings = Readonly<Record<string, string>>;
 
 const { ConfigResourceTypes, Partitioners } = kafkajs;
@@ -25,7 +26,7 @@ export class Topic {
   readonly #log: Log;
   #reader: CollectingReader | undefined;
 
-  private constructor(stage: Stage, name: string, partitions: number, settings: Settings) {
+  private constructor(stage: OnBroker, name: string, partitions: number, settings: Settings) {
     this.name = name;
     this.partitions = partitions;
     // A client of kafkajs fails once a topic that it has used is deleted, so topics share none.
@@ -36,7 +37,7 @@ export class Topic {
     this.#log = makeKafkaLog(stage.broker, name);
   }
 
-  static async create(stage: Stage, name: string, partitions: number, settings: Settings = {}): Promise<Topic> {
+  static async create(stage: OnBroker, name: string, partitions: number, settings: Settings = {}): Promise<Topic> {
     const topic = new Topic(stage, name, partitions, settings);
     const topics = [{ topic: name, numPartitions: partitions, configEntries: entriesOf(topic.#settings) }];
     await Promise.all([topic.#admin.connect(), topic.#producer.connect()]);
@@ -89,6 +90,23 @@ export class Topic {
         await this.produce([...partitions].map((partition) => ({ key: Topic.filler, value: null, partition })));
         await this.#readAgain();
         return this.records.every(({ key, value }) => value !== null || key!.equals(Topic.filler));
+      },
+      { what: `the compaction of ${this.name}` },
+    );
+    await this.#configure(this.#settings);
+  }
+
+  /** Resolves when the broker has removed the overwritten records of one partition. Tombstones stay. */
+  async compactValues(partition: number): Promise<void> {
+    const { 'delete.retention.ms': _, ...rolling } = compactAtOnce;
+    await this.#configure({ ...this.#settings, ...rolling });
+    await until(
+      async () => {
+        await this.produce([{ key: Topic.filler, value: null, partition }]);
+        await this.#readAgain();
+        const keys = this.records.flatMap((each) => (each.partition === partition ? String(each.key) : []));
+        const own = keys.filter((key) => key !== String(Topic.filler));
+        return new Set(own).size === own.length;
       },
       { what: `the compaction of ${this.name}` },
     );

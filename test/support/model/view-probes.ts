@@ -146,6 +146,8 @@ export function closedDoors(table: string, key: string): Probe[] {
     http('PATCH', '/rpc', { query, headers: patch, body: { total: 1 } }),
     http('DELETE', '/rpc', { query, headers: { 'If-Match': '*' } }),
     ...[table, 'orders', '*'].map((name) => http('POST', '/rpc/log', { body: { tables: [name] } })),
+    http('GET', '/rpc/past', { query: { ...query, asOf: '0s' } }),
+    ...['/rpc/diff', '/rpc/undo'].map((path) => http('POST', path, { query: { table }, body: { since: '1d' } })),
     http('POST', '/rpc/rehome', { query: { table } }),
     ...['orders', 'links'].map((table) => http('GET', '/rpc/query', { query: { table } }, 403)),
   ];

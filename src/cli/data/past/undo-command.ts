@@ -3,6 +3,7 @@ import type { ReadStream } from 'node:tty';
 import {
   actionWords,
   commandLine,
+  othersNote,
   ownersNote,
   shortfalls,
   type UndoSummary,
@@ -69,8 +70,11 @@ export const undoCommand = command({
         `${error.message.replace(/\.$/, '')}. Some rows may have been written. To finish, run: ${fixed}`,
       );
     });
-    if (done.written !== undefined)
-      note(`To plan an undo of this undo, run: ${undoLine(flags, { ...done.written, prefix })}`);
+    if (done.written !== undefined) {
+      const { hasOthers, ...own } = done.written;
+      note(`To plan an undo of this undo, run: ${undoLine(flags, { ...own, prefix })}`);
+      if (hasOthers && own.author === undefined) note(othersNote);
+    }
     checkWhole(done);
   },
 });

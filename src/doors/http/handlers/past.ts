@@ -147,6 +147,7 @@ async function rowJson(format: TableFormat, { change, action, error }: ChangedRo
   );
   const facts = membersOf({
     change: kind,
+    unproven: (kind === 'added' && change.earlier.record === undefined) || undefined,
     action,
     error: error && { code: error.code, detail: error.detail },
     authors: row.authors.length === 0 ? undefined : row.authors,

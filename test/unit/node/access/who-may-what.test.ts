@@ -55,6 +55,8 @@ describe('access control', () => {
           query: '{}',
           queries,
           log: '{"tables":["other"]}',
+          diff: '{"since":"1h"}',
+          undo: '{"since":"1h"}',
           sql: 'select 1',
           mcp: '{"jsonrpc":"2.0","id":1,"method":"tools/list"}',
         };
