@@ -43,7 +43,8 @@ export function undos({ shard, keep }: RightsCase): Probe[] {
     const { result: all } = await pastAt(doors, 'diff', { since: '1970-01-01', limit: 0 });
     const range = { since: all.since.position, until: all.until.position, write: true };
     const first = await pastAt(doors, 'undo', { ...range, deleteAdded: true, ifRecords: 0 });
-    const second = await pastAt(doors, 'undo', { ...first.result.written, write: true });
+    const { since, until } = first.result.written!;
+    const second = await pastAt(doors, 'undo', { since, until, write: true });
     return [first.result.actions.delete, second.result.actions.restore];
   };
   const holds = ([deleted, restored]: number[]): boolean => deleted! > 0 && restored === deleted;

@@ -89,7 +89,7 @@ describe('topic guard', () => {
       ['an hour of retention', { deleteRetentionMs: 3_600_000 }, []],
       [
         'late compaction',
-        { minCompactionLagMs: 604_800_000 },
+        { minCompactionLagMs: 691_200_000 },
         [/for at least 7 days.*history.*min\.compaction\.lag\.ms=0/],
       ],
       ['hasty compaction', { maxCompactionLagMs: 1_000 }, [/again and again/]],

@@ -145,12 +145,12 @@ describe('replica', () => {
 
     it('warns a table that only reads of nothing but the settings that affect its reads', async () => {
       rig = new ReplicaRig({ readOnly: true });
-      rig.log.describedAs = { maxMessageBytes: 1_000, minCompactionLagMs: 604_800_000, deleteRetentionMs: 1 };
+      rig.log.describedAs = { maxMessageBytes: 1_000, minCompactionLagMs: 691_200_000, deleteRetentionMs: 1 };
       await rig.run();
       const warnings = rig.lines.filter((line) => line.startsWith('warn: '));
       expect(warnings).to.have.length(2);
       expect(warnings[0]).to.contain('delete.retention.ms=1');
-      expect(warnings[1]).to.contain('min.compaction.lag.ms=604800000');
+      expect(warnings[1]).to.contain('min.compaction.lag.ms=691200000');
     });
 
     it('can be stopped while it waits for the log', async () => {
