@@ -1,4 +1,5 @@
-// The results of a diff and of an undo, and their words. The node makes them, and the commands and the console show them.
+// The results of a diff and of an undo, and their words. The node makes them, and the commands and the console show
+// them.
 
 export const changeKinds = ['changed', 'added', 'deleted', 'unknown'] as const;
 export type ChangeKind = (typeof changeKinds)[number];

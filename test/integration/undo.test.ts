@@ -93,8 +93,9 @@ describe('diff and undo', function () {
       ]) {
         expect(diff.stdout).to.include(text);
       }
-      for (const where of ['price=1', 'price=100'])
+      for (const where of ['price=1', 'price=100']) {
         expect((await cli('diff', ...range, '--where', where, '--prefix', 'a')).stdout).to.include('1 changed');
+      }
       expect((await cli('get', 'c', '--as-of', since)).stdout).to.equal('{"price":1,"size":{"cm":2}}');
       expect((await cli('get', 'c', '--as-of', end)).code).to.equal(1);
 
@@ -175,8 +176,9 @@ describe('diff and undo', function () {
       await topic.produce([{ key: 'c', value: '1', timestamp: `${Date.now() + 1_800_000}` }]);
       await sleep(5);
       expect((await cli('get', 'c', '--as-of', '0s')).stderr).to.include('contradict the time');
-      for (const since of ['12:00', '0:99', '0:1@other'])
+      for (const since of ['12:00', '0:99', '0:1@other']) {
         expect((await undo({ since })).code).to.equal('parameter_invalid');
+      }
     });
 
     it('never take a stale copy for the old value, and delete only with a consent that the log has not outlived', async () => {
@@ -255,7 +257,8 @@ describe('diff and undo', function () {
     it('restore a row that a producer has deleted under another spelling', async () => {
       await start(2, { KEY_FORMAT: 'json' });
       await topic.produce([0, 1].map((partition) => ({ partition, key: `{"a":${partition},"b":2}`, value: 'old' })));
-      const [since, before] = [await position(), await dump()];
+      const since = await position();
+      const before = await dump();
       await sleep(5);
       await topic.produce([0, 1].map((a) => ({ partition: 0, key: `{"b":2,"a":${a}}`, value: null })));
       expect(await dump()).to.equal('');

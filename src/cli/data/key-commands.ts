@@ -49,8 +49,9 @@ const getCommand = command({
   ],
   async run({ flags, positionals: [key] }, { output, note }) {
     const include = includeOf(flags.include)?.parameter;
-    if (include !== undefined && flags.asOf !== undefined)
+    if (include !== undefined && flags.asOf !== undefined) {
       throw new UsageError('--include and --as-of exclude each other');
+    }
     const read =
       flags.asOf === undefined
         ? askNode(flags, { query: { key, include } })

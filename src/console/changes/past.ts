@@ -75,7 +75,8 @@ function burstView(page: PastPage, { fromMs: from, toMs: to, writes }: NonNullab
 
 function chartView(page: PastPage, { bars: given }: WritesOverTime) {
   const { zone } = page.host;
-  const [first, last] = [given[0]!, given.at(-1)!];
+  const first = given[0]!;
+  const last = given.at(-1)!;
   const stepMs = first.toMs - first.fromMs;
   const [from = 0, to = 0] = [page.place.from, page.place.to].map((end) => zone.moment(keyText(end), page.nowMs));
   // An end that is no time, or that lies far from all writes, does not widen the chart.

@@ -58,14 +58,14 @@ export class Undo {
   #actionFor({ row, kind, earlier: { record } }: RowChange): UndoAction {
     const old = liveAt(record, this.#nowMs);
     const hasOldExpired = old === undefined && record?.isTombstone === false;
-    const present = liveAt(winnerOf(row, stages.later), this.#nowMs);
-    const mayWrite = row.lanes.every(({ key }) => this.#rights.allow('write', Buffer.from(key, 'latin1')));
+    const last = winnerOf(row, stages.later);
+    const present = liveAt(last, this.#nowMs);
+    const mayWrite = this.#rights.allow('write', Buffer.from((present ?? record ?? row).key, 'latin1'));
     if (kind !== 'unknown' && !hasOldExpired && isSameValue(old, present)) return 'done';
-    if (row.hasHidden) return 'denied';
-    if (row.isTouched) return 'touched';
+    if (row.isTouched || last?.isHidden) return 'touched';
     if (kind === 'unknown') return 'unknown';
     if (hasOldExpired) return 'expired';
-    if (!mayWrite) return 'denied';
+    if (!mayWrite || record?.isHidden) return 'denied';
     if (old !== undefined) return 'restore';
     return record !== undefined || this.#deletesAdded ? 'delete' : 'added';
   }
@@ -140,8 +140,9 @@ export class Undo {
   /** Returns the outcome of a step whose condition was false. An expiry does that as well as another writer. */
   #refused({ change }: Step): Step {
     const last = winnerOf(change.row, stages.later);
-    if (last?.isTombstone !== false || liveAt(last, this.#rights.table.clock.nowMs()))
+    if (last?.isTombstone !== false || liveAt(last, this.#rights.table.clock.nowMs())) {
       return { change, action: 'touched' };
+    }
     const error = new BitacoraError('condition_failed', 'The present value has just expired. Run the undo again.');
     return { change, action: 'failed', error };
   }

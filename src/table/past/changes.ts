@@ -66,7 +66,8 @@ export class Changes {
 
   /** Yields the rows that differ between the cuts, or may do so. Rejects with `schema_unavailable`. */
   async *of(past: Past, states: Record<'before' | 'after', States>): AsyncGenerator<RowChange, void> {
-    const [sinceMs, untilMs] = [past.since.momentMs, past.until.momentMs];
+    const sinceMs = past.since.momentMs;
+    const untilMs = past.until.momentMs;
     const pace = paced();
     for (const row of past.rows.all.values()) {
       await pace();
@@ -124,10 +125,12 @@ function isLostDeletion(row: PastRow, earlier: State, { record }: State): boolea
 }
 
 function differences(before: string, after: string, path: string, depth: number): FieldChange[] {
-  const [old, own] = [new Map(membersOf(before)), new Map(membersOf(after))];
+  const old = new Map(membersOf(before));
+  const own = new Map(membersOf(after));
   const found: FieldChange[] = [];
   for (const member of new Set([...own.keys(), ...old.keys()])) {
-    const [was, is] = [old.get(member), own.get(member)];
+    const was = old.get(member);
+    const is = own.get(member);
     if (was === is) continue;
     const change = { name: path + member, before: was && compact(was), after: is && compact(is) };
     if (depth < depthMax && was?.startsWith('{') && is?.startsWith('{')) {

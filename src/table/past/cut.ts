@@ -40,12 +40,13 @@ export class Cut {
     moment: Moment | undefined,
     { log, ends, nowMs }: { log: LogSource['log']; ends: readonly PartitionEnds[]; nowMs: number },
   ): Promise<Cut> {
-    if (moment === undefined)
+    if (moment === undefined) {
       return new Cut(
         ends.map(({ end }) => end),
         moment,
         nowMs,
       );
+    }
     if (!('timeMs' in moment)) return new Cut(offsetsOf(name, moment.positions, ends), moment, nowMs);
     return new Cut(await offsetsSince(log, ends, moment.timeMs), moment, nowMs);
   }

@@ -74,7 +74,8 @@ function burstAmong(bins: readonly (readonly [number, number])[], binMs: number,
     // The first and the last writes of a burst may be few in their bins.
     return isNear(at + direction, 1) ? at + direction : at;
   };
-  const [first, last] = [edge(-1), edge(1)];
+  const first = edge(-1);
+  const last = edge(1);
   const writes = counts.slice(first, last + 1).reduce((sum, each) => sum + each);
   return barOf(bins[first]![0], bins[last]![0], binMs, writes);
 }

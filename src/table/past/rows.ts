@@ -13,6 +13,8 @@ import type { View } from '../view.ts';
 /** A record as it is kept while the past is read. Its texts have one character for each byte. */
 export interface PastRecord extends Copy, Bytes {
   readonly key: string;
+  /** Whether the spelling lies outside the client's view. For that client, the record is a tombstone. */
+  readonly isHidden: boolean;
   readonly expiresAtMs: number | undefined;
   readonly author: string | undefined;
   /** Only a record from before the range has its headers. */
@@ -43,8 +45,6 @@ export interface PastRow {
   hasValueWithin: boolean;
   /** Whether the row has a record that is not selected, in the range or later. An expiry's tombstone does not count. */
   isTouched: boolean;
-  /** Whether the row has a spelling outside the client's view. */
-  hasHidden: boolean;
 }
 
 /** Says whose records in the range count. A header without a value matches any value. */
@@ -103,7 +103,6 @@ export class PastRows {
       isWritten: false,
       hasValueWithin: false,
       isTouched: false,
-      hasHidden: false,
     });
     this.#hashes.add(store.hashOf(key, 0, key.length));
     this.bytes += overheadBytes.row + name.length + key.length;
@@ -165,7 +164,6 @@ export class PastRows {
     const headers = slices.headers?.get(i);
     const isSeen = this.#parts.view.hasKey(key);
     const hasValue = slices.valueLengths[i]! >= 0;
-    row.hasHidden ||= !isSeen;
     if (stage === stages.within && isSeen && this.isByWriters(headers)) {
       const author = authorIn(headers);
       // A patch keeps the headers of the value that it changes. So only an author shows that two records with the same
@@ -177,10 +175,10 @@ export class PastRows {
         row.authors.push(author);
         this.bytes += overheadBytes.header + author.length;
       }
-    } else if (stage !== stages.before && !row.isTouched) {
+    } else if (stage !== stages.before && isSeen && !row.isTouched) {
       row.isTouched = hasValue || recordAt(slices, i).expiresAtMs === undefined;
     }
-    row.hasValueWithin ||= stage === stages.within && hasValue;
+    row.hasValueWithin ||= stage === stages.within && isSeen && hasValue;
     const latin1 = key.toString('latin1');
     let lane = row.lanes.find((each) => each.partition === partition && each.key === latin1);
     if (lane === undefined) {
@@ -196,7 +194,7 @@ export class PastRows {
       offset,
       timestampMs,
       key: lane.key,
-      // For the client, a row has no value while a spelling outside its view decides.
+      isHidden: !isSeen,
       isTombstone: value === null || !isSeen,
       latin1: (isSeen && value?.toString('latin1')) || '',
       contentType,

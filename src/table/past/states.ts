@@ -36,7 +36,9 @@ export function liveAt(record: PastRecord | undefined, timeMs: number): PastReco
 /** Returns the record that decides a row at the end of a stage, by the rules of the store and of the index of keys. */
 export function winnerOf({ lanes }: PastRow, stage: Stage): PastRecord | undefined {
   const lasts = lanes.flatMap((lane) => lastOf(lane, stage) ?? []);
-  if (lasts.length < 2) return lasts[0];
+  // A client must not learn of hidden records that have replaced none of its own.
+  if (lasts.every(({ isHidden }) => isHidden)) return undefined;
+  if (lasts.length === 1) return lasts[0];
   const spellings = [...new Set(lasts.map(({ key }) => key))].map((key) => {
     const record = bestOf(lasts.filter((each) => each.key === key))!;
     return { key: Buffer.from(key, 'latin1'), copy: { ...record, isLive: !record.isTombstone }, record };

@@ -99,7 +99,8 @@ class PastRun {
   /** Undoes the last rounds, while a client of the other node writes some rows. */
   async undo(): Promise<void> {
     const { loss } = this.#scenario;
-    const [since, until] = [this.#random.pick(this.#checkpoints.slice(1, -1)), this.#checkpoints.at(-1)!];
+    const since = this.#random.pick(this.#checkpoints.slice(1, -1));
+    const until = this.#checkpoints.at(-1)!;
     const doors = this.#cluster.doors(0);
     const range = { since: since.position, until: until.position };
     const { result: plan } = await pastAt(doors, 'undo', range);
@@ -133,8 +134,9 @@ class PastRun {
     const isContradicted = text.includes('contradict');
     if (isContradicted ? this.#scenario.misdated : code === 'past_unknown' && this.#scenario.loss !== '') return false;
     const isRight = !isContradicted && value?.n === at.state.get(id) && (value || code === 'key_not_found');
-    if (!isRight)
+    if (!isRight) {
       this.faults.push(`row ${id} had ${at.state.get(id)} at ${at.position}, but ${at[form]} gives ${text}`);
+    }
     return true;
   }
 
@@ -146,10 +148,12 @@ class PastRun {
     if (answer.result === undefined) return void fault(`has failed: ${answer.detail}`);
     const says = (...codes: string[]): boolean => answer.result.notes.some(({ code }) => codes.includes(code));
     if (says('contradicted')) return void (misdated || fault('is contradicted'));
-    if (loss === '' && (answer.result.hasLostRecords || says('unknown', 'changes_lost', 'keys_lost')))
+    if (loss === '' && (answer.result.hasLostRecords || says('unknown', 'changes_lost', 'keys_lost'))) {
       fault('has doubts');
+    }
     for (const id of ids) {
-      const [before, after] = [since.state.get(id), until.state.get(id)];
+      const before = since.state.get(id);
+      const after = until.state.get(id);
       const row = answer.rows.find((each) => this.#idOf(each) === id);
       const mayLack = says('changes_lost', 'keys_lost') || (says('traceless') && answer.result.hasLostRecords);
       if (row === undefined ? before === after || mayLack : isRight(row, answer, before, after)) continue;

@@ -56,8 +56,9 @@ export async function comparePast(world: World, number: number): Promise<void> {
     const { value } = world.model.get(row);
     if (value === undefined || world.isExpiring(row)) continue;
     const isListed = rows.some(({ after }) => after?.value.n === value.n);
-    if (!isListed && !hasLosses && result.counts.unknown === 0)
+    if (!isListed && !hasLosses && result.counts.unknown === 0) {
       world.model.disagree(row.name, 'diff', 'it lacks the row');
+    }
     const { text } = await doors.http('GET', '/rpc/past', {
       query: { key: row.texts[0], asOf: result.until.position },
     });

@@ -38,7 +38,8 @@ export function timeText(ms: number): string {
       .toISOString()
       .replace('T', ' ')
       .replace(/(\.000)?Z$/, '');
-  const [utc, local] = [clock(ms), clock(ms - 60_000 * new Date(ms).getTimezoneOffset())];
+  const utc = clock(ms);
+  const local = clock(ms - 60_000 * new Date(ms).getTimezoneOffset());
   const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
   if (utc === local) return `${utc} UTC (the same in local time)`;
   return `${utc} UTC (${local.startsWith(utc.slice(0, 11)) ? local.slice(11) : local} ${timeZone})`;

@@ -116,8 +116,9 @@ function undoLine({ node, table }: Flags, more: Parameters<typeof commandLine>[1
 }
 
 async function confirm(question: string, fixed: string, { stdin, note }: CliContext): Promise<void> {
-  if (!(stdin as Partial<ReadStream>).isTTY)
+  if (!(stdin as Partial<ReadStream>).isTTY) {
     throw new FatalError(`nothing was written. To write this plan, run: ${fixed}`);
+  }
   note(`${question} [y/N]`);
   const lines = createInterface({ input: stdin, terminal: false });
   const answer = await new Promise<string>((resolve) => lines.once('line', resolve).once('close', () => resolve('')));

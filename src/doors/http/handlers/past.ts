@@ -75,7 +75,8 @@ function membersIn({ body = Buffer.alloc(0) }: TableCall, known: readonly string
 function requestOf(call: TableCall, given: Members): DiffRequest {
   const textOf = (name: string): string | undefined =>
     given.has(name) ? text(JSON.parse(given.get(name)!), `"${name}"`).toString() : undefined;
-  const [prefix, encoding] = [textOf('prefix'), textOf('prefixEncoding')];
+  const prefix = textOf('prefix');
+  const encoding = textOf('prefixEncoding');
   if (encoding !== undefined && encoding !== 'base64') throw invalid('"prefixEncoding" must be base64.');
   return {
     since: momentOf('since', textOf('since'), call),
@@ -95,8 +96,9 @@ function momentOf(name: string, given: string | undefined, { api, table }: Table
   const forms = 'a time such as 2026-03-01T10:00Z, a duration such as 90m, or a position such as 0:41,1:7';
   if (given === undefined) throw invalid(`The request needs "${name}": ${forms}.`);
   if (position.test(given)) return { positions: parsePositions(given, table) };
-  if (/^\d+:/.test(given))
+  if (/^\d+:/.test(given)) {
     throw invalid(`"${name}" must be ${forms}. A time needs its date, and a position begins with partition 0.`);
+  }
   return { timeMs: boundMsOf(name, given, api.clock.nowMs()) };
 }
 

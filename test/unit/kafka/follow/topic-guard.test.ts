@@ -90,8 +90,9 @@ describe('topic guard', () => {
       [
         'late compaction',
         { minCompactionLagMs: 691_200_000 },
-        [/for at least 7 days.*history.*min\.compaction\.lag\.ms=0/],
+        [/for at least 8 days.*history.*min\.compaction\.lag\.ms=0/],
       ],
+      ['a week for an undo', { minCompactionLagMs: 604_800_000 }, []],
       ['hasty compaction', { maxCompactionLagMs: 1_000 }, [/again and again/]],
       [
         'settings that it may not read',
