@@ -11,8 +11,8 @@ import { NodeProcess } from '../test/support/nodes/node-process.ts';
 import type { Bench, Measure } from './bench.ts';
 import { filledTopic } from './bench-topic.ts';
 import { javaStreams } from './java-replay.ts';
-import { ratio } from './rounds.ts';
 import { keyAt } from './keys.ts';
+import { ratio } from './rounds.ts';
 
 const records = 5_000_000;
 const badWrites = 50_000;

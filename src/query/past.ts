@@ -23,12 +23,14 @@ export const undoActions = Object.keys(actionWords) as readonly UndoAction[];
 /** An undo with rows of these actions has not done all that it was asked for. */
 export const shortfalls: readonly UndoAction[] = ['unknown', 'denied', 'failed', 'unconfirmed', 'left'];
 export const ownersNote =
-  'These are the first conditional writes to the table. It gets owners, through which all its writes go from then on.';
+  'An undo writes conditionally, so the table gets owners: from then on, one node makes all writes to each partition, and the others forward theirs.';
 
 export const othersNote = 'Others have written during the undo. Without authors, its range has their changes too.';
 
 export const noteCodes = [
   'contradicted',
+  'future',
+  'burst_cut',
   'unknown',
   'unproven',
   'traceless',
@@ -60,8 +62,8 @@ export interface Bar {
 export interface WritesOverTime {
   /** Only bars with writes are listed. They have equal lengths, and begin at round times in UTC. */
   readonly bars: readonly Bar[];
-  /** The stretch of time whose writes stand out, if there is one. */
-  readonly burst?: Bar | undefined;
+  /** The few stretches of time whose writes stand out most, in their order. */
+  readonly bursts: readonly Bar[];
 }
 
 export interface CutJson {

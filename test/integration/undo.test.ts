@@ -103,8 +103,11 @@ describe('diff and undo', function () {
       expect(unconfirmed).to.include({ code: 1 });
       expect(unconfirmed.stderr)
         .to.include('nothing was written')
-        .and.include('It gets owners')
+        .and.include('the table gets owners')
         .and.include('--delete-added');
+      for (const text of ['a  price: 100 -> 1', 'b  is now {"price":8}  by ana', 'c  none -> {"price":1']) {
+        expect(unconfirmed.stdout).to.include(text);
+      }
       expect(await dump()).to.equal(bad);
       const done = await cli('undo', ...range, '--yes');
       expect(done.code, done.stderr).to.equal(0);
@@ -207,6 +210,22 @@ describe('diff and undo', function () {
       expect((await cli('get', 'split', '--as-of', since)).stderr).to.include('Kafka has removed records');
       await cli('undo', '--since', since, '--prefix', 'new', '--yes', '--delete-added');
       expect(await dump()).to.equal('lost\tbad\nsplit\tbad\n');
+    });
+
+    it('warn of a range that cuts through a burst or begins in the future, and refuse a time of day', async () => {
+      await start(1);
+      const cutMs = Date.now() - 60_000;
+      await topic.produce(
+        Array.from({ length: 100 }, (_, i) => ({ key: `k${i}`, value: 'v', timestamp: `${cutMs - 70 + i}` })),
+      );
+      const [cut, before, future] = [cutMs, cutMs - 1_000, cutMs + weekMs].map((ms) => new Date(ms).toISOString());
+      expect((await cli('diff', '--since', cut!)).stderr).to.include('The second before the range has 70 writes');
+      expect((await cli('diff', '--since', before!, '--until', cut!)).stderr)
+        .to.include('The second after the range has 30 writes')
+        .and.not.include('second before');
+      expect((await cli('diff', '--since', future!)).stderr).to.include('begins in the future');
+      const { code, stderr } = await cli('diff', '--since', '12:00');
+      expect([code, stderr.includes('--since must be')]).to.deep.equal([2, true]);
     });
 
     it('take no patch for a write of the deploy whose header it has kept', async () => {
@@ -322,7 +341,10 @@ describe('diff and undo', function () {
       await start(1, { MEMORY_MAX: '64MiB' });
       for (let i = 0; i < 40; i += 1) await topic.produce([{ key: `k${i}`, value: 'x'.repeat(500_000) }]);
       const all = await pastAt(cluster.doors(0), 'diff', { since: '1h', limit: 0 });
-      expect([all.code, all.writes?.burst?.writes]).to.deep.equal(['past_too_large', 40]);
+      expect([all.code, all.writes?.bars.reduce((sum, { writes }) => sum + writes, 0)]).to.deep.equal([
+        'past_too_large',
+        40,
+      ]);
       expect(
         (await pastAt(cluster.doors(0), 'diff', { since: '1h', prefix: 'k1', limit: 0 })).result.counts.added,
       ).to.equal(11);
@@ -371,6 +393,7 @@ describe('diff and undo', function () {
         const page = await browser.newPage();
         await page.goto(`http://127.0.0.1:${cluster.httpPort(0)}/#/changes/${topic.name}`);
         await page.getByRole('link', { name: 'of the last hour' }).click();
+        await page.getByText('151 writes stand out').waitFor();
         await page.getByText('151 writes stand out').click();
         await page.getByText('150 changed, 1 added, 0 deleted').waitFor();
         expect(await page.locator('.past .difference').first().textContent()).to.equal('price 12.5 → 1250');

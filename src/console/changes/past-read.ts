@@ -21,6 +21,7 @@ export interface PastRow extends Pick<Entry, 'key' | 'keyEncoding'> {
   authors?: string[];
   before?: Entry;
   after?: Entry;
+  present?: Partial<Entry> & { author?: string };
   fields: FieldChange[];
 }
 
@@ -112,18 +113,30 @@ export function progressView({ progress }: PastRead<DiffSummary>) {
 }
 
 export function rowsView(rows: PastRow[], place: Place, { table }: Context) {
-  const titles = ['Key', 'Change', 'Difference', 'Author'].map((title) => h('th', { scope: 'col' }, title));
+  const titles = ['Key', 'Difference', 'Change', 'Author'].map((title) => h('th', { scope: 'col' }, title));
   const body = rows.map((row) => {
-    const { before, after, fields, error } = row;
+    const { present, error } = row;
     const key = linkedKey(row as unknown as Entry, table);
-    const sides = [before && h('del', preview(before)), before && after && ' → ', after && h('ins', preview(after))];
     return h(
       'tr',
       h('td', h('a', { href: `#/keys/${place.table}?key=${key}&tab=history` }, keyText(key))),
+      h('td.difference', changeView(row), error && h('div.muted', error.detail)),
       h('td', row.change),
-      h('td.difference', fields.length > 0 ? differenceView(fields) : sides, error && h('div.muted', error.detail)),
-      h('td', row.authors?.join(', ')),
+      h('td', present ? present.author : row.authors?.join(', ')),
     );
   });
   return h('table', { class: 'keys past', onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', body));
+}
+
+function changeView({ action, before, after, present, fields }: PastRow) {
+  if (present) {
+    return present.offset === undefined ? ['It has no value now.'] : [`It is now ${preview(present as Entry)}`];
+  }
+  // A plan shows the write that it is going to make.
+  const isReversed = action === 'restore' || action === 'delete';
+  const [from, to] = isReversed ? [after, before] : [before, after];
+  if (fields.length === 0) return [from && h('del', preview(from)), from && to && ' → ', to && h('ins', preview(to))];
+  return differenceView(
+    isReversed ? fields.map((each) => ({ ...each, before: each.after, after: each.before })) : fields,
+  );
 }

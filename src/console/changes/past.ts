@@ -1,6 +1,13 @@
 // The past of the page Changes: a histogram of writes, and the rows that differ between two moments.
 
-import { type CutJson, changeKinds, type DiffSummary, type Tally, type WritesOverTime } from '../../query/past.ts';
+import {
+  type Bar,
+  type CutJson,
+  changeKinds,
+  type DiffSummary,
+  type Tally,
+  type WritesOverTime,
+} from '../../query/past.ts';
 import { changedAddress, type Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
 import { recordTime } from '../base/cells.ts';
@@ -53,7 +60,7 @@ export class PastPage {
           'div.tools',
           rangePicker(this, recordTime),
           button('Zoom out', () => zoomOut(this, recordTime), { id: 'zoom-out' }),
-          writes?.burst && burstView(this, writes.burst),
+          writes?.bursts.map((burst) => burstView(this, burst)),
         ),
         writes?.bars.length
           ? chartView(this, writes)
@@ -67,10 +74,10 @@ export class PastPage {
   }
 }
 
-function burstView(page: PastPage, { fromMs: from, toMs: to, writes }: NonNullable<WritesOverTime['burst']>) {
+function burstView(page: PastPage, { fromMs: from, toMs: to, writes }: Bar) {
   const text = `${count(writes)} writes stand out: ${spanText({ from, to }, page.host.zone)}`;
   const isShown = [from, to].map(isoText).join() === [page.place.from, page.place.to].map(keyText).join();
-  return !isShown && button(text, () => showSpan(page, recordTime, { from, to }), { id: 'burst', class: 'link' });
+  return !isShown && button(text, () => showSpan(page, recordTime, { from, to }), { class: 'link burst' });
 }
 
 function chartView(page: PastPage, { bars: given }: WritesOverTime) {

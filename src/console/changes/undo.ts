@@ -23,8 +23,14 @@ const rowsMax = 20;
 
 /** Opens the plan for the positions of a diff, so that the undo covers what the user has seen. */
 export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: AbortSignal) {
+  const cutText = ({ time, position }: DiffSummary['since']) =>
+    time ? host.zone.text(Date.parse(time)) : `position ${position}`;
   const content = h('div', { id: 'undo-plan' });
-  const dialog = openDialog('Undo these changes', content);
+  const dialog = openDialog(
+    'Undo these changes',
+    h('p.hint', `From ${cutText(diff.since)} to ${cutText(diff.until)}`),
+    content,
+  );
   const closed = new AbortController();
   const options = host.options(closed.signal);
   const range = { since: diff.since.position, until: diff.until.position };
@@ -64,7 +70,9 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
     };
     return [
       ...actionsView(plan, result, 'to be '),
-      ...result.notes.map(({ message }) => h('p', { class: 'problem advice' }, message)),
+      ...[...diff.notes.filter(({ code }) => code === 'burst_cut'), ...result.notes].map(({ message }) =>
+        h('p', { class: 'problem advice' }, message),
+      ),
       added > 0 &&
         h(
           'label.consent',

@@ -358,7 +358,7 @@ export const schemas = {
   }),
   DiffLine: object({
     'progress?': object({ stage: choice('reading', 'writing'), done: long, total: long }),
-    'writes?': object({ bars: listOf(bar), 'burst?': bar }),
+    'writes?': object({ bars: listOf(bar), bursts: listOf(bar) }),
     'row?': object({
       ...key,
       change: choice(...changeKinds),
@@ -368,6 +368,10 @@ export const schemas = {
       'authors?': listOf(string),
       'before?': object(pastValue),
       'after?': object(pastValue),
+      'present?': {
+        ...object(optional(pastValue)),
+        description: 'For a `touched` row: what it is now. It is empty if the row has no value.',
+      },
       'fields?': listOf(object({ name: string, 'before?': {}, 'after?': {} })),
     }),
     'result?': object({

@@ -30,7 +30,7 @@ export type { Moment, PastRecord };
 export interface DiffRequest extends Selection {
   /** A filter in JSON, which a row must match before or after. */
   readonly where?: string | undefined;
-  /** The most rows to list of each kind of change, or in an undo of each action. */
+  /** The most rows to list of each kind of change, and in an undo for each action. */
   readonly limit: number;
   /** The most bars of the histogram. */
   readonly bars: number;
@@ -61,8 +61,8 @@ export interface PastValue {
 }
 
 /**
- * Reads what a table was, and puts it back. See docs/adr/0057-undo.md. All methods need the right `history`. They reject
- * as queries over the log do, and with `past_too_large`.
+ * Reads what a table was, and puts it back. See docs/adr/0057-undo.md. All methods need the right `history`. They
+ * reject as queries over the log do, and with `past_too_large`.
  */
 export class PastApi extends ApiGroup {
   readonly #limits: LogLimits;
@@ -101,8 +101,8 @@ export class PastApi extends ApiGroup {
       }
       const detail =
         record === undefined
-          ? `The log has no record of the key before ${cut.position}. If the topic is a copy, the original may have lost one.`
-          : `The key had no value at ${cut.position}.`;
+          ? `The log has no record of the key before ${cut.time ?? cut.position}. If the topic is a copy, the original may have lost one.`
+          : `The key had no value at ${cut.time ?? cut.position}.`;
       throw new BitacoraError('key_not_found', sentences(detail, warning));
     });
   }
@@ -137,7 +137,7 @@ export class PastApi extends ApiGroup {
     const list = listing(request, listener);
     const report = (step: Step): Promise<void> | undefined => {
       actions[step.action] += 1;
-      return list(step.action, step);
+      return list(`${step.action} ${step.change.kind}`, step);
     };
     return this.#run(listener, async (parts) => {
       const { past, states } = await this.#trace(parts, request, listener);

@@ -15,6 +15,8 @@ import { WriteApi } from './writes.ts';
 export interface Step {
   readonly change: RowChange;
   readonly action: UndoAction;
+  /** For a row that the read has found `touched`: its value now, or null if it has none. */
+  readonly present?: PastRecord | null;
   /** Says why the write has failed, or is unconfirmed. */
   readonly error?: BitacoraError | undefined;
 }
@@ -51,6 +53,9 @@ export class Undo {
 
   stepFor(change: RowChange): Step {
     const action = this.#actionFor(change);
+    if (action === 'touched') {
+      return { change, action, present: liveAt(winnerOf(change.row, stages.later), this.#nowMs) ?? null };
+    }
     const write = action === 'restore' ? orError(() => this.#oldWriteOf(change.earlier.record!)) : undefined;
     return write instanceof BitacoraError ? { change, action: 'failed', error: write } : { change, action };
   }

@@ -2,6 +2,7 @@ import { invalid } from '../../formats/documents/path.ts';
 import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
 import { offsetsSince } from '../log/plan.ts';
 import type { LogSource } from '../log/source.ts';
+import { burstFactor, burstWritesMin } from './histogram.ts';
 
 /** A moment of a table as a client names it: by a time, or by the next offset of each partition. */
 export type Moment = { readonly timeMs: number } | { readonly positions: ReadonlyMap<number, number> };
@@ -22,6 +23,7 @@ interface Tail {
 
 /** Timestamps may be out of order by this much without contradicting a time. docs/UNDO.md states the number. */
 const toleranceMs = 5_000;
+const surroundingsMs = 600_000;
 
 /** Divides each partition into the records before a moment and those from it on, and checks that against timestamps. */
 export class Cut {
@@ -33,6 +35,8 @@ export class Cut {
   readonly #tails: Tail[];
   /** For each partition, the offset after the last record that lies behind the cut and may belong before it. */
   readonly #latest: number[];
+  /** The records on each side of the time, within a second of it and within `surroundingsMs`. */
+  readonly #around = { before: { near: 0, all: 0 }, behind: { near: 0, all: 0 } };
 
   /** Without a moment, the cut lies at the ends. `name` names the moment in errors. Throws `parameter_invalid`. */
   static async of(
@@ -91,11 +95,24 @@ export class Cut {
     return earliest.every((offset, i) => offset === this.#latest[i]) ? undefined : { earliest, latest: this.#latest };
   }
 
+  /** Returns the number of records in the second on one side of the time, if they are many more than usual there. */
+  burstAt(side: 'before' | 'behind'): number | undefined {
+    const { near, all } = this.#around[side];
+    return near >= Math.max(burstWritesMin, (burstFactor * all * 1_000) / surroundingsMs) ? near : undefined;
+  }
+
   /** Takes the records from the index `from` up to `to`, which lie on one side of the cut. Their order is free. */
   note({ partition, offsets, timestampsMs }: RecordSlices, from: number, to: number): void {
     const cut = this.offsets[partition];
     if (cut === undefined) return;
     const futureMs = this.#nowMs + toleranceMs;
+    const { timeMs } = this;
+    const around = offsets[from]! < cut ? this.#around.before : this.#around.behind;
+    for (let i = from; i < to && timeMs !== undefined; i += 1) {
+      const distanceMs = Math.abs(timestampsMs[i]! - timeMs);
+      if (distanceMs < surroundingsMs) around.all += 1;
+      if (distanceMs < 1_000) around.near += 1;
+    }
     if (offsets[from]! < cut) {
       const tail = this.#tails[partition]!;
       if (offsets[to - 1]! > tail.lastOffset) {

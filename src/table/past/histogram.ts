@@ -6,10 +6,11 @@ const stepsMs = [1, 5, 10, 30, 60, 300, 600, 1_800, 3_600, 10_800, 21_600, 43_20
   .concat([7, 28, 364, 36_400].map((days) => 86_400_000 * days));
 const binsMax = 20_000;
 /** A bin belongs to a burst if it has this many times the usual writes. The fullest must have `burstWritesMin`. */
-const burstFactor = 4;
-const burstWritesMin = 20;
+export const burstFactor = 4;
+export const burstWritesMin = 20;
 /** A burst goes on over this many quiet bins. */
 const pauseBinsMax = 3;
+const burstsMax = 3;
 
 /** Counts writes by their timestamps, as finely as its memory allows. */
 export class Histogram {
@@ -36,11 +37,11 @@ export class Histogram {
   result(barsMax: number, isBounded: boolean): WritesOverTime {
     const binMs = stepsMs[this.#level]!;
     const bins = [...this.#bins].sort(([a], [b]) => a - b);
-    if (bins.length === 0) return { bars: [], burst: undefined };
+    if (bins.length === 0) return { bars: [], bursts: [] };
     const spanMs = isBounded ? this.#toMs - this.#fromMs : (bins.at(-1)![0] + 1 - bins[0]![0]) * binMs;
     const stepMs = stepsMs.find((ms) => ms >= binMs && spanMs / ms <= barsMax) ?? stepsMs.at(-1)!;
     const bars = [...this.#joined(stepMs)].map(([bin, writes]) => barOf(bin, bin, stepMs, writes));
-    return { bars: bars.sort((a, b) => a.fromMs - b.fromMs), burst: burstAmong(bins, binMs, spanMs / binMs) };
+    return { bars: bars.sort((a, b) => a.fromMs - b.fromMs), bursts: burstsAmong(bins, binMs, spanMs / binMs) };
   }
 
   #joined(stepMs: number): Map<number, number> {
@@ -57,11 +58,24 @@ function barOf(first: number, last: number, stepMs: number, writes: number): Bar
   return { fromMs: first * stepMs, toMs: (last + 1) * stepMs, writes };
 }
 
+type Bins = readonly (readonly [bin: number, writes: number])[];
+
 /** `bins` are those with writes, in their order. `binCount` includes the empty ones. */
-function burstAmong(bins: readonly (readonly [number, number])[], binMs: number, binCount: number): Bar | undefined {
+function burstsAmong(bins: Bins, binMs: number, binCount: number): Bar[] {
+  const usual = bins.map(([, writes]) => writes).sort((a, b) => b - a)[Math.floor(binCount / 2)] ?? 0;
+  const bursts: Bar[] = [];
+  for (let left = bins; bursts.length < burstsMax; ) {
+    const burst = fullestAmong(left, binMs, usual);
+    if (burst === undefined) break;
+    bursts.push(burst);
+    left = left.filter(([bin]) => bin * binMs < burst.fromMs || bin * binMs >= burst.toMs);
+  }
+  return bursts.sort((a, b) => a.fromMs - b.fromMs);
+}
+
+function fullestAmong(bins: Bins, binMs: number, usual: number): Bar | undefined {
   const counts = bins.map(([, writes]) => writes);
-  const usual = counts.toSorted((a, b) => b - a)[Math.floor(binCount / 2)] ?? 0;
-  const most = counts.reduce((a, b) => Math.max(a, b));
+  const most = counts.reduce((a, b) => Math.max(a, b), 0);
   if (most < Math.max(burstWritesMin, burstFactor * usual)) return undefined;
   const least = Math.max(burstFactor * usual, most / 20);
   const edge = (direction: 1 | -1): number => {

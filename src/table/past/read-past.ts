@@ -104,6 +104,10 @@ export class Past {
     );
   }
 
+  get hidesRows(): boolean {
+    return this.#parts.view.hidesRows;
+  }
+
   /** Adds the rows that have a selected record in the range, and returns the histogram of those records. */
   async select(): Promise<Histogram> {
     const { rows, since, until } = this;

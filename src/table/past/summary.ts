@@ -33,8 +33,16 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
     if (message) notes.push({ code, message });
   };
   const losses = hasLostRecords
-    ? 'This log has lost records, so an old value may be gone.'
-    : 'This log shows no lost records, but a copy of a compacted topic would show none either.';
+    ? 'This log has lost records, so their old values may be gone.'
+    : 'Kafka has removed no earlier record from this topic, so they are new unless the topic is a copy of another.';
+  const isFuture = (past.since.timeMs ?? 0) > past.nowMs;
+  note('future', isFuture && 'The range begins in the future. A time without an offset such as +01:00 is in UTC.');
+  // These counts include the records of all keys.
+  const edges = past.hidesRows ? {} : { before: past.since.burstAt('before'), after: past.until.burstAt('behind') };
+  for (const [side, count] of Object.entries(edges)) {
+    const advice = 'If they belong to the same event, widen the range.';
+    note('burst_cut', count !== undefined && `The second ${side} the range has ${counted(count, 'write')}. ${advice}`);
+  }
   for (const [name, cut] of Object.entries(cuts)) note('contradicted', contradictionOf(name, cut));
   note(
     'unknown',
@@ -45,7 +53,7 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
   note(
     'traceless',
     traceless > 0 &&
-      `The counts leave out ${counted(traceless, 'key')} with no earlier record and no value at the end. ${losses}`,
+      `The counts leave out ${counted(traceless, 'key')} with no earlier record and no value at the end.${hasLostRecords ? ` ${losses}` : ''}`,
   );
   note(
     'changes_lost',

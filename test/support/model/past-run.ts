@@ -177,7 +177,7 @@ class PastRun {
     const isDeletion = random.below(4) === 0;
     const record = {
       key: this.#keyOf(id, random.below(3) === 0),
-      value: isDeletion ? null : JSON.stringify({ n: (this.#n += 1) }),
+      value: isDeletion ? null : JSON.stringify({ n: this.#next() }),
       partition: id % 2 === 0 ? random.below(partitions) : 0,
       timestamp: String(Date.now() + offMs),
       headers: expiresAtMs === undefined || isDeletion ? {} : { [timeHeaders.expiresAt]: String(expiresAtMs) },
@@ -190,7 +190,7 @@ class PastRun {
 
   /** Sets or deletes a row, and returns its new number. */
   async #writeAtNode(number: number, id: number): Promise<number | undefined> {
-    const n = this.#random.below(3) === 0 ? undefined : (this.#n += 1);
+    const n = this.#random.below(3) === 0 ? undefined : this.#next();
     const request = { query: { key: this.#keyOf(id) }, ...(n !== undefined && { body: { n } }) };
     await this.#cluster.doors(number).ok(n === undefined ? 'DELETE' : 'PUT', '/rpc', request);
     return n;
@@ -221,6 +221,11 @@ class PastRun {
     type Page = { entries: (PastRow & { value: { n: number } })[] };
     const { entries } = await this.#cluster.doors(0).ok<Page>('GET', '/rpc/scan', { query });
     return new Map(entries.map((entry) => [this.#idOf(entry), entry.value.n]));
+  }
+
+  #next(): number {
+    this.#n += 1;
+    return this.#n;
   }
 
   #keyOf(id: number, isOtherSpelling = false): string {

@@ -1,4 +1,3 @@
-import { pastReads, undos } from './rights-past.ts';
 import { Random } from '../protocol/mutations.ts';
 import { ignoreTimeout, until } from '../until.ts';
 import type { Query, WatchEvent } from './doors.ts';
@@ -6,6 +5,7 @@ import { collected } from './readers.ts';
 import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
 import { includes, refusedIncludes } from './rights-includes.ts';
 import { TwinLiveResults } from './rights-live.ts';
+import { pastReads, undos } from './rights-past.ts';
 import {
   batchReads,
   conditionalWrites,

@@ -42,6 +42,8 @@ export class Topic {
     const topics = [{ topic: name, numPartitions: partitions, configEntries: entriesOf(topic.#settings) }];
     await Promise.all([topic.#admin.connect(), topic.#producer.connect()]);
     await topic.#admin.createTopics({ topics, waitForLeaders: false });
+    // A real Kafka responds before its broker knows the topic, and a table of records refuses a missing one.
+    await topic.#admin.fetchTopicOffsets(name);
     return topic;
   }
 

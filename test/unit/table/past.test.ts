@@ -1,8 +1,8 @@
 import { expect } from 'chai';
+import type { StretchRequest } from '../../../src/kafka/log.ts';
 import { PartitionReader } from '../../../src/kafka/read/partition-reader.ts';
 import { commandLine } from '../../../src/query/past.ts';
 import { Histogram } from '../../../src/table/past/histogram.ts';
-import type { StretchRequest } from '../../../src/kafka/log.ts';
 
 describe('a strict backward read', () => {
   it('leaves out what it has fetched before it saw a hole, because the cleaner may have removed that meanwhile', async () => {
@@ -29,11 +29,11 @@ describe('the histogram of writes', () => {
   };
 
   it('has no burst in steady writes, and counts all of them in few bars', () => {
-    const { bars, burst } = steady(24).result(24, true);
-    expect([bars.length, bars[0], burst]).to.deep.equal([24, { fromMs: 0, toMs: hourMs, writes: 7_200 }, undefined]);
+    const { bars, bursts } = steady(24).result(24, true);
+    expect([bars.length, bars[0], bursts]).to.deep.equal([24, { fromMs: 0, toMs: hourMs, writes: 7_200 }, []]);
   });
 
-  it('finds a burst with its thin edges and a short pause', () => {
+  it('finds bursts with their thin edges and a short pause', () => {
     const histogram = steady(1);
     for (const [second, writes] of [
       [99, 1],
@@ -44,7 +44,10 @@ describe('the histogram of writes', () => {
     ]) {
       for (let i = 0; i < writes!; i += 1) histogram.add(1_000 * second!);
     }
-    expect(histogram.result(60, true).burst).to.deep.equal({ fromMs: 99_000, toMs: 105_000, writes: 915 });
+    expect(histogram.result(60, true).bursts).to.deep.equal([
+      { fromMs: 99_000, toMs: 105_000, writes: 915 },
+      { fromMs: 899_000, toMs: 902_000, writes: 106 },
+    ]);
   });
 });
 

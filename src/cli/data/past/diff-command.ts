@@ -33,7 +33,7 @@ export const diffCommand = command({
         return rows.length === 0 ? [] : groupLines(titles[kind], result.counts[kind], rows);
       });
       await output.line(
-        [...rangeLines(result), ...histogramLines(writes!), ...summaryLines(result), ...groups].join('\n'),
+        [...rangeLines(result), ...histogramLines(writes!), ...summaryLines(result), ...groups, ''].join('\n'),
       );
     }
     for (const { message } of result.notes) note(message);

@@ -23,6 +23,7 @@ interface RowJson extends Omit<Listed, 'line'> {
   readonly key: string;
   readonly keyEncoding?: 'base64';
   readonly authors?: readonly string[];
+  readonly present?: { readonly value?: unknown; readonly author?: string };
   readonly error?: { readonly detail: string };
 }
 
@@ -53,7 +54,7 @@ export function rangeLines({ since, until }: DiffSummary): string[] {
   return [`Since  ${cutText(since)}`, `Until  ${cutText(until)}`];
 }
 
-export function histogramLines({ bars, burst }: WritesOverTime): string[] {
+export function histogramLines({ bars, bursts }: WritesOverTime): string[] {
   if (bars.length === 0) return [];
   const most = Math.max(...bars.map(({ writes }) => writes));
   const iso = (ms: number): string => new Date(ms).toISOString().replace('.000', '');
@@ -61,11 +62,11 @@ export function histogramLines({ bars, burst }: WritesOverTime): string[] {
     const bar = '#'.repeat(Math.ceil((barWidth * writes) / most)).padEnd(barWidth);
     return `  ${iso(fromMs)}  ${bar}  ${withCommas(writes).padStart(withCommas(most).length)}`;
   });
-  const standing = burst && [
-    `${withCommas(burst.writes)} writes stand out, from ${timeText(burst.fromMs)}:`,
-    `  --since ${iso(burst.fromMs)} --until ${iso(burst.toMs)}`,
-  ];
-  return ['', 'Writes', ...lines, ...(standing ?? [])];
+  const standing = bursts.flatMap(({ fromMs, toMs, writes }) => [
+    `${withCommas(writes)} writes stand out, from ${timeText(fromMs)}:`,
+    `  --since ${iso(fromMs)} --until ${iso(toMs)}`,
+  ]);
+  return ['', 'Writes, in the intervals that have any', ...lines, ...standing];
 }
 
 export function summaryLines({ counts, fields, authors }: DiffSummary): string[] {
@@ -81,27 +82,33 @@ export function summaryLines({ counts, fields, authors }: DiffSummary): string[]
 /** Lists some rows under a title, and says how many of `count` are not listed. */
 export function groupLines(title: string, count: number, rows: readonly Listed[]): string[] {
   const rest = count - rows.length;
-  const more = rest > 0 && rows.length > 0 ? [`  and ${withCommas(rest)} more, which --limit lists`] : [];
+  const more = rest > 0 && rows.length > 0 ? [`  and ${withCommas(rest)} more; --limit ${count} lists all`] : [];
   return count === 0 ? [] : ['', title, ...rows.map(({ line }) => `  ${line}`), ...more];
 }
 
 export function listedOf(json: string): Listed {
-  const { key, keyEncoding, change, action, authors, error } = JSON.parse(json) as RowJson;
+  const { key, keyEncoding, change, action, authors, present, error } = JSON.parse(json) as RowJson;
   const cut = (text: string): string => (text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text);
   const side = (name: string): string => {
     const entry = memberOf(json, name);
-    return entry && cut(compact(memberOf(entry, 'value')));
+    const value = entry && memberOf(entry, 'value');
+    if (!value.startsWith('"')) return cut(compact(value));
+    return cut(JSON.parse(value) || value) + (memberOf(entry, 'encoding') && ' (base64)');
   };
+  // A plan shows the write that it is going to make.
+  const order = action === 'restore' || action === 'delete' ? ['after', 'before'] : ['before', 'after'];
   const fields = itemsOf(memberOf(json, 'fields') || '[]').map((field) => {
-    const [before, after] = ['before', 'after'].map((name) => cut(memberOf(field, name)) || 'none');
-    return `${JSON.parse(memberOf(field, 'name'))}: ${before} -> ${after}`;
+    const values = order.map((name) => cut(memberOf(field, name)) || 'none');
+    return `${JSON.parse(memberOf(field, 'name'))}: ${values.join(' -> ')}`;
   });
-  const sides = [side('before'), side('after')].filter(Boolean).join(' -> ');
+  const sides = action === undefined ? order.map(side).filter(Boolean) : order.map((name) => side(name) || 'none');
   const difference = fields.slice(0, fieldsMax).join(', ') + (fields.length > fieldsMax ? ', and more' : '');
+  const now = present && (present.value === undefined ? 'has no value now' : `is now ${side('present')}`);
+  const writers = present === undefined ? authors?.join(', ') : present.author;
   const parts = [
     cut(keyEncoding === undefined ? key : `${key} (base64)`),
-    difference || sides,
-    authors && `by ${authors.join(', ')}`,
+    now ?? (difference || (change === 'unknown' ? '' : sides.join(' -> '))),
+    writers && `by ${writers}`,
     error?.detail,
   ];
   return { change, action, line: printable(parts.filter(Boolean).join('  ')) };

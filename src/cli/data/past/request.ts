@@ -50,7 +50,10 @@ export function limitOf({ limit, json }: RangeFlags): number {
 /** Sends a request about the past, and says so if the node is too old for it. */
 export function openPast(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<Response> {
   return openResponse(flags, request).catch((error: unknown) => {
-    throw error instanceof NodeError && error.code === 'path_not_found' ? olderNode(flags, 'past', error) : error;
+    if (!(error instanceof NodeError)) throw error;
+    if (error.code === 'path_not_found') throw olderNode(flags, 'past', error);
+    const asFlags = error.message.replace(/"(since|until|asOf)"/g, (_, name) => `--${name.replace('Of', '-of')}`);
+    throw error.code === 'parameter_invalid' && asFlags !== error.message ? new UsageError(asFlags) : error;
   });
 }
 

@@ -106,8 +106,8 @@ async function step(
     const title = `${withCommas(count)} ${isWrite && !members.write ? 'to be ' : ''}${actionWords[action]}`;
     return groupLines(title, count, isListed ? listed.filter((row) => row.action === action) : []);
   });
-  const head = members.write ? ['', 'Outcome'] : [...rangeLines(result), ...summaryLines(result)];
-  await output.line([...head, ...groups].join('\n'));
+  const head = members.write ? ['Outcome'] : [...rangeLines(result), ...summaryLines(result)];
+  await output.line([...head, ...groups, ''].join('\n'));
   return result;
 }
 

@@ -1,6 +1,7 @@
 import type { TableFormat } from '../../../formats/format.ts';
 import { shownType } from '../../../formats/kept/row-note.ts';
 import { limitsOfLog } from '../../../node/log-queries.ts';
+import { orError } from '../../../runtime/errors.ts';
 import type {
   ChangedRow,
   DiffRequest,
@@ -96,10 +97,9 @@ function momentOf(name: string, given: string | undefined, { api, table }: Table
   const forms = 'a time such as 2026-03-01T10:00Z, a duration such as 90m, or a position such as 0:41,1:7';
   if (given === undefined) throw invalid(`The request needs "${name}": ${forms}.`);
   if (position.test(given)) return { positions: parsePositions(given, table) };
-  if (/^\d+:/.test(given)) {
-    throw invalid(`"${name}" must be ${forms}. A time needs its date, and a position begins with partition 0.`);
-  }
-  return { timeMs: boundMsOf(name, given, api.clock.nowMs()) };
+  const timeMs = orError(() => boundMsOf(name, given, api.clock.nowMs()));
+  if (typeof timeMs === 'number') return { timeMs };
+  throw invalid(`"${name}" must be ${forms}. A time needs its date.`);
 }
 
 function positionTextOf(table: TableApi): DiffRequest['positionText'] {
@@ -139,7 +139,7 @@ function listenerOf({ table }: TableCall, send: SendLine, signal: AbortSignal): 
   };
 }
 
-async function rowJson(format: TableFormat, { change, action, error }: ChangedRow): Promise<string> {
+async function rowJson(format: TableFormat, { change, action, present, error }: ChangedRow): Promise<string> {
   const { row, kind, before, after, fields } = change;
   const member = (name: string, json: string | undefined): string => (json === undefined ? '' : `,"${name}":${json}`);
   const side = async (name: string, record: PastRecord | undefined): Promise<string> =>
@@ -154,7 +154,10 @@ async function rowJson(format: TableFormat, { change, action, error }: ChangedRo
     error: error && { code: error.code, detail: error.detail },
     authors: row.authors.length === 0 ? undefined : row.authors,
   });
-  const sides = (await side('before', before)) + (await side('after', after));
+  const sides =
+    (await side('before', before)) +
+    (await side('after', after)) +
+    (present === null ? ',"present":{}' : await side('present', present));
   return `{${await keyMembers(format, row.key)}${facts}${sides}${member('fields', changed.length === 0 ? undefined : `[${changed}]`)}}`;
 }
 

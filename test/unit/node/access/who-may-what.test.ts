@@ -60,7 +60,7 @@ describe('access control', () => {
           sql: 'select 1',
           mcp: '{"jsonrpc":"2.0","id":1,"method":"tools/list"}',
         };
-        const target = `${path}${'key' in query.parameters ? '?key=k' : ''}${'sha256' in query.parameters ? `?sha256=${sha256(Buffer.from(bodies[body!]))}` : ''}`;
+        const target = `${path}${'key' in query.parameters ? '?key=k' : ''}${'asOf' in query.parameters ? '&asOf=1h' : ''}${'sha256' in query.parameters ? `?sha256=${sha256(Buffer.from(bodies[body!]))}` : ''}`;
         const type: Record<string, string> =
           body === 'batch' || body === 'mcp' ? { 'Content-Type': 'application/json' } : {};
         if (body === 'mcp') type.Accept = 'application/json, text/event-stream';
