@@ -67,6 +67,8 @@ export interface PageOptions {
    * fields, so that their length does not reveal how large the hidden fields are.
    */
   readonly pinned?: PinnedRows | undefined;
+  /** Remembers the JSON of values, for a caller that cuts pages of the same query from the same values again. */
+  readonly jsons?: WeakMap<StoredValue, string> | undefined;
 }
 
 /** Turns a result into a page: decodes the values, and adds the included rows. */
@@ -78,7 +80,7 @@ export function* cutPage(
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
   const { format, kind } = table;
-  const { lengthMax, showsKeys, isLive, deadline, pinned } = options;
+  const { lengthMax, showsKeys, isLive, deadline, pinned, jsons } = options;
   const pace = paced(table.clock);
   const entries: Match[] = [];
   const { hidesFields } = query.view;
@@ -100,7 +102,11 @@ export function* cutPage(
     // Fetches the value's schema, because the query may have matched a record without decoding its value.
     const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
     if (schemas !== undefined) yield schemas;
-    const json = shownJson(format.value, stored, query.fields);
+    let json = jsons?.get(stored);
+    if (json === undefined) {
+      json = shownJson(format.value, stored, query.fields);
+      jsons?.set(stored, json);
+    }
     let included: Included | undefined;
     try {
       included = inclusion && (yield* inclusion.of(stored));

@@ -508,9 +508,12 @@ export class Table implements Service {
     return scan;
   }
 
-  /** Runs a query. Rejects as `scan` does, or with `query_too_slow`, `too_many_groups` or `schema_unavailable`. */
-  query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
-    return this.queryHere(query, consistency);
+  /**
+   * Runs a query. Rejects as `scan` does, or with `query_too_slow`, `too_many_groups` or `schema_unavailable`. With
+   * SHARD, it does not call `end`.
+   */
+  query(query: ViewedQuery, consistency: Consistency, end?: GroupsEnd): Promise<QueryResult> {
+    return this.queryHere(query, consistency, end);
   }
 
   /** Runs a query on the partitions that this node keeps, without asking other nodes. */

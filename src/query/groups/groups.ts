@@ -100,6 +100,22 @@ export class Groups {
   }
 
   /**
+   * Takes back a row that was added. Returns false if the groups can no longer be used: the row was the last of a group
+   * or had its minimum or maximum, or it may have been the cause of a hint.
+   */
+  remove(document: Document): boolean {
+    const { by, values } = this.grouping;
+    if (this.passedOver.some(({ size }) => size > 0)) return false;
+    const groups = this.groupsOf(by.map((path, field) => this.idsOf(field, path.reach(document))));
+    for (const group of groups) this.counts[group]! -= 1;
+    if (groups.some((group) => this.counts[group]! <= 0)) return false;
+    return values.every((aggregate, member) => {
+      const operand = aggregate.path && operandOf(aggregate, aggregate.path.reach(document));
+      return operand === undefined || groups.every((group) => this.totals[member]!.remove(group, operand));
+    });
+  }
+
+  /**
    * Returns the value that a row adds to one aggregate, such as a sum. If the row's value is unusable, it records its
    * kind for a hint and returns undefined.
    */

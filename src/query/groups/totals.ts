@@ -34,6 +34,8 @@ export interface Totals {
   addGroup(group: number): void;
   /** Adds an operand to a group's total, and returns by how many bytes the totals have grown. */
   add(group: number, operand: Operand): number;
+  /** Takes back an operand that was added. Returns false if the total cannot be known without the other operands. */
+  remove(group: number, operand: Operand): boolean;
   /**
    * Adds many rows' numbers to the totals of their groups. `pairs` gives each row's group, and the row's index in
    * `numbers` and `codes`. A code other than 0 means that the row's value is not stored in `numbers`. Such rows are
@@ -186,6 +188,13 @@ class Sums implements Totals {
     return 0;
   }
 
+  remove(group: number, operand: Operand): boolean {
+    if (typeof operand === 'number') this.add(group, -operand);
+    else this.add(group, operand.startsWith('-') ? operand.slice(1) : `-${operand}`);
+    this.#cells[3 * group + 2]! -= 2;
+    return (this.#rests.get(group)?.infinite ?? 0) === 0;
+  }
+
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {
     const cells = this.#cells;
     let pair = 0;
@@ -286,6 +295,10 @@ class Extremes implements Totals {
     if (typeof operand === 'number') this.#numbers[group] = Math.max(this.#numbers[group]!, operand * this.#sign);
     else if (before === '' || (this.#sign > 0 ? operand > before : operand < before)) this.#texts[group] = operand;
     return this.#texts[group]!.length - before.length;
+  }
+
+  remove(group: number, operand: Operand): boolean {
+    return this.textOf(group) !== (typeof operand === 'number' ? valueTextOf(operand) : operand);
   }
 
   addAll({ offsets, groups, count }: Pairs, numbers: Float64Array, codes: Uint32Array): void {

@@ -234,7 +234,13 @@ class Run<Result> implements Search {
     this.#walk = walkOf(offer, this);
     this.#beginSlice();
     this.#nowMs = this.parts.clock.nowMs();
-    if (this.#sink.remove === undefined) this.#positions = [...this.parts.positions()];
+    if (this.#sink.remove === undefined) this.#positions = this.#markMoment();
+  }
+
+  /** Notes that the result shows the table as it is now, and returns the present positions. */
+  #markMoment(): readonly number[] {
+    this.query.atMoment?.();
+    return [...this.parts.positions()];
   }
 
   #beginSlice(): void {
@@ -253,7 +259,7 @@ class Run<Result> implements Search {
   }
 
   #result(): Result {
-    const positions = this.#positions ?? [...this.parts.positions()];
+    const positions = this.#positions ?? this.#markMoment();
     const { notJson, undecodedField } = this.#matcher;
     return this.#sink.result({
       index: this.#offer!.index,

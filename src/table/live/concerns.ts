@@ -5,12 +5,14 @@ import type { Filter } from '../../query/filter.ts';
 import type { Place } from '../../query/order.ts';
 import { isUndecoded, isValueField, mayBe } from '../../query/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
+import { hasExpired } from '../../store/expiry.ts';
 import type { Listener } from '../../store/listeners.ts';
 import { documentIn, shownRowIn } from '../row-bytes.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import { ConstantIndex, type Entered } from '../watch/constant-index.ts';
 import { IncludedReads } from './included-reads.ts';
+import type { RowEvent } from './kept-result.ts';
 import type { Scheduler } from './scheduler.ts';
 
 /**
@@ -48,6 +50,11 @@ export interface Kept {
    * record, so it must not read the store.
    */
   outdate(): void;
+  /**
+   * Tells of a value that may concern the result. `event` returns undefined if the change cannot be applied to a kept
+   * result. This is called while the store applies a record.
+   */
+  hear(event: () => RowEvent | undefined): void;
 }
 
 /**
@@ -57,13 +64,15 @@ export interface Kept {
 export class Concerns {
   /** This counter grows with each change to the table, whether or not the change concerns a query. */
   changes = 0;
+  /** This counter grows with each change to a value that is not JSON, which results count without matching it. */
+  notJsonChanges = 0;
   readonly included: IncludedReads;
   readonly #table: Table;
   readonly #scheduler: Scheduler;
   readonly #reader: DocumentReader;
   readonly #entered = new Map<Kept, Entered<Set<Kept>> | undefined>();
   /**
-   * The queries that are not outdated. Writes check only these queries, so writes have no extra cost while all queries
+   * The queries that do not wait for a new run. Writes check only these queries, so writes have no extra cost while all queries
    * wait to run.
    */
   readonly #armed = new Set<Kept>();
@@ -93,14 +102,15 @@ export class Concerns {
     this.included = new IncludedReads(table, () => this.changes);
     const isWhole = table.shard === undefined;
     const expired = (key: Buffer, id: number): void => {
-      if (isWhole) this.#sift(() => this.#siftRow(id));
+      if (isWhole) this.#sift(() => this.#siftRow(id, undefined));
       if (this.included.hasKeys) this.#noteKey(key.toString('latin1'));
     };
-    const hear = (id: number): void => this.#onRowChange(id);
+    const rowChanging = (id: number): void => this.#onRowChange(id, true);
+    const rowChanged = (id: number): void => this.#onRowChange(id, false);
     const invalidated = (): void => this.#outdateAll();
     // Listen for changes of rows only if this node keeps the whole table (`isWhole`). With SHARD, most changes happen
     // at other nodes, so live queries run at an interval instead.
-    const ofRows = isWhole && { rowChanging: hear, rowChanged: hear, invalidated, keysChanged: invalidated };
+    const ofRows = isWhole && { rowChanging, rowChanged, invalidated, keysChanged: invalidated };
     this.stop = table.store.listeners.add({ expired, ...onEnd, ...ofRows });
   }
 
@@ -138,10 +148,10 @@ export class Concerns {
   }
 
   /** Handles a change to a row. The store calls this inside its write, before and after the change. */
-  #onRowChange(id: number): void {
+  #onRowChange(id: number, isLeaving: boolean): void {
     this.changes += 1;
     if (this.included.hasKeys) this.#noteKey(this.#table.store.rows!.entryOf(id)?.keyText);
-    if (this.#armed.size > 0 || this.included.hasChildren) this.#sift(() => this.#siftRow(id));
+    if (this.#armed.size > 0 || this.included.hasChildren) this.#sift(() => this.#siftRow(id, isLeaving));
   }
 
   /**
@@ -167,19 +177,27 @@ export class Concerns {
 
   /**
    * Marks for a new run each live query whose result this row may affect. The row's value is tested even if it has
-   * expired, because a cached result may still contain it.
+   * expired, because a cached result may still contain it. `isLeaving` is undefined for an expiry.
    */
-  #siftRow(id: number): void {
+  #siftRow(id: number, isLeaving: boolean | undefined): void {
     const entry = this.#table.store.rows!.currentOf(id);
     if (entry === undefined) return;
     const document = documentIn(this.#reader, entry);
     if (document === 'lacking') this.#outdateAll();
+    if (document === 'not JSON') this.notJsonChanges += 1;
     if (typeof document === 'object') {
+      let made: RowEvent | undefined;
+      const event = (): RowEvent | undefined => {
+        if (isLeaving === undefined) return undefined;
+        made ??= { keyText: entry.keyText, value: entry.copy(), isLeaving };
+        // Nobody knows whether a kept result has counted an expired value.
+        return hasExpired(made.value.expiresAtMs, this.#table.clock.nowMs()) ? undefined : made;
+      };
       this.#bytesLeft = searchedBytesMax;
       this.#constants.search(document);
-      for (const queries of this.#found) this.#outdateMatching(queries, entry, document);
+      for (const queries of this.#found) this.#tellMatching(queries, entry, document, event);
       if (this.#found.size > 0) this.#found.clear();
-      this.#outdateMatching(this.#withoutConstants, entry, document);
+      this.#tellMatching(this.#withoutConstants, entry, document, event);
       this.included.siftChild(document);
       if (this.#armed.size > 0 && isUndecoded(this.#table.format.value, document, entry)) {
         this.#outdateForUndecoded(entry, document);
@@ -214,7 +232,7 @@ export class Concerns {
     return this.#row;
   }
 
-  #outdateMatching(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document): void {
+  #tellMatching(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document, event: () => RowEvent | undefined): void {
     for (const kept of queries) {
       const { order, view } = kept.query;
       const coarse = coarseFilterOf(kept.query);
@@ -225,7 +243,8 @@ export class Concerns {
         (filter.passes + sortPasses * order.fields.length) * Math.max(passBytesMin, document.end - document.start);
       const isInSight = (): boolean =>
         horizon === undefined || order.placeOf(document, entry.keyText).text <= horizon.text;
-      if (this.#bytesLeft < 0 || (filter.matches(document, this.#rowFor(kept, entry)) && isInSight())) kept.outdate();
+      if (this.#bytesLeft < 0) kept.outdate();
+      else if (filter.matches(document, this.#rowFor(kept, entry)) && isInSight()) kept.hear(event);
     }
   }
 }

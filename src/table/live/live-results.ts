@@ -20,6 +20,9 @@ const mebibyte = 1024 * 1024;
 /** These limits apply to all tables of a node together. docs/QUERIES.md states them. */
 const defaultLimits = { queries: 10_000, textBytes: 4 * mebibyte, resultBytes: liveResultBytesMax };
 
+/** Kept states grow only while they and the results take less than this part of `resultBytes`. */
+const stateShare = 0.9;
+
 export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<Basics, 'metrics'>> {
   readonly logger: Pick<Logger, 'error'>;
   readonly limits?: Partial<typeof defaultLimits>;
@@ -39,7 +42,7 @@ interface LiveTable {
 }
 
 /**
- * The live queries of one main thread. A query runs again after a change that may concern it. See
+ * The live queries of one main thread. After a change that may concern a query, its result is updated, or it runs again. See
  * docs/adr/0032-live-results.md.
  */
 export class LiveResults {
@@ -51,7 +54,7 @@ export class LiveResults {
   readonly #queries = new Map<string, { readonly shared: SharedQuery; readonly charge: Charge }>();
   readonly #shares: UserShares;
   #tableIds = 0;
-  readonly #used = { queries: 0, textBytes: 0, resultBytes: 0 };
+  readonly #used = { queries: 0, textBytes: 0, resultBytes: 0, stateBytes: 0 };
 
   constructor({ clock, logger, metrics, limits }: LiveResultsOptions) {
     const scheduler = new Scheduler(clock);
@@ -60,7 +63,7 @@ export class LiveResults {
     this.#limits = { ...defaultLimits, ...limits };
     this.#shares = new UserShares(this.#limits);
     metrics?.gauge('bitacora_live_queries', 'Different queries whose results are kept live.', () => this.#used.queries);
-    metrics?.counter('bitacora_live_runs_total', 'Runs of live queries.', () => scheduler.runs);
+    metrics?.counter('bitacora_live_runs_total', 'Runs of live queries, and updates of their kept results.', () => scheduler.runs);
     metrics?.counter(
       'bitacora_live_seconds_total',
       'Time spent on keeping results live. If it grows by 0.25 a second or more, results may come less often than they change.',
@@ -105,6 +108,8 @@ export class LiveResults {
         includes:
           includes && new LiveIncludes(includes, (of) => lives.find((each) => each.table === of)!.concerns.included),
         resize: this.#resize.bind(this, charge),
+        takeRoom: this.#takeRoom,
+        user: entry?.name,
       });
       this.#queries.set(name, { shared: added, charge });
       for (const { queries } of lives) queries.add(added);
@@ -140,7 +145,17 @@ export class LiveResults {
     }
     this.#shares.resize(charge, moreBytes);
     this.#used.resultBytes += moreBytes;
+    if (this.#used.resultBytes + this.#used.stateBytes <= resultBytes) return;
+    for (const { shared } of this.#queries.values()) shared.dropState();
   }
+
+  /** Kept states use the room that results leave, and give it back when results need it. */
+  readonly #takeRoom = (moreBytes: number): boolean => {
+    const used = this.#used;
+    if (moreBytes > 0 && used.resultBytes + used.stateBytes + moreBytes > stateShare * this.#limits.resultBytes) return false;
+    used.stateBytes += moreBytes;
+    return true;
+  };
 
   #liveTable(table: Table): LiveTable {
     const known = this.#tables.get(table);

@@ -1,11 +1,15 @@
 import { type Clock, DeadlineTimer, workMs } from '../../runtime/clock.ts';
+import { addToCount } from '../../runtime/maps.ts';
 import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
+import { TurnQueue } from './turn-queue.ts';
 
 /**
  * The fraction of the main thread's time that live queries may use on average. They get this much even on a busy
  * thread. Quick queries may use idle time in addition.
  */
 const share = 0.25;
+/** The quickest runs may use this fraction besides, unless other nodes do their work. */
+const quickShare = 0.25;
 /**
  * Runs of live queries wait in separate queues, by their expected duration. Once a run has waited this long in the
  * queue for the quickest queries, that queue may exceed its time budget by using the thread's idle time.
@@ -55,16 +59,20 @@ export class Job {
    * for those nodes then counts against the live queries' time budget, in addition to this thread's own work.
    */
   readonly work: () => Promise<boolean>;
+  /** The jobs of different users take turns. */
+  readonly user: string | undefined;
   runs = 0;
   expectedMs = 0;
-  isRunning = false;
+  /** Whether the next run only updates a kept result. It then counts as quick, and says nothing about other runs. */
+  isLight = false;
   /** Whether the job has to run. If it is running now, it runs again afterwards. */
   isDue = false;
   /** The time at which the job entered its queue. */
   queuedMs = 0;
 
-  constructor(work: () => Promise<boolean>) {
+  constructor(work: () => Promise<boolean>, user?: string) {
     this.work = work;
+    this.user = user;
   }
 }
 
@@ -79,8 +87,9 @@ interface Account {
 
 interface Lane extends Account {
   readonly boundMs: number;
-  readonly queue: Set<Job>;
+  readonly queue: TurnQueue<Job>;
   running: number;
+  readonly runningByUser: Map<Job['user'], number>;
   /** The number of running jobs that are waiting in `letOthersRun`. */
   yielding: number;
   lastStartMs: number;
@@ -89,7 +98,7 @@ interface Lane extends Account {
 /**
  * Limits live queries to a quarter of a busy main thread. Jobs wait in lanes by their expected duration. The time of
  * each run is added to its lane's debt, and a lane pauses while its debt is too high. The lanes in debt share the
- * quarter equally, so slow queries cannot starve quick ones. Quick queries that are overdue also use idle time. See
+ * quarter equally, so slow queries cannot starve quick ones. Quick queries get a further quarter, and also use idle time when they are overdue. Within a lane, users take turns. See
  * docs/adr/0032-live-results.md.
  */
 export class Scheduler {
@@ -115,6 +124,8 @@ export class Scheduler {
    */
   readonly #sifting: Account = { debtMs: 0 };
   readonly #accounts = [this.#sifting, ...this.#paying];
+  /** The lane in which each running job has started. */
+  readonly #running = new Map<Job, Lane>();
   readonly #timer: DeadlineTimer;
   #repaidMs: number;
   /** How long the event loop had been busy in total when `#repay` last ran. */
@@ -147,9 +158,11 @@ export class Scheduler {
   }
 
   /** Schedules another run of the job. The run never starts within this call. */
-  request(job: Job): void {
+  request(job: Job, isLight = false): void {
+    if (isLight !== job.isLight) this.cancel(job);
+    job.isLight = isLight;
     job.isDue = true;
-    if (job.isRunning) return;
+    if (this.#running.has(job)) return;
     this.#enqueue(job);
     this.#wake();
   }
@@ -165,7 +178,7 @@ export class Scheduler {
    */
   async letOthersRun(job: Job): Promise<void> {
     if (!this.#turn.spend(stepUnits)) return;
-    const lane = this.#laneOf(job);
+    const lane = this.#running.get(job)!;
     // Let the other due jobs run until the next tick, which comes once no microtask is left. By then, each job that has
     // started has ended, has paused in this method too, or is waiting for something else.
     const tick = new Promise((resolve) => process.nextTick(resolve));
@@ -193,15 +206,14 @@ export class Scheduler {
     this.usedMs += costMs;
   }
 
-  #laneOf({ runs, expectedMs }: Job): Lane {
+  #laneOf({ runs, expectedMs, isLight }: Pick<Job, 'runs' | 'expectedMs' | 'isLight'>): Lane {
     if (runs === 0) return this.#firstRuns;
+    if (isLight) return this.#quickest;
     return this.#paying.find(({ boundMs }) => expectedMs <= boundMs) ?? this.#paying.at(-1)!;
   }
 
   #enqueue(job: Job): void {
-    const { queue } = this.#laneOf(job);
-    if (!queue.has(job)) job.queuedMs = this.#clock.monotonicMs();
-    queue.add(job);
+    if (this.#laneOf(job).queue.add(job)) job.queuedMs = this.#clock.monotonicMs();
   }
 
   #wake(): void {
@@ -221,31 +233,38 @@ export class Scheduler {
     for (let i = 1; i <= this.#lanes.length; i += 1) {
       const at = (this.#lastLane + i) % this.#lanes.length;
       const lane = this.#lanes[at]!;
-      if (lane.queue.size === 0) continue;
-      // A queue (`lane`) normally starts its next job when its running jobs have ended. But it waits at most `boundMs`
-      // for each of them, so that a job that is slow or waits for the schema registry cannot block the queue. Jobs that
-      // have paused in `letOthersRun` (`yielding`) are not waited for.
+      const rate = lane === this.#quickest && this.#usesIdleTime ? share + quickShare : share;
       const blocking = lane.running - lane.yielding;
-      const blockedMs = blocking === 0 ? 0 : lane.lastStartMs + blocking * lane.boundMs - nowMs;
-      const restMs = Math.max(blockedMs, (lane.debtMs - debtMsMax) / share);
-      if (restMs <= 0) {
-        this.#lastLane = at;
-        void this.#run(lane, nowMs);
-        this.#wake();
-        return;
+      for (const job of lane.queue.heads()) {
+        // A queue (`lane`) normally starts its next job when its running jobs have ended. But it waits at most
+        // `boundMs` for each of them, so that a job that is slow or waits for the schema registry cannot block the
+        // queue. All jobs of another user count as one. Jobs that have paused in `letOthersRun` are not waited for.
+        const own = lane.runningByUser.get(job.user) ?? 0;
+        const awaited = Math.min(blocking, lane.runningByUser.size + Math.max(0, own - 1));
+        const blockedMs = awaited === 0 ? 0 : lane.lastStartMs + awaited * lane.boundMs - nowMs;
+        const restMs = Math.max(blockedMs, (lane.debtMs - debtMsMax) / rate);
+        if (restMs <= 0) {
+          this.#lastLane = at;
+          void this.#run(lane, job, nowMs);
+          this.#wake();
+          return;
+        }
+        waitMs = Math.min(waitMs, restMs);
+        // No later user would wait less.
+        if (own <= 1) break;
       }
-      waitMs = Math.min(waitMs, restMs);
     }
     this.#timer.watch(nowMs + Math.ceil(waitMs));
   }
 
-  async #run(lane: Lane, startMs: number): Promise<void> {
-    const [job] = lane.queue as Iterable<Job> as [Job];
+  async #run(lane: Lane, job: Job, startMs: number): Promise<void> {
+    const { isLight } = job;
     const sharedBeforeMs = this.#shareBusyTime();
-    lane.queue.delete(job);
+    lane.queue.take(job);
     lane.running += 1;
+    addToCount(lane.runningByUser, job.user, 1);
+    this.#running.set(job, lane);
     lane.lastStartMs = startMs;
-    job.isRunning = true;
     job.isDue = false;
     const beforeMs = workMs(this.#clock);
     const countsWaits = await job.work();
@@ -261,14 +280,15 @@ export class Scheduler {
     const chargedMs = countsWaits ? Math.min(costMs, Math.max(usualWaitMsMax, 2 * job.expectedMs)) : costMs;
     if (lane === this.#quickest) this.#usesIdleTime = !countsWaits;
     lane.running -= 1;
-    job.isRunning = false;
-    job.runs += 1;
+    addToCount(lane.runningByUser, job.user, -1);
+    this.#running.delete(job);
+    if (!isLight) job.runs += 1;
     this.runs += 1;
     // Update the moving average of the job's run time. The second run replaces the average altogether, because the
     // first run may have built columns, and so says little about later ones.
-    job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
+    if (!isLight) job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
     if (job.runs > 1) {
-      this.#laneOf(job).debtMs += chargedMs;
+      this.#laneOf({ runs: job.runs, expectedMs: job.expectedMs, isLight }).debtMs += chargedMs;
       this.usedMs += chargedMs;
     }
     if (job.isDue) this.#enqueue(job);
@@ -300,7 +320,8 @@ export class Scheduler {
     const passedMs = nowMs - this.#repaidMs;
     let earnedMs = passedMs * share;
     const spareMs = passedMs * (1 - idleReserve) - (busyMs - this.#repaidBusyMs);
-    const [oldest] = this.#quickest.queue;
+    if (this.#usesIdleTime) this.#quickest.debtMs = Math.max(0, this.#quickest.debtMs - passedMs * quickShare);
+    const [oldest] = this.#quickest.queue.heads();
     if (this.#usesIdleTime && spareMs > 0 && oldest !== undefined && nowMs - oldest.queuedMs > lateMs) {
       this.#quickest.debtMs = Math.max(0, this.#quickest.debtMs - idleWorth * spareMs);
     }
@@ -317,7 +338,7 @@ export class Scheduler {
 }
 
 function newLane(boundMs: number): Lane {
-  return { boundMs, queue: new Set(), debtMs: 0, running: 0, yielding: 0, lastStartMs: 0 };
+  return { boundMs, queue: new TurnQueue(), debtMs: 0, running: 0, runningByUser: new Map(), yielding: 0, lastStartMs: 0 };
 }
 
 /** Returns the milliseconds for which the event loop has been busy. */

@@ -7,12 +7,14 @@ import type { Logger } from '../../runtime/logger.ts';
 import { paced } from '../../runtime/turns.ts';
 import { type Consistency, timed } from '../consistency.ts';
 import { PinnedRows } from '../execute/pinned-rows.ts';
+import type { QueryResult } from '../execute/result.ts';
 import { typeHints } from '../execute/typed-fields.ts';
 import { cutPage, type PageOptions, type QueryPage } from '../query-page.ts';
 import { inSteps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import type { Concerns, Kept } from './concerns.ts';
+import { KeptResult, type RowEvent, type TakeRoom } from './kept-result.ts';
 import type { LiveIncludes } from './live-includes.ts';
 import { Job, type Scheduler } from './scheduler.ts';
 
@@ -64,6 +66,9 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews' | 'gathers'
    * `too_many_requests` if there is no room.
    */
   resize(moreBytes: number): void;
+  readonly takeRoom: TakeRoom;
+  /** The user whose turn the query's runs take. */
+  readonly user: string | undefined;
 }
 
 /**
@@ -102,12 +107,20 @@ export class SharedQuery implements Kept {
   #isStopped = false;
   #cancelTimer: (() => void) | undefined;
   readonly #parts: SharedQueryParts;
-  readonly #job = new Job(() => this.#run());
+  readonly #job: Job;
+  /** This is undefined if the result can only be computed by running the query. */
+  readonly #kept: KeptResult | undefined;
+  /** The value of `Concerns.notJsonChanges` when the query last ran. */
+  #notJsonChanges = 0;
   readonly #backoff = new Backoff(retryMsMin, retryMsMax);
 
   constructor(parts: SharedQueryParts) {
     this.#parts = parts;
-    this.query = parts.query;
+    const { table, query, includes } = parts;
+    this.query = query;
+    this.#job = new Job(() => this.#run(), parts.user);
+    const canKeep = includes === undefined && table.shard === undefined && !query.filter.isRelative;
+    this.#kept = canKeep ? new KeptResult(table, query, parts.takeRoom) : undefined;
     parts.concerns.add(this);
     this.outdate();
   }
@@ -153,18 +166,35 @@ export class SharedQuery implements Kept {
   }
 
   outdate(): void {
-    if (this.#isOutdated || this.#isStopped) return;
+    this.#kept?.drop();
+    if (this.#isStopped || (this.#isOutdated && !this.#job.isLight)) return;
+    this.#parts.concerns.disarm(this);
+    this.#parts.includes?.disarm();
+    this.#request(false);
+  }
+
+  hear(eventOf: () => RowEvent | undefined): void {
+    const event = this.#kept?.isListening ? eventOf() : undefined;
+    if (event === undefined || !this.#kept!.note(event)) this.outdate();
+    else if (!this.#isOutdated) this.#request(true);
+  }
+
+  /** Gives up the memory of the kept state. The next change then makes the query run again. */
+  dropState(): void {
+    this.#kept?.drop();
+  }
+
+  #request(isLight: boolean): void {
     this.#isOutdated = true;
     this.#version += 1;
     this.#cancelTimer?.();
-    this.#parts.concerns.disarm(this);
-    this.#parts.includes?.disarm();
-    this.#parts.scheduler.request(this.#job);
+    this.#parts.scheduler.request(this.#job, isLight);
   }
 
   stop(): void {
     const { concerns, includes, scheduler, resize } = this.#parts;
     this.#isStopped = true;
+    this.#kept?.drop();
     this.#cancelTimer?.();
     concerns.remove(this);
     includes?.forget();
@@ -177,19 +207,22 @@ export class SharedQuery implements Kept {
     const version = this.#version;
     const hasNewcomers = this.#hasNewcomers;
     const before = this.#outcome;
+    const { isLight } = this.#job;
     this.#isOutdated = false;
     this.#hasNewcomers = false;
     this.query = queryAt(this.query, table.clock.nowMs());
     // `horizon` is the place in the sort order beyond which changes to rows are ignored. Clear it, because the new page
     // may end elsewhere. Then start to listen for changes before the query runs, so that a change during the run causes
     // another run.
-    this.horizon = undefined;
-    concerns.arm(this);
-    includes?.arm(() => this.outdate());
+    if (!isLight) {
+      this.horizon = undefined;
+      concerns.arm(this);
+      includes?.arm(() => this.outdate());
+    }
     const pinned = this.query.view.hidesFields ? new PinnedRows() : undefined;
     let outcome: LiveOutcome | undefined;
     try {
-      outcome = await this.#compute(hasNewcomers, pinned);
+      outcome = await this.#compute(isLight, hasNewcomers, pinned);
       if (this.#isStopped) return false;
       if (outcome === undefined) {
         this.#hasNewcomers ||= hasNewcomers;
@@ -199,6 +232,7 @@ export class SharedQuery implements Kept {
     } catch (error) {
       if (this.#isStopped) return false;
       includes?.forget();
+      this.#kept?.drop();
       outcome = this.#failure(error);
       this.#keep(outcome);
     } finally {
@@ -221,16 +255,18 @@ export class SharedQuery implements Kept {
   /**
    * Runs the query. If the result equals the cached one, it returns the cached object, unless `renews` is set to get
    * fresh hints and positions for a new client. Returns undefined if rows changed during the run and left the page
-   * short; the query then runs again.
+   * short, or if the kept state does not tell the result; the query then runs again.
    */
-  async #compute(renews: boolean, pinned: PinnedRows | undefined): Promise<LiveOutcome | undefined> {
+  async #compute(isLight: boolean, renews: boolean, pinned: PinnedRows | undefined): Promise<LiveOutcome | undefined> {
     const { table, options, includes } = this.#parts;
     const { query } = this;
     const consistency = timed(this.#parts.consistency, table);
     const { deadline } = consistency;
-    const result = await table.queryLog.measure(query, true, () =>
-      table.query(pinned ? { ...query, pinned } : query, consistency),
-    );
+    const result = await (isLight ? this.#update() : this.#query(consistency, pinned));
+    if (result === undefined) {
+      this.outdate();
+      return undefined;
+    }
     this.horizon = result.horizon;
     // A row can stop matching after the running query has put it on the page. The page then has fewer entries than the
     // limit, although more matches exist. Withhold such a page once and run the query again, so that a top-20 list does
@@ -242,9 +278,10 @@ export class SharedQuery implements Kept {
     const inclusion = await includes?.begin(deadline);
     // Pass the options to `cutPage` one by one, because `...options` would take about 5% of the time of a fast query.
     const { lengthMax, showsKeys } = options;
-    const page = await inSteps(
-      cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline, pinned }, inclusion),
-    );
+    const jsons = isLight ? this.#kept!.jsons : undefined;
+    const page = this.#evened(await inSteps(
+      cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline, pinned, jsons }, inclusion),
+    ));
     const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
     // The result will be sent, so add the hints that need a sample of the table's rows, if the client wants them
@@ -259,8 +296,33 @@ export class SharedQuery implements Kept {
     }
     return {
       digest,
-      page: { ...(await inSteps(cutPage(table, query, result, { ...options, deadline }))), included: page.included },
+      page: { ...(await inSteps(cutPage(table, query, result, { ...options, deadline }))), included: page.included, examined: page.examined },
     };
+  }
+
+  #update(): ReturnType<KeptResult['update']> {
+    return this.#parts.concerns.notJsonChanges === this.#notJsonChanges ? this.#kept!.update() : undefined;
+  }
+
+  /** Runs the query. Its state is kept from the second run on, so that a result that never changes takes no memory. */
+  async #query(consistency: Consistency, pinned: PinnedRows | undefined): Promise<QueryResult | undefined> {
+    const { table, concerns } = this.#parts;
+    const query = pinned ? { ...this.query, pinned } : this.query;
+    const kept = this.#outcome?.page === undefined || this.#kept?.isUnfit ? undefined : this.#kept;
+    this.#notJsonChanges = concerns.notJsonChanges;
+    const result = await table.queryLog.measure(this.query, true, () =>
+      kept === undefined ? table.query(query, consistency) : kept.build(query, consistency, pinned),
+    );
+    return kept?.isUnfit && kept.isPage ? undefined : result;
+  }
+
+  /**
+   * Makes `examined` the number of matches in all results but the first, so that it does not show whether the query has
+   * run again, or with spare rows.
+   */
+  #evened(page: QueryPage): QueryPage {
+    if (this.#kept === undefined || this.#outcome === undefined) return page;
+    return { ...page, examined: page.count ?? page.groupedRows ?? page.entries.length };
   }
 
   #keep(outcome: LiveOutcome): void {

@@ -29,7 +29,7 @@ class Thread implements Clock {
   }
 
   /** Adds a job that is outdated as soon as it begins. Returns the times at which it began. */
-  restless(costMs: number, isRemote = false): number[] {
+  restless(costMs: number, isRemote = false, user?: string): number[] {
     const startsMs: number[] = [];
     const job = new Job(async () => {
       startsMs.push(this.timeMs);
@@ -37,7 +37,7 @@ class Thread implements Clock {
       this.timeMs += costMs;
       this.busyMs += costMs;
       return isRemote;
-    });
+    }, user);
     this.scheduler.request(job);
     return startsMs;
   }
@@ -59,21 +59,22 @@ class Thread implements Clock {
 
 describe('the scheduler of live queries', () => {
   for (const costsMs of [[1], [200], [1, 1, 1, 20, 20, 200, 200]]) {
-    it(`gives a quarter of a busy thread to jobs of ${costsMs.join(', ')} ms that are always due`, async () => {
+    const share = costsMs.includes(1) ? 0.5 : 0.25;
+    it(`gives ${share} of a busy thread to jobs of ${costsMs.join(', ')} ms that are always due`, async () => {
       const thread = new Thread();
       thread.load = 1;
       const jobs = costsMs.map((costMs) => thread.restless(costMs));
       await thread.runFor(20_000);
       const laterRunsMs = jobs.reduce((sum, { length }, i) => sum + (length - 1) * costsMs[i]!, 0);
-      expect(laterRunsMs / thread.timeMs).to.be.within(0.23, 0.27);
+      expect(laterRunsMs / thread.timeMs).to.be.closeTo(share, 0.02);
     });
   }
 
   for (const { what, count = 50, costMs = 2, isRemote, load = 0, share } of [
     { what: 'quick jobs that are late on an idle thread', share: 0.78 },
     { what: 'quick jobs that are late while others take half of the rest', load: 0.5, share: 0.6 },
-    { what: 'quick jobs that are late while others leave only gaps', load: 0.8, share: 0.25 },
-    { what: 'a quick job that is not late', count: 1, share: 0.25 },
+    { what: 'quick jobs that are late while others leave only gaps', load: 0.8, share: 0.5 },
+    { what: 'a quick job that is not late', count: 1, share: 0.5 },
     { what: 'slow jobs on an idle thread', count: 5, costMs: 20, share: 0.25 },
     { what: 'quick jobs that other nodes work on', isRemote: true, share: 0.25 },
   ]) {
@@ -105,7 +106,7 @@ describe('the scheduler of live queries', () => {
     expect(steps).to.deep.equal(['a begins', 'b begins', 'c waits', 'a ends', 'b ends']);
   });
 
-  it('runs a quick job while slow ones rest, and gives both kinds the same time', async () => {
+  it('runs a quick job while slow ones rest, and gives both kinds the same part of the first quarter', async () => {
     const thread = new Thread();
     thread.load = 1;
     const slow = [thread.restless(400), thread.restless(400), thread.restless(400)];
@@ -114,8 +115,27 @@ describe('the scheduler of live queries', () => {
     const pausesMs = quick.slice(1).map((startMs, i) => startMs - quick[i]!);
     // A slow job of this test takes the thread in one piece.
     expect(Math.max(...pausesMs.slice(5))).to.be.below(450);
-    expect(quick.length * 2).to.be.within(0.1 * 20_000, 0.14 * 20_000);
+    expect(quick.length * 2).to.be.within(0.35 * 20_000, 0.39 * 20_000);
     for (const { length } of slow) expect(length).to.be.within(3, 4);
+  });
+
+  it('lets users take turns, in first runs and in later ones', async () => {
+    const thread = new Thread();
+    const many = Array.from({ length: 96 }, () => thread.restless(2, false, 'large'));
+    const one = thread.restless(2, false, 'small');
+    await thread.runFor(2_000);
+    expect(one[0]).to.equal(2);
+    expect(one.length).to.be.above(0.7 * (many.flat().length - many.length));
+  });
+
+  it("does not make a user wait for each of another user's waiting jobs", async () => {
+    const thread = new Thread();
+    for (let i = 0; i < 96; i += 1) thread.scheduler.request(new Job(() => new Promise(() => {}), 'large'));
+    await thread.runFor(2_000);
+    const askedMs = thread.timeMs;
+    const other = thread.restless(1, false, 'small');
+    await thread.runFor(100);
+    expect(other[0]! - askedMs).to.be.at.most(20);
   });
 
   it('goes on with a lane in which a job waits', async () => {

@@ -50,7 +50,7 @@ export class GroupSink implements Sink<Promise<QueryResult>> {
 }
 
 /** Sorts the groups, and returns the page that the query asks for. Rejects with `too_many_groups`. */
-async function groupPage(
+export async function groupPage(
   { order, limit, after }: Query,
   groups: Groups,
   facts: QueryFacts,
