@@ -21,9 +21,9 @@ const queries = [
   { group: groupBy(['tags', 'company']) },
   { group: groupBy(['company'], { least: { $min: 'price' }, most: { $max: 'n' } }) },
 ];
-const options = { lengthMax: 1e6, showsKeys: true };
+const options = { lengthMax: 1e6, showsKeys: true, explains: true };
 const contentOf = ({ entries, groups, count, after, hints }: QueryPage): string =>
-  JSON.stringify([entries.map(({ key, json, stored }) => [`${key}`, json, stored.offset]), groups, count, after, hints]);
+  JSON.stringify([entries.map(({ key, json, stored }) => [`${key}`, json, stored.offset]), groups, count, after, groups && hints.map(({ code, field }) => [code, field])]);
 
 describe('kept live results', () => {
   let log: HeldLog;
@@ -59,7 +59,7 @@ describe('kept live results', () => {
         const tags = JSON.stringify(['red', 'blue'].filter(() => random.below(2) === 0));
         const row = `{"company":${random.below(3)},"n":${random.below(200)},"price":${price},"tags":${tags}}`;
         const value = random.below(6) === 0 ? null : Buffer.from(isOdd() ? '{"company":1,' : row);
-        const expiry = new Map([['bitacora-expires-at', Buffer.from(`${node.clock.nowMs() + random.below(3_000)}`)]]);
+        const expiry = new Map([['bitacora-expires-at', Buffer.from(`${node.clock.nowMs() + random.below(60)}`)]]);
         const key = Buffer.from(`{"id":${isOdd() ? ' ' : ''}${id}}`);
         return log.appendForeign(0, key, value, Date.now(), value && isOdd() ? expiry : undefined).offset;
       };
@@ -73,7 +73,7 @@ describe('kept live results', () => {
       runs = 0;
       for (let step = 0; step < 150; step += 1) {
         const offsets = Array.from({ length: 1 + random.below(4) }, () => write(random.below(120)));
-        node.clock.wallMs += 500;
+        node.clock.wallMs += 10;
         await node.table.replica.reaches(0, offsets.at(-1)! + 1, 10_000);
         for (const each of followed) {
           const fresh = contentOf(await api.queries.page(parseQuery(each.texts), local, options));
