@@ -72,8 +72,8 @@ export class Concerns {
   readonly #reader: DocumentReader;
   readonly #entered = new Map<Kept, Entered<Set<Kept>> | undefined>();
   /**
-   * The queries that do not wait for a new run. Writes check only these queries, so writes have no extra cost while all queries
-   * wait to run.
+   * The queries that do not wait for a new run. Writes check only these queries, so writes have no extra cost while all
+   * queries wait to run.
    */
   readonly #armed = new Set<Kept>();
   readonly #withoutConstants = new Set<Kept>();
@@ -195,7 +195,9 @@ export class Concerns {
       };
       this.#bytesLeft = searchedBytesMax;
       this.#constants.search(document);
-      for (const queries of this.#found) this.#tellMatching(queries, entry, document, event);
+      // A query with `$in` or `$or` may be in several of the sets, and must hear of the value only once.
+      const found = this.#found.size > 1 ? [new Set([...this.#found].flatMap((queries) => [...queries]))] : this.#found;
+      for (const queries of found) this.#tellMatching(queries, entry, document, event);
       if (this.#found.size > 0) this.#found.clear();
       this.#tellMatching(this.#withoutConstants, entry, document, event);
       this.included.siftChild(document);
@@ -232,7 +234,12 @@ export class Concerns {
     return this.#row;
   }
 
-  #tellMatching(queries: ReadonlySet<Kept>, entry: EntryCursor, document: Document, event: () => RowEvent | undefined): void {
+  #tellMatching(
+    queries: ReadonlySet<Kept>,
+    entry: EntryCursor,
+    document: Document,
+    event: () => RowEvent | undefined,
+  ): void {
     for (const kept of queries) {
       const { order, view } = kept.query;
       const coarse = coarseFilterOf(kept.query);

@@ -3,6 +3,7 @@ import type { Document } from '../../formats/json/bytes.ts';
 import type { Groups } from '../../query/groups/groups.ts';
 import type { Place } from '../../query/order.ts';
 import { hasCode } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Consistency } from '../consistency.ts';
 import type { PinnedRows } from '../execute/pinned-rows.ts';
@@ -39,19 +40,16 @@ const rowBytes = 300;
  * is not sure of the outcome, it drops its state, and the query runs again. See docs/adr/0032-live-results.md.
  */
 export class KeptResult {
-  /** Whether the query's result has once been too large to keep. The query then always runs again. */
+  /** Whether the query's result has been too large to keep. */
   isUnfit = false;
   /** The JSON of the kept values. */
   readonly jsons = new WeakMap<StoredValue, string>();
   readonly #table: Table;
   readonly #query: ViewedQuery;
   readonly #takeRoom: TakeRoom;
-  #matcher: RowMatcher | undefined;
   /** The events since the state's moment. They are undefined while nothing is kept or being built. */
   #events: RowEvent[] | undefined;
   #eventBytes = 0;
-  #event: RowEvent | undefined;
-  #isSure = true;
   /** The result of the last run, from which later results take the members that they do not keep. */
   #base: QueryResult | undefined;
   #count = 0;
@@ -86,14 +84,13 @@ export class KeptResult {
     this.#events = undefined;
     this.#base = undefined;
     this.#groups = undefined;
-    this.#matcher = undefined;
     this.#entries = [];
     this.#resize(0);
   }
 
   /**
-   * Runs the query, and keeps its state if it can. `query` is this object's query with `pinned`. If the run finds a page
-   * unfit, its result may have too many rows, and must not be used. Rejects as `Table.query` does.
+   * Runs the query, and keeps its state if it can. `query` is this object's query with `pinned`. If the run finds a
+   * page unfit, its result may have too many rows, and must not be used. Rejects as `Table.query` does.
    */
   async build(query: ViewedQuery, consistency: Consistency, pinned: PinnedRows | undefined): Promise<QueryResult> {
     const { isPage } = this;
@@ -112,7 +109,7 @@ export class KeptResult {
     // Rows that have changed during the run may have left the page short.
     const isShort = isPage && after !== undefined && entries.length <= query.limit;
     const isPlain = result.notJson === 0 && result.undecodedField === undefined;
-    this.#base = result;
+    this.#base = { ...result, entries: [], groups: undefined };
     this.#count = result.count ?? 0;
     this.#groups = groups;
     this.#entries = [...entries];
@@ -123,14 +120,21 @@ export class KeptResult {
   }
 
   /** Applies the events so far, and returns the new result. Returns undefined if the query has to run again. */
-  update(): QueryResult | Promise<QueryResult> | undefined {
+  async update(): Promise<QueryResult | undefined> {
     const query = this.#query;
     if (this.#base === undefined) return undefined;
     const events = this.#takeEvents();
     // Groups get the new values first, so that a row that only changes does not empty its group.
     const ordered = this.#groups ? events.toSorted((a, b) => Number(a.isLeaving) - Number(b.isLeaving)) : events;
     const base = { ...this.#base, positions: [...this.#table.replica.positions] };
-    if (!ordered.every((event) => this.#apply(event))) return undefined;
+    const apply = this.#applier();
+    const pace = paced(this.#table.clock);
+    for (const event of ordered) {
+      if (!apply(event)) return undefined;
+      const turn = pace();
+      if (turn !== undefined) await turn;
+      if (!this.isListening) return undefined;
+    }
     const groups = this.#groups;
     const { isPage } = this;
     const isShort = isPage && this.#bound !== undefined && this.#entries.length <= query.limit;
@@ -151,43 +155,40 @@ export class KeptResult {
     return { ...base, entries: this.#entries.slice(0, limit), after, horizon: this.#bound };
   }
 
-  /** Returns false if the state is no longer sure. */
-  #apply(event: RowEvent): boolean {
+  /** Returns a function that applies an event, and says whether the state is still sure. */
+  #applier(): (event: RowEvent) => boolean {
     const { format } = this.#table;
     const { grouping, order } = this.#query;
-    if (this.#matcher === undefined) {
-      const paths = grouping?.paths ?? order.fields.map(({ path }) => path);
-      this.#matcher = new RowMatcher(this.#query, format, format.value, { paths, add: (_, each) => this.#add(each) });
-    }
-    const matcher = this.#matcher;
-    this.#event = event;
-    this.#isSure = true;
-    try {
-      const isLacking = matcher.matchCopy(-1, event.keyText, event.value) !== undefined;
-      return this.#isSure && !isLacking && !matcher.hasLargeRow && matcher.notJson + matcher.undecoded === 0;
-    } catch (error) {
-      if (hasCode(error, 'too_many_groups')) return false;
-      throw error;
-    } finally {
-      this.#event = undefined;
-    }
+    const paths = grouping?.paths ?? order.fields.map(({ path }) => path);
+    let present: RowEvent;
+    // The matcher counts a row as not JSON if `add` returns false.
+    const add = (_id: number, document: Document): boolean => isJson(document) && this.#take(present, document);
+    const matcher = new RowMatcher(this.#query, format, format.value, { paths, add });
+    return (event) => {
+      present = event;
+      try {
+        const isLacking = matcher.matchCopy(-1, event.keyText, event.value) !== undefined;
+        return !isLacking && !matcher.hasLargeRow && matcher.notJson + matcher.undecoded === 0;
+      } catch (error) {
+        if (hasCode(error, 'too_many_groups')) return false;
+        throw error;
+      }
+    };
   }
 
-  /** Takes the document of the present event, which has matched. */
-  #add(document: Document): boolean {
-    const { keyText, value, isLeaving } = this.#event!;
+  /** Adds or subtracts a value that has matched. Returns false if the state is no longer sure. */
+  #take({ keyText, value, isLeaving }: RowEvent, document: Document): boolean {
     const { isCount, order, after, limit } = this.#query;
-    if (!isJson(document)) return false;
     if (this.#groups !== undefined) {
-      if (isLeaving) this.#isSure = this.#groups.remove(document);
-      else this.#groups.add(document);
+      if (isLeaving) return this.#groups.remove(document);
+      this.#groups.add(document);
     } else if (isCount) this.#count += isLeaving ? -1 : 1;
     else {
       const place = order.placeOf(document, keyText);
       if ((after && place.text <= after.text) || (this.#bound && place.text > this.#bound.text)) return true;
       const entries = this.#entries;
       const at = entries.findLastIndex((entry) => entry[2].text < place.text) + 1;
-      this.#isSure = isLeaving === (entries[at]?.[2].text === place.text);
+      if (isLeaving !== (entries[at]?.[2].text === place.text)) return false;
       if (isLeaving) entries.splice(at, 1);
       else entries.splice(at, 0, [Buffer.from(keyText, 'latin1'), value, place]);
       if (entries.length > limit + spareRows) {
@@ -212,6 +213,8 @@ export class KeptResult {
 
 function bytesOf(entries: readonly QueryEntry[]): number {
   let bytes = 0;
-  for (const entry of entries) bytes += rowBytes + entry[0].length + entry[1].latin1.length + (entry[1].contentType?.length ?? 0);
+  for (const { 0: key, 1: value, 2: place } of entries) {
+    bytes += rowBytes + key.length + value.latin1.length + (value.contentType?.length ?? 0) + place.text.length;
+  }
   return bytes;
 }

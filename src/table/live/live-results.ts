@@ -63,7 +63,11 @@ export class LiveResults {
     this.#limits = { ...defaultLimits, ...limits };
     this.#shares = new UserShares(this.#limits);
     metrics?.gauge('bitacora_live_queries', 'Different queries whose results are kept live.', () => this.#used.queries);
-    metrics?.counter('bitacora_live_runs_total', 'Runs of live queries, and updates of their kept results.', () => scheduler.runs);
+    metrics?.counter(
+      'bitacora_live_runs_total',
+      'Runs of live queries, and updates of their kept results.',
+      () => scheduler.runs,
+    );
     metrics?.counter(
       'bitacora_live_seconds_total',
       'Time spent on keeping results live. If it grows by 0.25 a second or more, results may come less often than they change.',
@@ -152,7 +156,9 @@ export class LiveResults {
   /** Kept states use the room that results leave, and give it back when results need it. */
   readonly #takeRoom = (moreBytes: number): boolean => {
     const used = this.#used;
-    if (moreBytes > 0 && used.resultBytes + used.stateBytes + moreBytes > stateShare * this.#limits.resultBytes) return false;
+    if (moreBytes > 0 && used.resultBytes + used.stateBytes + moreBytes > stateShare * this.#limits.resultBytes) {
+      return false;
+    }
     used.stateBytes += moreBytes;
     return true;
   };

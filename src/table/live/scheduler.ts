@@ -63,8 +63,9 @@ export class Job {
   readonly user: string | undefined;
   runs = 0;
   expectedMs = 0;
-  /** Whether the next run only updates a kept result. It then counts as quick, and says nothing about other runs. */
+  /** Whether the next run only updates a kept result. Such runs have an expected time of their own. */
   isLight = false;
+  lightMs = 0;
   /** Whether the job has to run. If it is running now, it runs again afterwards. */
   isDue = false;
   /** The time at which the job entered its queue. */
@@ -98,8 +99,8 @@ interface Lane extends Account {
 /**
  * Limits live queries to a quarter of a busy main thread. Jobs wait in lanes by their expected duration. The time of
  * each run is added to its lane's debt, and a lane pauses while its debt is too high. The lanes in debt share the
- * quarter equally, so slow queries cannot starve quick ones. Quick queries get a further quarter, and also use idle time when they are overdue. Within a lane, users take turns. See
- * docs/adr/0032-live-results.md.
+ * quarter equally, so slow queries cannot starve quick ones. Quick queries get a further quarter, and also use idle
+ * time when they are overdue. Within a lane, users take turns. See docs/adr/0032-live-results.md.
  */
 export class Scheduler {
   /**
@@ -206,9 +207,9 @@ export class Scheduler {
     this.usedMs += costMs;
   }
 
-  #laneOf({ runs, expectedMs, isLight }: Pick<Job, 'runs' | 'expectedMs' | 'isLight'>): Lane {
-    if (runs === 0) return this.#firstRuns;
-    if (isLight) return this.#quickest;
+  #laneOf(job: Job, isLight = job.isLight): Lane {
+    if (job.runs === 0) return this.#firstRuns;
+    const expectedMs = isLight ? job.lightMs : job.expectedMs;
     return this.#paying.find(({ boundMs }) => expectedMs <= boundMs) ?? this.#paying.at(-1)!;
   }
 
@@ -286,9 +287,10 @@ export class Scheduler {
     this.runs += 1;
     // Update the moving average of the job's run time. The second run replaces the average altogether, because the
     // first run may have built columns, and so says little about later ones.
-    if (!isLight) job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
+    if (isLight) job.lightMs += (costMs - job.lightMs) * weightOfLastRun;
+    else job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
     if (job.runs > 1) {
-      this.#laneOf({ runs: job.runs, expectedMs: job.expectedMs, isLight }).debtMs += chargedMs;
+      this.#laneOf(job, isLight).debtMs += chargedMs;
       this.usedMs += chargedMs;
     }
     if (job.isDue) this.#enqueue(job);
@@ -338,7 +340,15 @@ export class Scheduler {
 }
 
 function newLane(boundMs: number): Lane {
-  return { boundMs, queue: new TurnQueue(), debtMs: 0, running: 0, runningByUser: new Map(), yielding: 0, lastStartMs: 0 };
+  return {
+    boundMs,
+    queue: new TurnQueue(),
+    debtMs: 0,
+    running: 0,
+    runningByUser: new Map(),
+    yielding: 0,
+    lastStartMs: 0,
+  };
 }
 
 /** Returns the milliseconds for which the event loop has been busy. */

@@ -76,6 +76,8 @@ export interface SharedQueryParts extends Omit<LiveRequest, 'onNews' | 'gathers'
  * `$now`.
  */
 const intervalMs = 1_000;
+/** A result that was too large to keep is tried again once in this many runs. */
+const keepAgainRuns = 100;
 const retryMsMin = 100;
 const retryMsMax = 5_000;
 /** The objects of an entry or a group take about this many bytes. */
@@ -279,9 +281,11 @@ export class SharedQuery implements Kept {
     // Pass the options to `cutPage` one by one, because `...options` would take about 5% of the time of a fast query.
     const { lengthMax, showsKeys } = options;
     const jsons = isLight ? this.#kept!.jsons : undefined;
-    const page = this.#evened(await inSteps(
-      cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline, pinned, jsons }, inclusion),
-    ));
+    const page = this.#evened(
+      await inSteps(
+        cutPage(table, query, result, { lengthMax, showsKeys, isLive: true, deadline, pinned, jsons }, inclusion),
+      ),
+    );
     const digest = digestOf(table, query, page, options);
     if (digest === this.#outcome?.digest && !renews) return this.#outcome;
     // The result will be sent, so add the hints that need a sample of the table's rows, if the client wants them
@@ -296,11 +300,15 @@ export class SharedQuery implements Kept {
     }
     return {
       digest,
-      page: { ...(await inSteps(cutPage(table, query, result, { ...options, deadline }))), included: page.included, examined: page.examined },
+      page: {
+        ...(await inSteps(cutPage(table, query, result, { ...options, deadline }))),
+        included: page.included,
+        examined: page.examined,
+      },
     };
   }
 
-  #update(): ReturnType<KeptResult['update']> {
+  #update(): Promise<QueryResult | undefined> | undefined {
     return this.#parts.concerns.notJsonChanges === this.#notJsonChanges ? this.#kept!.update() : undefined;
   }
 
@@ -308,6 +316,7 @@ export class SharedQuery implements Kept {
   async #query(consistency: Consistency, pinned: PinnedRows | undefined): Promise<QueryResult | undefined> {
     const { table, concerns } = this.#parts;
     const query = pinned ? { ...this.query, pinned } : this.query;
+    if (this.#kept?.isUnfit && this.#job.runs % keepAgainRuns === 0) this.#kept.isUnfit = false;
     const kept = this.#outcome?.page === undefined || this.#kept?.isUnfit ? undefined : this.#kept;
     this.#notJsonChanges = concerns.notJsonChanges;
     const result = await table.queryLog.measure(this.query, true, () =>

@@ -16,6 +16,8 @@ const queries = [
   { sort: ['price', '-n'], limit: 5 },
   { where: '{"$search":"red"}', limit: 2 },
   { where: '{"company":{"$lt":2}}', count: true },
+  { where: '{"tags":{"$in":["red","blue"]}}', count: true },
+  { where: '{"$or":[{"company":1},{"tags":"red"}]}', group: groupBy([]) },
   { where: '{"company":0}', group: groupBy([]) },
   { group: groupBy(['company']), sort: ['-sum'], limit: 2 },
   { group: groupBy(['tags', 'company']) },
@@ -23,7 +25,13 @@ const queries = [
 ];
 const options = { lengthMax: 1e6, showsKeys: true, explains: true };
 const contentOf = ({ entries, groups, count, after, hints }: QueryPage): string =>
-  JSON.stringify([entries.map(({ key, json, stored }) => [`${key}`, json, stored.offset]), groups, count, after, groups && hints.map(({ code, field }) => [code, field])]);
+  JSON.stringify([
+    entries.map(({ key, json, stored }) => [`${key}`, json, stored.offset]),
+    groups,
+    count,
+    after,
+    groups && hints.map(({ code, field }) => [code, field]),
+  ]);
 
 describe('kept live results', () => {
   let log: HeldLog;
@@ -33,7 +41,10 @@ describe('kept live results', () => {
   beforeEach(async () => {
     log = new HeldLog('test');
     await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
-    node = await startReadyNode({ log, format: tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined }) });
+    node = await startReadyNode({
+      log,
+      format: tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined }),
+    });
     node.table.writes.isReadOnly = true;
     await until(() => node.table.isReadyHere);
     const query = node.table.query.bind(node.table);
@@ -55,7 +66,9 @@ describe('kept live results', () => {
       const live = new LiveResults({ clock: node.clock, logger: silentLogger, limits: { resultBytes } });
       const write = (id: number): number => {
         const isOdd = (): boolean => isDirty && random.below(25) === 0;
-        const price = isOdd() ? random.pick(['"free"', '1e500', 'null']) : random.pick(['0.1', '-2.25', '12345678901234567890.5', `${random.below(99)}`]);
+        const price = isOdd()
+          ? random.pick(['"free"', '1e500', 'null'])
+          : random.pick(['0.1', '-2.25', '12345678901234567890.5', `${random.below(99)}`]);
         const tags = JSON.stringify(['red', 'blue'].filter(() => random.below(2) === 0));
         const row = `{"company":${random.below(3)},"n":${random.below(200)},"price":${price},"tags":${tags}}`;
         const value = random.below(6) === 0 ? null : Buffer.from(isOdd() ? '{"company":1,' : row);
@@ -66,7 +79,12 @@ describe('kept live results', () => {
       for (let id = 0; id < 120; id += 1) write(id);
       const followed = await Promise.all(
         queries.map(async (texts) => {
-          const subscription = await api.queries.live(live, { query: parseQuery(texts), consistency: local, options, onNews: () => {} });
+          const subscription = await api.queries.live(live, {
+            query: parseQuery(texts),
+            consistency: local,
+            options,
+            onNews: () => {},
+          });
           return { texts, subscription, content: '' };
         }),
       );
@@ -82,7 +100,9 @@ describe('kept live results', () => {
             if (typeof outcome === 'object') each.content = outcome.page ? contentOf(outcome.page) : outcome.error.code;
             return each.content === fresh;
           };
-          await until(isEqual, { what: () => `step ${step}: ${JSON.stringify(each.texts)} to be ${fresh}, not ${each.content}` });
+          await until(isEqual, {
+            what: () => `step ${step}: ${JSON.stringify(each.texts)} to be ${fresh}, not ${each.content}`,
+          });
         }
       }
       for (const { subscription } of followed) subscription.close();
