@@ -42,8 +42,8 @@ interface LiveTable {
 }
 
 /**
- * The live queries of one main thread. After a change that may concern a query, its result is updated, or it runs again. See
- * docs/adr/0032-live-results.md.
+ * The live queries of one main thread. After a change that may concern a query, its result is updated, or it runs
+ * again. See docs/adr/0032-live-results.md.
  */
 export class LiveResults {
   readonly #logger: LiveResultsOptions['logger'];

@@ -21,6 +21,7 @@ const queries = [
   { where: '{"company":0}', group: groupBy([]) },
   { group: groupBy(['company']), sort: ['-sum'], limit: 2 },
   { group: groupBy(['tags', 'company']) },
+  { where: '{"n":{"$lt":12}}', group: groupBy(['n']) },
   { group: groupBy(['company'], { least: { $min: 'price' }, most: { $max: 'n' } }) },
 ];
 const options = { lengthMax: 1e6, showsKeys: true, explains: true };
