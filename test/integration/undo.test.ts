@@ -207,6 +207,7 @@ describe('diff and undo', function () {
       const { code, stderr } = await cli('undo', '--since', since, '--yes');
       expect([code, await dump()]).to.deep.equal([1, bad]);
       expect(stderr).to.include('This log has lost records').and.include('could not put back 2 rows');
+      expect((await cli('undo', '--since', since, '--yes', '--json')).stdout).to.include('{"key":"split"');
       expect((await cli('get', 'split', '--as-of', since)).stderr).to.include('Kafka has removed records');
       await cli('undo', '--since', since, '--prefix', 'new', '--yes', '--delete-added');
       expect(await dump()).to.equal('lost\tbad\nsplit\tbad\n');

@@ -52,12 +52,13 @@ export const undoCommand = command({
     const { restore, delete: deletions, added } = plan.actions;
     for (const { message } of plan.notes) note(message);
     if (added > 0) note(`To delete ${rowsText(added)} without an earlier record too, add --delete-added.`);
+    const range = { since: plan.since.position, until: plan.until.position };
     if (restore + deletions === 0) {
+      if (flags.json && flags.yes) await step({ ...flags, yes: false }, { ...range, deleteAdded }, context);
       note('There is nothing to write.');
       return checkWhole(plan);
     }
     if (plan.addsOwners) note(ownersNote);
-    const range = { since: plan.since.position, until: plan.until.position };
     const consent = { 'delete-added': deleteAdded, 'if-records': deleteAdded && String(plan.earlierRecords) };
     const { prefix, author, header, where, filter } = flags;
     const fixed = undoLine(flags, { ...range, prefix, author, header, where, filter, ...consent, yes: true });
@@ -73,6 +74,9 @@ export const undoCommand = command({
     if (done.written !== undefined) {
       const { hasOthers, ...own } = done.written;
       note(`To plan an undo of this undo, run: ${undoLine(flags, { ...own, prefix })}`);
+      if (done.actions.done + done.actions.unconfirmed > 0) {
+        note('That range has only the confirmed writes of this run, and none of an earlier one.');
+      }
       if (hasOthers && own.author === undefined) note(othersNote);
     }
     checkWhole(done);
