@@ -233,9 +233,14 @@ export function createNode(
       step('own address', { run: () => cluster.checkOwnAddress() }),
       ...(broker === undefined ? [] : [broker]),
       step('memory plan', { run: async () => plan.check(expectedSql(sql, config)) }),
-      ...(postgres === undefined || !isProgram
+      ...(postgres === undefined
         ? []
-        : [step('SQL process', { run: async () => prepareSqlPort(sql, logger), stop: () => sql.stop() })]),
+        : [
+            step('SQL process', {
+              run: async () => prepareSqlPort(sql, logger, { onlyChecks: !isProgram }),
+              stop: () => sql.stop(),
+            }),
+          ]),
       kafka,
       // Begin to list Kafka's topics, for the log line that suggests `bitacora explore`. The start does not wait for
       // the list. This step precedes the tables so that the line normally appears before "ready".

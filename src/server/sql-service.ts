@@ -32,7 +32,7 @@ export function expectedSql(sql: SqlService, { sqlPort, sqlMemoryMax, accessFile
 }
 
 /** Starts the SQL process of a server that has a SQL port, or logs why that port will be of no use. */
-export function prepareSqlPort(sql: SqlService, logger: Logger): void {
-  const why = sql.warmUp();
+export function prepareSqlPort(sql: SqlService, logger: Logger, { onlyChecks = false } = {}): void {
+  const why = sql.warmUp({ onlyChecks });
   if (why !== undefined) logger.warn(`the SQL port will refuse every statement with ${why}`);
 }

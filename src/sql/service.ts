@@ -139,9 +139,11 @@ export class SqlService {
    * Starts a process for the first statement, whatever its rights will be. Call it before the topics are read if the
    * user has asked for SQL. Returns the reason if this node cannot run SQL.
    */
-  warmUp(): string | undefined {
+  warmUp({ onlyChecks = false } = {}): string | undefined {
     try {
-      if (this.#processes.size === 0 && !this.#isStopped) this.#processes.set(noRights, this.#start());
+      roomFor(this.#options);
+      this.#checkPackages();
+      if (!onlyChecks && this.#processes.size === 0 && !this.#isStopped) this.#processes.set(noRights, this.#start());
       return undefined;
     } catch (error) {
       return (error as Error).message;
