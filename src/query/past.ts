@@ -4,7 +4,7 @@
 export const changeKinds = ['changed', 'added', 'deleted', 'unknown'] as const;
 export type ChangeKind = (typeof changeKinds)[number];
 
-/** What an undo does with a row, or why it leaves the row alone. */
+/** Maps each action that an undo can take on a row to the words that describe it for users. */
 export const actionWords = {
   restore: 'put back to the old value',
   delete: 'deleted, because the range has added them',

@@ -102,6 +102,7 @@ function bodyOf(place: Place, members: object, context: Context) {
 /** The node resolves a relative time, because the browser's clock may be wrong. Any other text may be a position. */
 function momentOf(text: string, { zone }: Context) {
   const [isRelative, amount, unit] = relativeTime.exec(text) ?? [];
+  if (Number(amount) > 0) return isoText(Math.ceil(zone.moment(text)));
   if (isRelative) return Number(amount) < 0 ? `${-Number(amount)}${unit}` : undefined;
   return zone.read(text) ? isoText(Math.ceil(zone.moment(text))) : text || undefined;
 }

@@ -14,7 +14,7 @@ export interface State {
   readonly isDoubtful: boolean;
 }
 
-/** What is known of the topic besides the records of a row. */
+/** `States` needs these facts about the whole topic to judge whether a removed record may have decided a row. */
 export interface TopicFacts {
   readonly losses: Losses;
   readonly deleteRetentionMs: number;

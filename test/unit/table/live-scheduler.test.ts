@@ -58,15 +58,18 @@ class Thread implements Clock {
 }
 
 describe('the scheduler of live queries', () => {
-  for (const costsMs of [[1], [200], [1, 1, 1, 20, 20, 200, 200]]) {
-    const share = costsMs.includes(1) ? 0.5 : 0.25;
+  for (const { costsMs, share } of [
+    { costsMs: [1], share: 0.5 },
+    { costsMs: [200], share: 0.25 },
+    { costsMs: [1, 1, 1, 20, 20, 200, 200], share: 0.48 },
+  ]) {
     it(`gives ${share} of a busy thread to jobs of ${costsMs.join(', ')} ms that are always due`, async () => {
       const thread = new Thread();
       thread.load = 1;
       const jobs = costsMs.map((costMs) => thread.restless(costMs));
       await thread.runFor(20_000);
       const laterRunsMs = jobs.reduce((sum, { length }, i) => sum + (length - 1) * costsMs[i]!, 0);
-      expect(laterRunsMs / thread.timeMs).to.be.closeTo(share, 0.08 * share);
+      expect(laterRunsMs / thread.timeMs).to.be.closeTo(share, 0.02);
     });
   }
 
@@ -106,7 +109,7 @@ describe('the scheduler of live queries', () => {
     expect(steps).to.deep.equal(['a begins', 'b begins', 'c waits', 'a ends', 'b ends']);
   });
 
-  it('runs a quick job while slow ones rest, and gives both kinds the same part of the first quarter', async () => {
+  it('runs a quick job while slow ones rest, and still gives the slow ones their turns', async () => {
     const thread = new Thread();
     thread.load = 1;
     const slow = [thread.restless(400), thread.restless(400), thread.restless(400)];
@@ -115,8 +118,9 @@ describe('the scheduler of live queries', () => {
     const pausesMs = quick.slice(1).map((startMs, i) => startMs - quick[i]!);
     // A slow job of this test takes the thread in one piece.
     expect(Math.max(...pausesMs.slice(5))).to.be.below(450);
-    expect(quick.length * 2).to.be.within(0.28 * 20_000, 0.375 * 20_000);
+    expect(quick.length * 2).to.be.within(0.28 * 20_000, 0.32 * 20_000);
     for (const { length } of slow) expect(length).to.be.within(3, 5);
+    expect(slow.flat().length, 'the runs of all slow jobs').to.be.within(11, 12);
   });
 
   it('lets users take turns, in first runs and in later ones', async () => {
