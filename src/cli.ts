@@ -30,6 +30,7 @@ function interrupted(): AbortSignal {
 async function commandsFor(word: string | undefined) {
   const lightCommands = [startCommand, brokerCommand, ...dataCommands];
   if (lightCommands.some(({ path }) => path[0] === word)) return lightCommands;
+  if (word === 'demo') return [(await import('./cli/demo/demo-command.ts')).demoCommand];
   if (word === 'search') return [(await import('./cli/data/search/search-command.ts')).searchCommand];
   if (word === 'query') return [(await import('./cli/data/query/query-command.ts')).queryCommand];
   return (await import('./cli/commands.ts')).commands;

@@ -102,6 +102,8 @@ function newThread(): Worker {
  */
 export class HostedBroker implements Service {
   readonly name = 'broker';
+  /** The addresses to which clients connect, once the broker has started. */
+  addresses: readonly string[] = [];
   readonly #options: HostedBrokerOptions;
   readonly #backoff = new Backoff(restartFirstMs, restartCapMs);
   readonly #stopped = new AbortController();
@@ -189,6 +191,7 @@ export class HostedBroker implements Service {
         if (message.kind === 'failed') {
           return reject(message.isTaken ? new BrokerTakenError(message.message) : new FatalError(message.message));
         }
+        this.addresses = message.addresses;
         this.#isStarted = true;
         this.#backoff.reset();
         resolve();

@@ -46,6 +46,8 @@ export interface Command<O = Options, Input = CommandInput<O>> {
   /** The words that name the command, such as `['topics', 'create']`. */
   readonly path: readonly string[];
   readonly summary: string;
+  /** The heading under which `bitacora --help` lists the command. The list in commands.ts sets it. */
+  readonly task?: string;
   /**
    * The arguments other than flags. `NAME` means one, `NAME...` one or more, `[NAME]` one or none, `[NAME...]` any
    * number, and `KEY [VALUE]` one or two. A command without `takes` accepts no arguments.

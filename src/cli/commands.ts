@@ -12,6 +12,7 @@ import { queryCommand } from './data/query/query-command.ts';
 import { searchCommand } from './data/search/search-command.ts';
 import { sqlCommand } from './data/sql/sql-command.ts';
 import { typesCommand } from './data/types-command.ts';
+import { demoCommand } from './demo/demo-command.ts';
 import { consumeCommand } from './kafka/consume-command.ts';
 import { exportCommand } from './kafka/export-command.ts';
 import { groupCommands } from './kafka/group-commands.ts';
@@ -31,38 +32,19 @@ import { startCommand } from './operate/start-command.ts';
 import { statusCommand } from './operate/status-command.ts';
 import { suggestCommand } from './operate/suggest-command.ts';
 
-const tools: readonly Command[] = [
-  startCommand,
-  exploreCommand,
-  mcpCommand,
-  brokerCommand,
-  statusCommand,
-  doctorCommand,
-  configCommand,
-  suggestCommand,
-  rehomeCommand,
-  ...dataCommands,
-  queryCommand,
-  searchCommand,
-  sqlCommand,
-  historyCommand,
-  diffCommand,
-  undoCommand,
-  typesCommand,
-  loadCommand,
-  dumpCommand,
-  ...topicCommands,
-  ...groupCommands,
-  ...transactionCommands,
-  produceCommand,
-  consumeCommand,
-  exportCommand,
-  importCommand,
-  streamCommand,
-  ...snapshotCommands,
-  snapshotLoadCommand,
-  accessCommand,
-];
+/** Every command, under the task that it serves. The help and the documentation have this order. */
+const tasks: Readonly<Record<string, readonly Command[]>> = {
+  'Get started': [demoCommand, startCommand, exploreCommand],
+  'Read and write keys': dataCommands,
+  'Ask questions': [queryCommand, searchCommand, sqlCommand, mcpCommand],
+  'See what has changed, and undo it': [historyCommand, diffCommand, undoCommand],
+  'Move data in and out': [loadCommand, dumpCommand, exportCommand, importCommand],
+  'Set up nodes': [configCommand, suggestCommand, accessCommand, brokerCommand],
+  'Check and repair nodes': [statusCommand, doctorCommand, rehomeCommand, ...snapshotCommands, snapshotLoadCommand],
+  'Work with any Kafka': [produceCommand, consumeCommand, ...topicCommands, ...groupCommands, ...transactionCommands],
+  'Write programs and scripts': [typesCommand, streamCommand, completionCommand(() => commands)],
+};
 
-/** Every command, in the order of help and documentation. */
-export const commands: readonly Command[] = [...tools, completionCommand(tools)];
+export const commands: readonly Command[] = Object.entries(tasks).flatMap(([task, members]) =>
+  members.map((member) => ({ ...member, task })),
+);

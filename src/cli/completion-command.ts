@@ -8,7 +8,8 @@ const scripts = {
   fish: fishScript,
 };
 
-export function completionCommand(commands: readonly Command[]): Command {
+/** `commands` is a function, because the list of all commands includes this one. */
+export function completionCommand(commands: () => readonly Command[]): Command {
   return command({
     path: ['completion'],
     summary: 'print a script that completes commands and options in bash, zsh or fish',
@@ -19,7 +20,7 @@ export function completionCommand(commands: readonly Command[]): Command {
       if (!Object.hasOwn(scripts, shell)) {
         throw new UsageError(`expected bash, zsh or fish, not ${JSON.stringify(shell)}`);
       }
-      await output.write(scripts[shell as keyof typeof scripts](commands));
+      await output.write(scripts[shell as keyof typeof scripts](commands()));
     },
   });
 }

@@ -32,6 +32,7 @@ export function overview(commands: readonly Command[], group: readonly string[])
   const names = listed.map(({ path, takes = '' }) => `${path.join(' ')} ${takes}`.trim());
   const width = Math.max(...names.map((name) => name.length));
   const name = ['bitacora', ...group].join(' ');
+  const headingOf = ({ task }: Command): string => (group.length === 0 && task) || 'Commands';
   return [
     ...(group.length === 0
       ? [
@@ -41,9 +42,10 @@ export function overview(commands: readonly Command[], group: readonly string[])
         ]
       : []),
     `Usage: ${name} COMMAND [OPTIONS]`,
-    '',
-    'Commands:',
-    ...listed.map(({ summary }, i) => `  ${names[i]!.padEnd(width)}  ${summary}`),
+    ...listed.flatMap((command, i) => [
+      ...(i > 0 && headingOf(command) === headingOf(listed[i - 1]!) ? [] : ['', `${headingOf(command)}:`]),
+      `  ${names[i]!.padEnd(width)}  ${command.summary}`,
+    ]),
     '',
     `Run "${name} COMMAND --help" for the options of a command.`,
     ...(group.length === 0 ? ['Run "bitacora --version" for the version.'] : []),

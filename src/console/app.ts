@@ -11,6 +11,7 @@ import type { Login } from './base/stored-login.ts';
 import { login, setLogin } from './base/stored-login.ts';
 import { utc, Zone } from './base/time.ts';
 import { ChangesPage, changesView } from './changes/changes.ts';
+import type { Tour } from './demo/tour.ts';
 import type { Explore } from './explore/explore.ts';
 import type { SearchPage } from './log/search.ts';
 import type { LoginPage } from './login/login.ts';
@@ -36,6 +37,7 @@ interface TableList {
   troubles?: Trouble[];
   mode?: string;
   status?: boolean;
+  demo?: Tour;
 }
 
 /** The state of one login. */
@@ -85,6 +87,8 @@ interface App {
   problem?: Error | undefined;
   /** The pages of `bitacora explore`; a node has none. */
   explore?: Explore;
+  /** The questions of `bitacora demo`, and the code that shows them. */
+  demo?: { tour: Tour | undefined } & typeof import('./demo/tour.ts');
   loginPage?: LoginPage;
   pollSoon: () => void;
 }
@@ -184,6 +188,12 @@ async function enterMode(mode: string | undefined) {
   app.explore = pages;
 }
 
+/** Follows `bitacora demo`, whose first page has rows. Another run or a node may take its port while the page is open. */
+async function enterDemo(tour: Tour | undefined) {
+  if (tour && location.hash === '') history.replaceState(null, '', tour.address);
+  if (tour || app.demo) app.demo = { ...(await import('./demo/tour.ts')), tour };
+}
+
 function open() {
   const user = takeToken();
   if (user !== undefined) begin(user);
@@ -223,6 +233,8 @@ async function openSql(session: Session) {
   if (session !== app.session || session.name !== 'sql') return;
   session.sql ??= new SqlPage(app.host);
   session.sql.visit(route().place);
+  // The demo's own statement is the only one that a link runs.
+  if (app.demo?.openQuestion(app.demo.tour)) void session.sql.run();
   render();
 }
 
@@ -243,6 +255,7 @@ function render(withMain = true) {
   const { status, name: page, queries } = app.session;
   const { explore, problem } = app;
   show(part('view'), status && (app.session.shown !== '' || spansTables(page)) && viewButtons(app.host, explore));
+  app.demo?.showTour(app.demo.tour);
   const message = problem?.message ?? zoneNotice();
   if (explore) return explore.render(app.session, { message, needsLogin: needsLogin(), withMain, pageView });
   const hasSql = status?.tables.some(maySql);
@@ -375,12 +388,13 @@ async function poll() {
   const options = { signal: AbortSignal.timeout(pollTimeoutMs) };
   const askedAtMs = performance.now();
   try {
-    const { tables, troubles = [], mode, status: seesStatus = true } = await json<TableList>('/tables', options);
+    const { tables, troubles = [], mode, demo, status: seesStatus = true } = await json<TableList>('/tables', options);
     const [{ members }, metrics] = await Promise.all([
       seesStatus ? json<{ members: Member[] }>('/cluster', options) : { members: [] },
       seesStatus && session.name === '' ? request('/metrics', options).then((response) => response.text()) : undefined,
     ]);
     await enterMode(mode);
+    await enterDemo(demo);
     if (session !== app.session) return;
     const sourceBefore = shownSource();
     const tableBefore = shownTable();

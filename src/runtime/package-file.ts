@@ -1,5 +1,7 @@
+import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { pathToFileURL } from 'node:url';
+import { dirname } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 
 const { resolve } = createRequire(import.meta.url);
 
@@ -9,4 +11,14 @@ const { resolve } = createRequire(import.meta.url);
  */
 export function packageFile(path: string): URL {
   return new URL(path, pathToFileURL(resolve('bitacora-db/package.json')));
+}
+
+/**
+ * Returns the folder in which `npx bitacora` runs this program: its clone, or the project that has installed it.
+ * Returns undefined for a global installation.
+ */
+export function npxFolder(manifest: URL = packageFile('package.json')): string | undefined {
+  const isInstalled = new URL('..', manifest).pathname.endsWith('/node_modules/');
+  const owner = isInstalled ? new URL('../../package.json', manifest) : manifest;
+  return existsSync(owner) ? dirname(fileURLToPath(owner)) : undefined;
 }

@@ -70,17 +70,27 @@ export interface Node {
   stop(): Promise<void>;
 }
 
+export interface NodeOptions {
+  /** Whether the node gives hints in its log, and starts the process for its SQL port at once. */
+  readonly isProgram?: boolean;
+  /**
+   * Drives the node's timers and the time budgets of queries. Reader threads and the embedded broker's thread always
+   * use the system's clock.
+   */
+  readonly clock?: Clock;
+  /** The questions of `bitacora demo`, for the console. */
+  readonly demo?: object;
+}
+
 /**
  * Creates a node's servers, cluster and tables, and connects them. `onFatal` is called if the node later finds that it
- * cannot continue. With `isProgram`, the node gives hints in its log, and starts the process for its SQL port at once.
- * Tests can pass a `clock`, which drives the node's timers and the time budgets of queries. Reader threads and the
- * embedded broker's thread always use the system's clock.
+ * cannot continue.
  */
 export function createNode(
   config: Config,
   logger: Logger,
   onFatal: (error: FatalError) => void,
-  { isProgram = false, clock = systemClock } = {},
+  { isProgram = false, clock = systemClock, demo }: NodeOptions = {},
 ): Node {
   tuneThread();
   const metrics = new Metrics();
@@ -180,6 +190,7 @@ export function createNode(
       maxMessageBytes: maxMessageBytesFor(valueBytesMax),
       memory,
       troubles,
+      demo,
     },
     clock,
     logger,

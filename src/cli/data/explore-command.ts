@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../../kafka/settings/renewal.ts';
@@ -15,6 +14,7 @@ import { renewedRegistry } from '../../server/config/registry-renewal.ts';
 import { type CliContext, command } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
 import { percentEncoded } from '../node-request.ts';
+import { noBrowserFlag, openBrowser } from '../open-browser.ts';
 import { checkNamedTopics, wishesFor, wishFlags } from './wish-flags.ts';
 
 /**
@@ -74,7 +74,7 @@ export const exploreCommand = command({
       type: viewAddress,
       help: 'The view to open in place of the list of topics. "Share" in the console gives it.',
     },
-    noBrowser: { help: 'Only print the link. Without a terminal, no browser is opened anyway.' },
+    ...noBrowserFlag,
     ...wishFlags,
     ...nodeOptions,
   },
@@ -170,15 +170,4 @@ export function readWith<O extends Options>(
   const read = readOptions(known, [`${flag}=${kafka}`], context.environment);
   if (isFile) for (const warning of read.warnings) context.note(`bitacora: warning: ${warning}`);
   return read;
-}
-
-/** Opens the URL in a browser. It does nothing if there is no browser, since the link is printed anyway. */
-function openBrowser(url: string, { DISPLAY, WAYLAND_DISPLAY, SSH_CONNECTION }: NodeJS.ProcessEnv): void {
-  const { platform } = process;
-  const hasDesktop = platform === 'darwin' || platform === 'win32' || Boolean(DISPLAY || WAYLAND_DISPLAY);
-  if (!hasDesktop || SSH_CONNECTION) return;
-  const [program, ...words] =
-    platform === 'win32' ? ['rundll32', 'url.dll,FileProtocolHandler'] : [platform === 'darwin' ? 'open' : 'xdg-open'];
-  const browser = spawn(program!, [...words, url], { stdio: 'ignore', detached: true });
-  browser.on('error', () => {}).unref();
 }

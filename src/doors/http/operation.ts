@@ -30,6 +30,8 @@ export interface OwnFacts extends Pick<NodeFacts, 'version' | 'settings' | 'maxM
   readonly memory: Pick<MemoryBudget, 'usedBytes' | 'bytesMax'>;
   /** Lists the troubles of the whole node. Without it, only those of the tables count. */
   troubles?(): readonly Trouble[];
+  /** The questions of `bitacora demo`, which `/tables` passes on to the console. */
+  readonly demo?: object | undefined;
 }
 
 /** The parts of the node that handlers need besides the request. */

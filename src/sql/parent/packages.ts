@@ -1,9 +1,9 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { attempt } from '../../formats/codec.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { packageFile } from '../../runtime/package-file.ts';
+import { npxFolder, packageFile } from '../../runtime/package-file.ts';
 
 interface Manifest {
   readonly name?: string;
@@ -27,8 +27,7 @@ export function checkPackages(manifest: URL = packageFile('package.json')): void
   const tested = { ...dependencies, ...devDependencies };
   if (names.every((name) => attempt(() => versionOf(name, resolve(name))) === tested[name])) return;
   const packages = names.map((name) => `${name}@${tested[name]}`).join(' ');
-  const isGlobal =
-    new URL('..', manifest).pathname.endsWith('/node_modules/') && !existsSync(new URL('../../package.json', manifest));
+  const isGlobal = npxFolder(manifest) === undefined;
   const [place, flag] = isGlobal ? ['', ' --global'] : [' in the project that has bitacora', ''];
   // Node.js remembers that a package was missing, so a running process may not find it after the installation.
   const cure = `Install them${place}, and then start bitacora again: npm install${flag} ${packages}`;

@@ -9,7 +9,7 @@ async function scriptFor(shell: string): Promise<string> {
   const stream = new PassThrough({ encoding: 'utf8', highWaterMark: 1_048_576 });
   const context = { environment: {}, stdin: Readable.from([]), output: new Output(stream), note: () => undefined };
   const input = { flags: {}, positionals: [shell] };
-  await completionCommand(commands).run(input, { ...context, interrupted: () => new AbortController().signal });
+  await completionCommand(() => commands).run(input, { ...context, interrupted: () => new AbortController().signal });
   return String(stream.read());
 }
 

@@ -164,6 +164,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'dispatch.ts',
     'commands.ts',
     'data/key-commands.ts',
+    'demo/demo-command.ts',
     'data/query/query-command.ts',
     'data/search/search-command.ts',
     'operate/start-command.ts',

@@ -175,7 +175,7 @@ export function valueLabel(json: string, isMixed: boolean) {
 
 function histogramView(
   field: string,
-  { ranges, min, max, average = Number.NaN }: Histogram,
+  { ranges, min, max, average = Number.NaN, sum }: Histogram,
   { filter, apply }: Actions,
 ) {
   const most = Math.max(1, ...ranges.map(({ rows }) => rows));
@@ -199,7 +199,7 @@ function histogramView(
   const mean =
     Math.abs(average) < 1e15 &&
     String(Math.abs(average) < 1e3 ? Number(average.toPrecision(4)) : Number(average.toFixed(1)));
-  const facts = Object.entries({ Min: min, Average: mean, Max: max });
+  const facts = Object.entries({ Min: min, Average: mean, Max: max, Sum: sum !== 'null' && sum });
   return h(
     'div',
     h(

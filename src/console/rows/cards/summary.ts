@@ -21,6 +21,8 @@ export interface Histogram {
   min?: string;
   max?: string;
   average?: number;
+  /** The exact sum, as the node has written it. */
+  sum?: string | undefined;
 }
 
 /** With a histogram, `values` has the non-numbers. */
@@ -58,7 +60,8 @@ export async function readSummary(
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };
-  const asked = { rows: counted, min: { $min: field }, max: { $max: field }, average: { $avg: field } };
+  const extremes = { min: { $min: field }, max: { $max: field } };
+  const asked = { rows: counted, ...extremes, average: { $avg: field }, sum: { $sum: field } };
   const [numbers = new Map<string, string>()] = (await ask({ group: { values: asked } }, finite)).groups;
   const min = numbers.get('min') ?? 'null';
   const max = numbers.get('max') ?? 'null';
@@ -75,7 +78,7 @@ export async function readSummary(
   await Promise.all(Array.from({ length: requestsMax }, work));
   return {
     values: await readValues(ask, field, otherValuesMax, `{"$not":${finite}}`),
-    histogram: { ranges, min, max, average: Number(numbers.get('average')) },
+    histogram: { ranges, min, max, average: Number(numbers.get('average')), sum: numbers.get('sum') },
     hasChoice: true,
   };
 }

@@ -331,7 +331,8 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
   const troubles = seesStatus(entry) ? troublesIn(api).filter((each) => maySee(client, each)) : [];
   const tail = troubles.length === 0 ? '' : `,"troubles":${JSON.stringify(troubles)}`;
   const leftOut = lackingClaims.length === 0 ? '' : `,"viewsLackingClaims":${JSON.stringify(lackingClaims)}`;
-  sendJson(response, `{${head}"tables":[${described}]${leftOut}${tail}}`);
+  const demo = api.facts.demo === undefined ? '' : `,"demo":${JSON.stringify(api.facts.demo)}`;
+  sendJson(response, `{${head}"tables":[${described}]${leftOut}${tail}${demo}}`);
 }
 
 /**
