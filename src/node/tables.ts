@@ -35,7 +35,7 @@ export interface Unopened extends ExploredTopics {
   doubtsOf(name: string): readonly string[];
 }
 
-/** The progress of a table's swap to another topic. docs/contributors/NODE-API.md describes the members. */
+/** The progress of a table's swap to another topic. docs/reference/API.md describes the members. */
 export interface SwapStatus {
   readonly topic: string;
   readonly state: 'waiting' | 'reading' | 'failed' | 'switched';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { divergences, parseDivergences } from '../support/conformance/divergences.ts';
 
-describe('docs/contributors/DIVERGENCES.md', () => {
+describe('docs/reference/DIVERGENCES.md', () => {
   it('gives each divergence once, with what differs and why', () => {
     const named = divergences.map(({ client, test }) => `${client}: ${test}`);
     expect(named).to.have.length.greaterThan(0);

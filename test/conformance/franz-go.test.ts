@@ -38,7 +38,7 @@ conformance('franz-go', (suite) => {
       const failed = leaves.filter((each) => !passed(each) && !suite.allowed.has(each));
       expect(failed, output.slice(-outputCharacters)).to.deep.equal([]);
       const needless = leaves.filter((each) => passed(each) && suite.allowed.has(each));
-      expect(needless, 'their rows in docs/contributors/DIVERGENCES.md are to go').to.deep.equal([]);
+      expect(needless, 'their rows in docs/reference/DIVERGENCES.md are to go').to.deep.equal([]);
     });
   }
 });

@@ -1,5 +1,5 @@
 export interface FaultRow {
-  /** As in docs/contributors/RELIABILITY.md. */
+  /** As in docs/reference/RELIABILITY.md. */
   readonly fault: string;
   /** Titles of tests, or parts of them, by file. */
   readonly shownBy: Readonly<Record<string, readonly string[]>>;

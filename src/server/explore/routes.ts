@@ -63,7 +63,7 @@ function adapt(path: string, original: Operation, open: RouteParts['open']): Ope
 }
 
 /**
- * Returns the routes that `bitacora explore` adds to a node's API for the console. docs/contributors/EXPLORE.md
+ * Returns the routes that `bitacora explore` adds to a node's API for the console. docs/contributors/NODE-API.md
  * describes them.
  */
 function exploreRoutes({ topics, open, command, redeem }: RouteParts): Routes {

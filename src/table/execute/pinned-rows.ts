@@ -5,7 +5,7 @@ import { notCaughtUp } from '../read/lookup.ts';
 import type { PinnedMatches } from '../view.ts';
 import type { QueryEntry } from './result.ts';
 
-/** Limits the bytes of the old values that are saved for one page. docs/contributors/QUERIES.md quotes this number. */
+/** Limits the bytes of the old values that are saved for one page. docs/reference/QUERIES.md quotes this number. */
 const savedBytesMax = 16 * 1024 * 1024;
 
 /**

@@ -17,7 +17,7 @@ export interface QueryLogParts extends Pick<Basics, 'clock' | 'metrics'> {
   rowCount(): number;
 }
 
-/** The slow runs of queries that differ only in their constants. docs/contributors/QUERIES.md describes the members. */
+/** The slow runs of queries that differ only in their constants. docs/reference/QUERIES.md describes the members. */
 export interface SlowQuery {
   readonly table: string;
   readonly query: string;
@@ -51,7 +51,7 @@ interface Entry extends Pick<SlowQuery, 'query' | 'live' | 'runs' | 'failures'> 
   readonly slowest: Run;
 }
 
-/** docs/contributors/QUERIES.md states these limits. */
+/** docs/reference/QUERIES.md states these limits. */
 export const slowLimits = { slowMs: 100, keptMs: 3_600_000, perTable: 20, perNode: 50, logEveryMs: 60_000 } as const;
 /** An index cannot save much time for a query that examines fewer rows than this. */
 const examinedMin = 1_000;

@@ -3,7 +3,7 @@ import { addToCount } from '../../runtime/maps.ts';
 
 /**
  * One user may take at most this share of the node's memory for live queries. The cap applies only to users who have a
- * `limit:live`, as users with a JWT have by default. docs/contributors/LOGINS.md states the share.
+ * `limit:live`, as users with a JWT have by default. docs/reference/LOGINS.md states the share.
  */
 const share = 1 / 8;
 

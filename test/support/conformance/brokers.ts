@@ -8,7 +8,7 @@ import { onEmbeddedBroker, onTeardown, sharedKafka } from '../kafka/kafka.ts';
 export interface BrokerUnderTest {
   readonly name: string;
   /**
-   * The rows of docs/contributors/DIVERGENCES.md are of a broker that is not Kafka: Kafka itself must pass every test.
+   * The rows of docs/reference/DIVERGENCES.md are of a broker that is not Kafka: Kafka itself must pass every test.
    */
   readonly mayDiverge: boolean;
   /** The same broker however often it is asked for; it is stopped when all suites are done. */

@@ -5,7 +5,7 @@ import { divergences } from './divergences.ts';
 
 /** One client's suite over one broker. */
 export interface Suite extends Reachable {
-  /** Mocha's `it`, but a test that docs/contributors/DIVERGENCES.md lists must fail, and is reported as pending. */
+  /** Mocha's `it`, but a test that docs/reference/DIVERGENCES.md lists must fail, and is reported as pending. */
   test(title: string, run: (this: Context) => Promise<void>): void;
   /** The names of the client's own tests that this broker is known not to pass. */
   readonly allowed: ReadonlySet<string>;
@@ -40,7 +40,7 @@ function defineOver(client: string, broker: BrokerUnderTest, define: (suite: Sui
           () => false,
           () => true,
         );
-        if (!failed) throw new Error('it passes: its row in docs/contributors/DIVERGENCES.md is to go');
+        if (!failed) throw new Error('it passes: its row in docs/reference/DIVERGENCES.md is to go');
         this.skip();
       });
     },

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-const path = new URL('../../../docs/contributors/DIVERGENCES.md', import.meta.url);
+const path = new URL('../../../docs/reference/DIVERGENCES.md', import.meta.url);
 const columns = 4;
 
 /** A test that the embedded broker is known not to pass. */
@@ -13,7 +13,7 @@ export interface Divergence {
 }
 
 /**
- * The rows of docs/contributors/DIVERGENCES.md: what the documentation owns up to and what the suites let pass are one
+ * The rows of docs/reference/DIVERGENCES.md: what the documentation owns up to and what the suites let pass are one
  * list.
  */
 export const divergences: readonly Divergence[] = parseDivergences(readFileSync(path, 'utf8'));

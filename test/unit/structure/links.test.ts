@@ -9,7 +9,7 @@ const pagesIn = (folder: string): string[] =>
 const examples = readdirSync(join(root, 'examples'))
   .map((name) => join('examples', name, 'README.md'))
   .filter((page) => existsSync(join(root, page)));
-const pages = [...['.', 'docs', 'docs/adr', 'docs/contributors'].flatMap(pagesIn), ...examples];
+const pages = [...['.', 'docs', 'docs/adr', 'docs/contributors', 'docs/reference'].flatMap(pagesIn), ...examples];
 
 /** As GitHub makes them of headings. */
 function anchorsOf(path: string): string[] {
@@ -39,10 +39,12 @@ describe('the links and pictures of', () => {
   }
 });
 
-describe('docs/contributors/README.md', () => {
-  it('lists every page of its folder', () => {
-    const index = readFileSync(join(root, 'docs/contributors/README.md'), 'utf8');
-    const names = pagesIn('docs/contributors').map((page) => basename(page));
-    expect(names.filter((name) => !index.includes(`](${name})`))).to.deep.equal(['README.md']);
+for (const folder of ['docs/contributors', 'docs/reference']) {
+  describe(`${folder}/README.md`, () => {
+    it('lists every page of its folder', () => {
+      const index = readFileSync(join(root, folder, 'README.md'), 'utf8');
+      const names = pagesIn(folder).map((page) => basename(page));
+      expect(names.filter((name) => !index.includes(`](${name})`))).to.deep.equal(['README.md']);
+    });
   });
-});
+}

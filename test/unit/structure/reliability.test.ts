@@ -4,9 +4,9 @@ import { faultTable } from '../../nightly/fault-table.ts';
 
 const text = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
-describe('docs/contributors/RELIABILITY.md', () => {
+describe('docs/reference/RELIABILITY.md', () => {
   it('has every fault of the table, in its order', () => {
-    const documented = text('docs/contributors/RELIABILITY.md').matchAll(/^\| ([A-Z0-9][^|]+) \|/gm);
+    const documented = text('docs/reference/RELIABILITY.md').matchAll(/^\| ([A-Z0-9][^|]+) \|/gm);
     expect([...documented].map(([, fault]) => fault)).to.deep.equal(faultTable.map(({ fault }) => fault));
   });
 

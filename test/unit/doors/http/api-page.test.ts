@@ -10,11 +10,12 @@ import { sourceFiles } from '../../structure/sources.ts';
 
 const page = readFileSync(new URL('../../../../docs/API.md', import.meta.url), 'utf8');
 const nodePage = readFileSync(new URL('../../../../docs/contributors/NODE-API.md', import.meta.url), 'utf8');
-const bothPages = page + nodePage;
+const referencePage = readFileSync(new URL('../../../../docs/reference/API.md', import.meta.url), 'utf8');
+const allPages = page + nodePage + referencePage;
 
 describe('docs/API.md', () => {
   it('names no error that the table does not have', () => {
-    const named = [...bothPages.matchAll(/`(?:\d{3} )([a-z_]+)`/g)].map(([, code]) => code!);
+    const named = [...allPages.matchAll(/`(?:\d{3} )([a-z_]+)`/g)].map(([, code]) => code!);
     expect(named.length).to.be.greaterThan(5);
     for (const code of named) expect(errorTable).to.have.property(code);
   });
@@ -49,10 +50,10 @@ describe('docs/API.md', () => {
     const sources = sourceFiles('src')
       .map(({ path }) => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8'))
       .join();
-    const metrics = [...bothPages.matchAll(/`(bitacora_\w+)`/g)].map(([, name]) => name!);
+    const metrics = [...allPages.matchAll(/`(bitacora_\w+)`/g)].map(([, name]) => name!);
     expect(metrics.length).to.be.greaterThan(2);
     for (const name of metrics) expect(sources).to.include(`'${name}'`);
-    const variables = [...bothPages.matchAll(/`([A-Z]+(?:_[A-Z]+)+)(?:=\w+)?`/g)].map(([, name]) => name!);
+    const variables = [...allPages.matchAll(/`([A-Z]+(?:_[A-Z]+)+)(?:=\w+)?`/g)].map(([, name]) => name!);
     expect(variables.length).to.be.greaterThan(3);
     for (const name of variables) expect(sources).to.include(`'${name}'`);
   });
