@@ -19,10 +19,10 @@ const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
     page: 'TABLES.md',
   },
   { title: 'Connection to Kafka', variables: /^KAFKA_/, page: 'YOUR-KAFKA.md' },
-  { title: 'Formats and schemas', variables: /^(KEY_FORMAT|SCHEMA_)/, page: 'FORMATS.md' },
+  { title: 'Formats and schemas', variables: /^(KEY_FORMAT|SCHEMA_|NEWEST_SCHEMA)/, page: 'FORMATS.md' },
   { title: 'Queries', variables: /^(ORDERED_INDEX|INDEXES|TYPES)$/, page: 'QUERIES.md' },
   { title: 'The log', variables: /^LOG_BYTES_/, page: 'LOG.md' },
-  { title: 'SQL', variables: /^SQL_/, page: 'SQL.md' },
+  { title: 'SQL', variables: /^(SQL_|STRICT_COLUMNS)/, page: 'SQL.md' },
   { title: 'Redis', variables: /^REDIS_/, page: 'REDIS.md' },
   {
     title: 'Network and access',
