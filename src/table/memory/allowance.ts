@@ -30,7 +30,7 @@ export class Allowance {
   #isTurnTaken = false;
   readonly #waiting = new Set<() => void>();
 
-  /** Queries share a sixteenth of `memoryMax`, within the bounds that docs/QUERIES.md states. */
+  /** Queries share a sixteenth of `memoryMax`, within the bounds that docs/PRODUCTION.md states. */
   constructor(memoryMax = Number.POSITIVE_INFINITY) {
     this.poolBytes = queryPoolBytes(memoryMax);
     this.#freeBytes = this.poolBytes;

@@ -12,7 +12,7 @@ import {
   parseObject,
 } from './old-records.ts';
 
-// The records of a table's side topic. docs/UPGRADING.md has their format.
+// The records of a table's side topic. docs/contributors/STORED-FORMATS.md has their format.
 
 const formatVersion = 1;
 /**
