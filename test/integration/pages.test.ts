@@ -53,7 +53,9 @@ describe('the commands of', function () {
 
   for (const page of ['README.md', 'docs/QUICKSTART.md']) {
     // security.test.ts runs the statement, with a login that only reads.
-    it(page, () => reader.follow(stepsOf(page).filter(({ command }) => !/npm test$|bitacora sql/.test(command))));
+    it(page, () =>
+      reader.follow(stepsOf(page).filter(({ command }) => !/npm test$|bitacora sql --broker/.test(command))),
+    );
   }
 
   for (const page of ['docs/RECIPES.md', 'docs/CLI.md', 'docs/UPGRADING.md']) {

@@ -15,15 +15,16 @@ const examples = fileURLToPath(new URL('../../../examples', import.meta.url));
 /** What pages call and a test must not: the program is installed and built, and only one machine is there. */
 const programs = {
   bitacora: `exec "${process.execPath}" "${program}" "$@"`,
-  npm: 'if [ "$1" = start ]; then exec bitacora start; fi',
+  npm: 'case "$*" in start) exec bitacora start ;; "run demo") exec bitacora demo --port "$API_PORT" ;; esac',
   npx: 'if [ "$1" = bitacora ]; then exec "$@"; fi; exit 127',
   git: `if [ "$1" = clone ]; then mkdir "$3" && ln -s "${examples}" "$3/examples"; fi`,
   hostname: 'echo localhost',
 };
 
 /** The ports that pages name, which stand for free ones. */
-const portPattern = /(?<![\d.])(?:6379|6380|808\d|818\d|9092)(?!\d)/g;
+const portPattern = /(?<![\d.])(?:6379|6380|8072|808\d|818\d|9092)(?!\d)/g;
 const apiPort = 8082;
+const demoPort = 8072;
 
 interface Running {
   readonly child: ChildProcess;
@@ -75,7 +76,8 @@ export class Reader {
 
   async do({ command, output }: Step): Promise<void> {
     const text = await this.meant(command);
-    if (/\bnpm start|\bbitacora (start|broker|explore)/.test(command)) await this.#serve(command, text);
+    if (/\bnpm (start|run demo)|\bbitacora (start|broker|explore)/.test(command)) await this.#serve(command, text);
+    else if (command.endsWith(' --live')) await this.#glance(text);
     else if (output !== undefined && /curl -N|bitacora watch/.test(command)) await this.#watch(text, output);
     else await this.#run(text, output);
     // Each command has a shell of its own, but people stay where they are.
@@ -111,13 +113,13 @@ export class Reader {
   }
 
   async #serve(command: string, text: string): Promise<void> {
-    const [, port = String(apiPort)] = /\bAPI_PORT=(\d+)/.exec(command) ?? [];
+    const [, port = String(command === 'npm run demo' ? demoPort : apiPort)] = /\bAPI_PORT=(\d+)/.exec(command) ?? [];
     const former = this.#servers.get(port);
     if (former !== undefined) await end(former, 'SIGINT');
     const server = await this.#spawn(text, Number(port));
     this.#servers.set(port, server);
     await until(() => {
-      if (/ready: |listens at |#token=/.test(server.output)) return true;
+      if (/ready: |listens at |#token=|Open the console/.test(server.output)) return true;
       if (server.child.exitCode !== null) throw new Error(`${command} ended:\n${server.output}`);
       return false;
     });
@@ -127,6 +129,17 @@ export class Reader {
     const running = await this.#spawn(text, apiPort);
     this.#watches.push({ running, expected });
     await until(() => running.output !== '' || running.child.exitCode !== null);
+  }
+
+  /** Runs a live query until it has printed a second result, and then presses Ctrl-C. */
+  async #glance(text: string): Promise<void> {
+    const running = await this.#spawn(text, apiPort);
+    try {
+      await until(() => running.output.split('\n\n').length > 2 || running.child.exitCode !== null);
+      expect(running.child.exitCode, running.output).to.equal(null);
+    } finally {
+      await end(running, 'SIGINT');
+    }
   }
 
   async #spawn(text: string, port: number): Promise<Running> {
@@ -146,6 +159,7 @@ export class Reader {
     return {
       PATH: `${join(this.folder, 'bin')}:${process.env.PATH}`,
       HOME: this.folder,
+      TMPDIR: this.folder,
       API_PORT: String(await this.port(port)),
       AVRO_PORT: String(await this.port(port + 100)),
       BROKER_PORT: String(await this.port(9092)),

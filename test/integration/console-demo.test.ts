@@ -1,0 +1,62 @@
+import { expect } from 'chai';
+import type { Browser, Page } from 'playwright-core';
+import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
+import { answers, follow } from '../support/judges/demo-answers.ts';
+import { orSkip } from '../support/kafka/kafka.ts';
+import { Demo } from '../support/nodes/demo.ts';
+
+describe('the console of bitacora demo', function () {
+  this.timeout(180_000);
+  let browser: Browser;
+  let demo: Demo;
+  let page: Page;
+
+  before(async function () {
+    browser = await orSkip(this, startBrowser({ hosts: [] }));
+    demo = await Demo.start();
+    page = await browser.newPage();
+    await page.goto(demo.url);
+  });
+
+  after(async () => {
+    await browser?.close();
+    await demo?.stop();
+  });
+
+  it('opens on rows, says that they are made up, and has five links', async () => {
+    const { logs } = demo.shop();
+    await page
+      .locator('#result strong')
+      .getByText(`${logs.length.toLocaleString('en')} rows`)
+      .waitFor();
+    expect(await page.locator('#list tbody tr').first().innerText()).to.include(logs.at(-1)!.row.message);
+    expect(await page.locator('#tour').innerText()).to.include('made up');
+    expect(await page.locator('#tour a').allInnerTexts()).to.deep.equal(Object.keys(answers));
+  });
+
+  for (const [title, check] of Object.entries(answers)) {
+    it(`answers "${title}" as the generator does`, async () => {
+      await follow(page, demo, title);
+      await check(page, demo);
+    });
+  }
+
+  it('is accessible, and fits a narrow window', async () => {
+    await page.setViewportSize({ width: 390, height: 800 });
+    await follow(page, demo, 'Errors by the hour');
+    await page.locator('#list tbody tr').first().waitFor();
+    await expectAccessible(page);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).to.be.at.most(390);
+  });
+
+  it('runs no other statement that a link has', async () => {
+    const statements: string[] = [];
+    page.on('request', (request) => void statements.push(request.postData() ?? ''));
+    await page.goto(`${demo.url}/#/sql/?sql=select%20424242`);
+    await page.getByRole('button', { name: 'Run' }).waitFor();
+    await follow(page, demo, 'Join two tables');
+    await page.locator('#sql tbody tr').first().waitFor();
+    expect(statements.join()).to.include('join customers').and.not.include('424242');
+  });
+});
