@@ -70,7 +70,7 @@ export const errorTable = {
   read_only: {
     status: 403,
     title: 'This node takes no writes',
-    cure: 'Write to a node without `READ_ONLY=true`, or remove the table’s `readOnly`. With `VALUE_FORMAT=debezium`, change the row in the database. With `keep: rows`, write to the topic.',
+    cure: 'Write to a node without `READ_ONLY=true`, or remove the table’s `readOnly`. With `VALUE_FORMAT=debezium`, change the row in the database. With `keep: rows`, write to the topic. A view takes only the writes for which it [has rules](VIEWS.md#writes).',
   },
   topic_unreadable: {
     status: 403,

@@ -221,7 +221,7 @@ export function viewTakesNo({ name, rules }: NamedView, what: string): BitacoraE
   return new BitacoraError('read_only', `"${name}" is a view, and takes ${detail}.`);
 }
 
-/** Replaces the errors whose text may quote or measure the hidden fields of a row. */
+/** Replaces the errors whose text may quote or measure what the view hides: fields of a row, or other rows. */
 async function discreetly<T>(work: () => Promise<T>): Promise<T> {
   const outcome = await errorAsAnswer(work);
   if (!(outcome instanceof BitacoraError)) return outcome;
@@ -230,6 +230,11 @@ async function discreetly<T>(work: () => Promise<T>): Promise<T> {
     const general =
       'The row would not fit the schema of its table. Nothing was written. Check the types of its values.';
     throw new BitacoraError('value_mismatch', general);
+  }
+  if (code === 'memory_full') {
+    const general =
+      'There is no room for this row, so nothing was written. Delete rows, or have the table\'s "sizeMax" or the node\'s MEMORY_MAX raised.';
+    throw new BitacoraError(code, general);
   }
   if (code !== 'value_too_large' || detail.includes('(rowBytesMax)')) throw outcome;
   throw new BitacoraError(code, 'The row would be larger than its table allows. Nothing was written.');

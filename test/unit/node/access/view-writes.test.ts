@@ -6,6 +6,7 @@ import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { NamedView, type ViewSettings } from '../../../../src/query/named-view.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { type Client, TableApi } from '../../../../src/table/api/table-api.ts';
+import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
 import { connect } from '../../../../src/web/web.ts';
 import { ask } from '../../../support/clients/http-client.ts';
 import { bearer, TestIssuer } from '../../../support/fakes/issuer.ts';
@@ -56,12 +57,17 @@ describe('writes through a view', () => {
     for (const end of ends.splice(0)) await end();
   });
 
-  async function start(rows: object, view: Partial<ViewSettings> = {}, formats: Partial<TableFormatOptions> = {}) {
+  async function start(
+    rows: object,
+    view: Partial<ViewSettings> = {},
+    formats: Partial<TableFormatOptions> = {},
+    memory = new MemoryBudget(2 ** 30),
+  ) {
     const types = { due: 'time', at: 'epoch_ms' } as const;
     const format = tableFormat({ topic: 'test', key: 'auto', value: 'json', registry: undefined, types, ...formats });
     const views = [new NamedView({ ...notes, ...view })];
     const options = { accessFile: file.path, issuers: [issuer.settings()], allowedOrigins: ['https://app.example'] };
-    node = await startReadyNode({ ...options, format, views, valueBytesMax: 50_000 });
+    node = await startReadyNode({ ...options, format, views, memory, valueBytesMax: 50_000 });
     issuer.nowMs = () => node.clock.nowMs();
     // A table's first owner makes writes wait until other nodes can have noticed it.
     const later = node.clock.after.bind(node.clock);
@@ -260,6 +266,16 @@ describe('writes through a view', () => {
     expect(node.table.sizeLimit.usedBytes).to.equal(0);
     node.table.sizeLimit.bytesMax = 1_000;
     expect((await ask(node, 'DELETE', `/rpc?key=${'k'.repeat(2_000)}`, { headers: root })).status).to.equal(507);
+  });
+
+  it("say nothing of the node's memory when it is full", async () => {
+    await start({ k: own }, {}, {}, new MemoryBudget(2 ** 20));
+    for (let i = 0; (await put(`filler${i}`, { text: 'x'.repeat(10_000) })).status === 200; i += 1) {}
+    const text = 'x'.repeat(15_000);
+    for (const { json } of [await patch('k', { text }), await insert('1', { text })]) {
+      expect(json.code).to.equal('memory_full');
+      expect(json.detail).to.not.match(/\d/);
+    }
   });
 
   it('edit Avro, and quote nothing of a row that would not fit its schema', async () => {
