@@ -102,8 +102,6 @@ function newThread(): Worker {
  */
 export class HostedBroker implements Service {
   readonly name = 'broker';
-  /** The addresses to which clients connect, once the broker has started. */
-  addresses: readonly string[] = [];
   readonly #options: HostedBrokerOptions;
   readonly #backoff = new Backoff(restartFirstMs, restartCapMs);
   readonly #stopped = new AbortController();
@@ -191,7 +189,6 @@ export class HostedBroker implements Service {
         if (message.kind === 'failed') {
           return reject(message.isTaken ? new BrokerTakenError(message.message) : new FatalError(message.message));
         }
-        this.addresses = message.addresses;
         this.#isStarted = true;
         this.#backoff.reset();
         resolve();
