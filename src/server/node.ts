@@ -233,7 +233,8 @@ export function createNode(
   };
   const services = new Services(
     [
-      ...traces(config, logger),
+      // The variables of OpenTelemetry are meant for the user's real programs.
+      ...(demo === undefined ? traces(config, logger) : []),
       ...(access === undefined ? [] : [access]),
       ...(tls === undefined ? [] : [tls]),
       // The HTTP port opens first, so that the node detects a port in use, or another node at its address, before it

@@ -31,11 +31,11 @@ describe('the installed command starts a node, and sets and gets a key', functio
   });
 
   it('globally, from the tarball. It runs the demo, whose link to SQL says what to install', async function () {
+    const command = await place.installGlobally(await place.tarball());
+    await place.expectToWork(command);
     const browser = await orSkip(this, startBrowser({ hosts: [] }));
     let demo: Demo | undefined;
     try {
-      const command = await place.installGlobally(await place.tarball());
-      await place.expectToWork(command);
       demo = await Demo.start(undefined, {}, command);
       const page = await browser.newPage();
       await page.goto(demo.url);

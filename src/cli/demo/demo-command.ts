@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { prepareThread } from '../../broker/hosted-broker.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { integer } from '../../runtime/options/option-types.ts';
-import { limitStopping, stopSignals } from '../../runtime/process-end.ts';
+import { exitWhenIdle, limitStopping, stopSignals } from '../../runtime/process-end.ts';
 import { command } from '../command.ts';
 import { noBrowserFlag, openBrowser } from '../open-browser.ts';
 
@@ -28,6 +28,9 @@ export const demoCommand = command({
   async run({ flags }, { environment, output, note }) {
     const signal = stopping();
     const folder = temporaryFolder();
+    // Node.js aborts with a failed assertion if it exits after its terminal has gone. So the signal ends the process,
+    // once the folder is deleted.
+    if (process.platform !== 'win32') process.once('SIGHUP', () => process.on('exit', hangUp));
     // The broker's thread loads its modules while this thread loads those of the node.
     prepareThread();
     const { runDemo } = await import('./demo.ts');
@@ -39,6 +42,7 @@ export const demoCommand = command({
       if (process.stdout.isTTY && !flags.noBrowser) openBrowser(url, environment);
     };
     await runDemo({ folder, port: flags.port, defaultPort, signal, onReady });
+    await exitWhenIdle(0);
   },
 });
 
@@ -51,6 +55,11 @@ function stopping(): AbortSignal {
   for (const name of new Set([...stopSignals, 'SIGHUP' as const])) process.on(name, () => controller.abort());
   controller.signal.addEventListener('abort', () => limitStopping());
   return controller.signal;
+}
+
+function hangUp(): void {
+  process.removeAllListeners('SIGHUP');
+  process.kill(process.pid, 'SIGHUP');
 }
 
 /** Creates a folder that is deleted when the process ends, also after an error. */

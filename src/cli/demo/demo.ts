@@ -49,15 +49,19 @@ const tables = {
 };
 type Topic = keyof typeof tables;
 
-/** Runs the demo until `signal` aborts. It has stopped all its parts when it resolves or rejects. */
+/**
+ * Runs the demo until `signal` aborts, and then stops its node and its broker. It does not wait for an order that is
+ * still being written, so the caller must end the process.
+ */
 export async function runDemo({ folder, port, defaultPort, signal, onReady }: DemoOptions): Promise<void> {
   const apiPort = await (port === undefined ? freePort(defaultPort).catch(() => freePort(0)) : freePort(port));
   const stops: (() => Promise<void>)[] = [];
   try {
-    const broker = brokerIn(folder);
+    const brokerPort = await freePort(0);
+    const broker = brokerIn(folder, brokerPort);
     stops.push(() => broker.stop());
     await broker.run();
-    const brokerList = broker.addresses.join();
+    const brokerList = `${host}:${brokerPort}`;
     const config = await configOf(folder, brokerList, apiPort);
     const shop = new Shop(systemClock.nowMs());
     for (const topic of Object.keys(tables) as Topic[]) await fill(config.kafka, topic, shop[topic]);
@@ -71,7 +75,6 @@ export async function runDemo({ folder, port, defaultPort, signal, onReady }: De
     const ending = AbortSignal.any([signal, failure.signal]);
     while (!node.tables.status().ready && !ending.aborted) await pause(systemClock, 20, ending);
     const orders = await writerOf(config.kafka, 'orders');
-    stops.push(() => orders.close());
     if (!ending.aborted) await onReady({ url: `http://${config.nodeId}`, brokerList });
     while (!ending.aborted) {
       await orders.add([recordOf(shop.nextOrder(systemClock.nowMs()))]);
@@ -83,10 +86,10 @@ export async function runDemo({ folder, port, defaultPort, signal, onReady }: De
   }
 }
 
-/** Returns a broker that takes any free port. Unlike a node, the demo never joins a broker that already runs. */
-function brokerIn(folder: string): HostedBroker {
+/** Returns a broker that fails if its port is taken. A node would join the broker that has the port. */
+function brokerIn(folder: string, brokerPort: number): HostedBroker {
   const defaults = readOptions(options, [], {}).values;
-  const own = embeddedBroker({ ...defaults, dataDir: folder, brokerPort: 0, brokerFlush: 'none' });
+  const own = embeddedBroker({ ...defaults, dataDir: folder, brokerPort, brokerFlush: 'none' });
   return new HostedBroker({ input: { options: own, logLevel, terminal }, clock: systemClock, logger });
 }
 
@@ -99,7 +102,7 @@ async function configOf(folder: string, brokerList: string, apiPort: number): Pr
   return { ...nodeConfig(values, file), peers: [] };
 }
 
-/** Returns the port if it is free, or any free port for 0. A node must know its ports before it opens them. */
+/** Returns the port if it is free, or any free port for 0. The configuration needs each port before it is opened. */
 async function freePort(port: number): Promise<number> {
   const server = createServer();
   await listen(server, { host, port, portOption: '--port', name: 'HTTP server', logger });

@@ -45,7 +45,7 @@ describe('bitacora demo', function () {
       demo.tour.questions
         .find((question) => question.title === title)!
         .command.replace(/^npx bitacora/, `exec "${process.execPath}" "${program}"`);
-    const options = { env: { PATH: process.env.PATH } };
+    const shell = () => ({ env: { PATH: process.env.PATH, BROKER_LIST: `127.0.0.1:${strangerPort}` } });
     const cellsOf = (text: string) =>
       text
         .trim()
@@ -53,7 +53,7 @@ describe('bitacora demo', function () {
         .slice(1)
         .map((line) => line.trim().split(/ {2,}/));
     const run = async (title: string, more = '') =>
-      (await promisify(execFile)('sh', ['-c', commandOf(title) + more], options)).stdout;
+      (await promisify(execFile)('sh', ['-c', commandOf(title) + more], shell())).stdout;
 
     before(async () => {
       demo = await Demo.start(undefined, {
@@ -64,6 +64,7 @@ describe('bitacora demo', function () {
         BROKER_LIST: `127.0.0.1:${strangerPort}`,
         BROKER_PORT: strangerPort,
         API_PORT: strangerPort,
+        OTEL_TRACES_EXPORTER: 'console',
         PEERS: `127.0.0.1:${strangerPort}`,
       });
     });
@@ -88,7 +89,7 @@ describe('bitacora demo', function () {
     });
 
     it('shows a command that follows the total', async () => {
-      const live = spawn('sh', ['-c', commandOf('A live total')], options);
+      const live = spawn('sh', ['-c', commandOf('A live total')], shell());
       let text = '';
       live.stdout.on('data', (chunk) => (text += chunk));
       await until(() => text.split('\n\n').length > 2).finally(() => live.kill());
@@ -109,8 +110,8 @@ describe('bitacora demo', function () {
       expect((await readdir(folder)).filter((name) => name.startsWith('bitacora-demo-'))).to.have.length(1);
       demo.process.child.kill('SIGINT');
       demo.process.child.kill('SIGTERM');
-      const { code, stderr } = await demo.process.result();
-      expect(code).to.equal(0);
+      const { code, stdout, stderr } = await demo.process.result();
+      expect([code, String(stdout)]).to.deep.equal([0, `${demo.url}\n`]);
       expect(stderr).to.match(/^This is a demo of a shop\. All its data is made up\..*\n.*\n$/);
       expect(await leftOver()).to.deep.equal(usersFiles);
       expect(connections).to.equal(0);
@@ -121,7 +122,8 @@ describe('bitacora demo', function () {
     const started = new CliProcess({ brokerList: '' }, ['demo', '--port', '0'], { TMPDIR: folder });
     await until(async () => (await leftOver().catch(() => [])).some((path) => path.endsWith('.log')));
     started.child.kill('SIGHUP');
-    expect((await started.result()).code).to.equal(0);
+    await started.result();
+    expect(started.child.signalCode).to.equal('SIGHUP');
     expect(await leftOver()).to.deep.equal(usersFiles);
   });
 
