@@ -21,6 +21,7 @@ import { KeysPage } from './rows/keys.ts';
 import { keysView } from './rows/keys-view.ts';
 import { newestFirst } from './rows/query.ts';
 import type { SqlPage } from './sql/sql.ts';
+import { Welcome } from './welcome/welcome.ts';
 
 const pollEveryMs = 2_000;
 const progressEveryMs = 250;
@@ -57,6 +58,7 @@ class Session {
    */
   seen: Set<string> = new Set();
   queries = new Queries();
+  welcome = new Welcome();
   sql: SqlPage | undefined;
   search: SearchPage | undefined;
 }
@@ -240,7 +242,7 @@ function needsLogin() {
 
 /** Redraws the page. Polls may skip the main part, because the Keys and Changes pages redraw themselves on new data. */
 function render(withMain = true) {
-  const { status, name: page, queries } = app.session;
+  const { status, name: page, queries, welcome } = app.session;
   const { explore, problem } = app;
   show(part('view'), status && (app.session.shown !== '' || spansTables(page)) && viewButtons(app.host, explore));
   const message = problem?.message ?? zoneNotice();
@@ -280,7 +282,7 @@ function render(withMain = true) {
   } else if (!self && status.tables.length === 0) {
     show(part('main'), h('h1.hidden', 'No tables'), h('p.empty', withoutRights));
   } else {
-    show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, render }));
+    show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, welcome, host: app.host }));
   }
 }
 
@@ -421,8 +423,6 @@ addEventListener('hashchange', () => {
   document.getElementById('dialog')?.remove();
   open();
 });
-// A narrow histogram has fewer labels.
-matchMedia('(max-width: 900px)').onchange = () => render();
 await takeCode();
 setLogin(takeToken() ?? login());
 for (;;) {

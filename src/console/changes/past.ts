@@ -97,7 +97,6 @@ function chartView(page: PastPage, { bars: given }: WritesOverTime) {
     { bars, series: [], zone, range: { from: -Infinity, to: Infinity } },
     {
       pointer: page.pointer,
-      isNarrow: false,
       countText: (writes) => `${count(writes)} write${writes === 1 ? '' : 's'}`,
       onChoose: (span) => showSpan(page, recordTime, span),
     },

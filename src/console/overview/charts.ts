@@ -1,5 +1,6 @@
 // Reads, writes and their duration over the last minutes, from /metrics.
 
+import { durationTick, numberTick, valueAxis, valueTicks } from '../base/axes.ts';
 import { digits, duration, h, show, svg } from '../base/dom.ts';
 
 interface Sample {
@@ -15,6 +16,9 @@ interface Point {
   atMs: number;
   value: number | undefined;
 }
+
+/** Formats a measured value, and a tick of the scale. */
+type Unit = Record<'format' | 'tick', (value: number) => string>;
 
 const windowMs = 5 * 60_000;
 /** Matches the metric labels of reads over HTTP, Avro and Redis. */
@@ -91,8 +95,11 @@ const percentile99 = (traffic: Traffic, kind: 'reads' | 'writes') =>
   });
 
 export function charts(traffic: Traffic) {
-  const perSecond = (value: number) => `${digits(value)}/s`;
-  const time = (ms: number) => (ms < 1000 ? `${digits(ms)} ms` : duration(ms));
+  const perSecond = {
+    format: (value: number) => `${digits(value)}/s`,
+    tick: (value: number) => `${numberTick(value)}/s`,
+  };
+  const time = { format: (ms: number) => (ms < 1000 ? `${digits(ms)} ms` : duration(ms)), tick: durationTick };
   return h(
     'div.charts',
     chart(traffic, 'Reads', rate(traffic, 'reads'), perSecond),
@@ -103,15 +110,17 @@ export function charts(traffic: Traffic) {
   );
 }
 
-function chart(traffic: Traffic, title: string, line: Point[], format: (value: number) => string) {
+function chart(traffic: Traffic, title: string, line: Point[], { format, tick }: Unit) {
   const { pointer } = traffic;
   const known = line.flatMap(({ value }) => (value === undefined ? [] : [value]));
-  const top = roundUp(Math.max(...known, 0));
+  // Without values, the scale has only its lines.
+  const scale = valueAxis(valueTicks(known, 2), known.length > 0 ? tick : () => '');
   const firstMs = line[0]?.atMs ?? 0;
   const lastMs = line.at(-1)?.atMs ?? 0;
-  const spanMs = Math.min(windowMs, Math.max(60_000, lastMs - firstMs));
-  const x = (atMs: number) => (300 * (1 - (lastMs - atMs) / spanMs)).toFixed(1);
-  const y = (value: number) => (60 - (56 * value) / top).toFixed(1);
+  // The axis begins a whole number of minutes ago, as its label says.
+  const spanMs = Math.min(windowMs, 60_000 * Math.max(1, Math.ceil((lastMs - firstMs) / 60_000)));
+  const x = (atMs: number) => Math.max(0, 300 * (1 - (lastMs - atMs) / spanMs)).toFixed(1);
+  const y = (value: number) => scale.y(value).toFixed(1);
   const pointedMs = pointer?.title === title ? lastMs - spanMs * (1 - pointer.at) : lastMs;
   const chosen = line.reduce(
     (best, point) => (distance(point, pointedMs) < distance(best, pointedMs) ? point : best),
@@ -127,7 +136,7 @@ function chart(traffic: Traffic, title: string, line: Point[], format: (value: n
   }
   const drawn = parts.filter((part) => part.length > 0);
   const path = drawn.map((part) => `M${part.join('L')}${part.length === 1 ? 'h.1' : ''}`).join('');
-  const area = drawn.map((part) => `M${part[0]?.split(' ')[0]} 60L${part.join('L')}V60Z`).join('');
+  const area = drawn.map((part) => `M${part[0]?.split(' ')[0]} 100L${part.join('L')}V100Z`).join('');
   const most = known.length === 0 ? 'no requests' : `at most ${format(Math.max(...known))}`;
   return h(
     'figure.chart',
@@ -141,20 +150,19 @@ function chart(traffic: Traffic, title: string, line: Point[], format: (value: n
         },
         onpointerleave: () => point(traffic, undefined),
       },
+      scale.view,
       svg(
         'svg',
         {
-          viewBox: '0 0 300 61',
+          viewBox: '0 0 300 100',
           preserveAspectRatio: 'none',
           role: 'img',
           'aria-label': `${title}: ${shown} ${when}, ${most}`,
         },
-        svg('path', { class: 'grid', d: 'M0 4H300M0 32H300M0 60H300' }),
         svg('path', { class: 'area', d: area }),
         svg('path', { class: 'line', d: path }),
-        chosen && when !== 'now' && svg('path', { class: 'line', d: `M${x(chosen.atMs)} 4V60` }),
+        chosen && when !== 'now' && svg('path', { class: 'line', d: `M${x(chosen.atMs)} 0V100` }),
       ),
-      h('span.top', known.length > 0 && format(top)),
     ),
     h('div.axis', h('span', `${duration(spanMs)} ago`), h('span', when)),
   );
@@ -168,11 +176,4 @@ function point(traffic: Traffic, next: Traffic['pointer']) {
   traffic.pointer = next;
   const section = document.getElementById('traffic');
   if (section !== null) show(section, charts(traffic));
-}
-
-/** Rounds up to 1, 2 or 5 times a power of ten, so that the scale seldom changes. */
-export function roundUp(value: number) {
-  if (value === 0) return 1;
-  const power = 10 ** Math.floor(Math.log10(value));
-  return power * [1, 2, 5, 10].find((step) => step * power >= value * 0.999)!;
 }

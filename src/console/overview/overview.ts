@@ -2,6 +2,9 @@
 
 import type { Member, Swap, Table, Trouble } from '../base/api.ts';
 import { bytes, type Child, count, duration, h } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
+import { isEmptyNode } from '../welcome/first-steps.ts';
+import { type Welcome, welcomeView } from '../welcome/welcome.ts';
 import { charts, type Traffic } from './charts.ts';
 import { failureNotice, type Queries, queryState, recentOf, slowSection } from './slow-queries.ts';
 
@@ -37,9 +40,11 @@ export function stateOf(of: Condition) {
 }
 
 export function overview(
-  { tables: all, members, troubles }: { tables: Table[]; members: Member[]; troubles: Trouble[] },
-  { traffic, queries, render }: { traffic: Traffic; queries: Queries; render: () => void },
+  status: { tables: Table[]; members: Member[]; troubles: Trouble[] },
+  { traffic, queries, welcome, host }: { traffic: Traffic; queries: Queries; welcome: Welcome; host: Host },
 ) {
+  const { tables: all, members, troubles } = status;
+  const isEmpty = isEmptyNode(status);
   const tables = all.filter(({ view }) => !view);
   const views = all.flatMap(({ table, fields }) =>
     fields ? [[h('a', { href: `#/keys/${table}` }, table), fields.join(', ')]] : [],
@@ -53,7 +58,9 @@ export function overview(
     h('h1.hidden', 'Overview'),
     troubles.length > 0 && h('section', { id: 'Troubles' }, h('h2', 'Troubles'), troubles.map(troubleNotice)),
     failureNotice(queries),
-    h('section', { id: 'traffic', 'aria-label': 'Traffic of this node' }, charts(traffic)),
+    isEmpty
+      ? welcomeView(welcome, host)
+      : h('section', { id: 'traffic', 'aria-label': 'Traffic of this node' }, charts(traffic)),
     section(
       'Tables',
       ['Table', 'State', '#Keys', '#Memory', '#Queries, 5 min', '#Lag', '#Partitions', 'Format'],
@@ -103,7 +110,7 @@ export function overview(
       ),
     ),
     views.length > 0 && section('Views', ['View', 'Fields'], views),
-    slowSection(queries, self?.lastSeen ?? Date.now(), render),
+    slowSection(queries, self?.lastSeen ?? Date.now(), host.render),
     ...tables.map(({ table, swap }) => swap && swapSection(table, swap, self?.id)),
     section(
       'Nodes',
@@ -115,7 +122,9 @@ export function overview(
         lastResponse(state, lastSeen, Number(self?.lastSeen)),
       ]),
     ),
-    members.length === 1 && h('p.hint', 'This is the only node. To start another one on this machine: ', command),
+    members.length === 1 &&
+      !isEmpty &&
+      h('p.hint', 'This is the only node. To start another one on this machine: ', command),
   ];
 }
 

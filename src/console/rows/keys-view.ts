@@ -4,7 +4,7 @@ import { addressOf, unfiltered } from '../base/address.ts';
 import { keyParameter, keyText, type Table } from '../base/api.ts';
 import { button, type Child, count, h, rowCount } from '../base/dom.ts';
 import { beginsWith, may, mayReadLog, maySql, noRightNote } from '../base/rights.ts';
-import { curlView } from '../base/terminal.ts';
+import { emptyTableHelp } from '../welcome/welcome.ts';
 import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.ts';
 import { cardId, cardList, toggledColumns } from './cards/cards.ts';
 import { columnChooser } from './chooser.ts';
@@ -266,10 +266,7 @@ function emptyList(page: KeysPage, shown: Table) {
     const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;
     return h('div.empty', h('p', `The table “${table}” has no keys.`), h('p.why', why));
   }
-  if (!may(shown, 'write', 'city')) return h('p.empty', `The table “${table}” has no keys yet.`);
-  return h(
-    'div.empty',
-    h('p', `The table “${table}” has no keys yet. Create one here, or in a terminal:`),
-    curlView(page.host, { method: 'PUT', path: `/rpc?table=${table}&key=city&value=Sevilla` }),
-  );
+  // `bitacora explore` never writes, so it needs no help with that.
+  const help = !page.host.explore() && emptyTableHelp(page.host, shown, () => begin(page.panel, 'new'));
+  return h('div.empty', h('p', `The table “${table}” has no keys yet.`), help);
 }

@@ -1,11 +1,9 @@
 // Draws a chart for each column of numbers in a result: lines over time, or bars for categories.
 
+import { durationTick, numberTick, timeAxis, valueAxis, valueTicks } from '../base/axes.ts';
 import { h, show, svg } from '../base/dom.ts';
 import { timeOf, utc, type Zone } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
-import { roundUp } from '../overview/charts.ts';
-import { tickText } from '../rows/timeline/plot.ts';
-import { edgesOf, stepFor } from '../rows/timeline/time-counts.ts';
 import { hasZone, isNumber, isTime, type Result } from './requests.ts';
 
 interface Point {
@@ -44,7 +42,11 @@ export function chartView({ columns, rows, isWhole }: Result, pageZone: Zone) {
       return { ms: Number(moment?.ms) + 1000 * Number(moment?.fraction), label, json, value };
     });
     const title = `${name} by ${axes.map((column) => column.name).join(' and ')}`;
-    return h('figure.chart', h('figcaption', title), time ? linesView(title, points, zone) : barsView(points));
+    return h(
+      'figure.chart',
+      h('figcaption', title),
+      time ? linesView(title, points, zone, tickFormat(name)) : barsView(points),
+    );
   });
   const notes = [
     !isWhole && 'The charts have only the rows that are shown.',
@@ -53,19 +55,25 @@ export function chartView({ columns, rows, isWhole }: Result, pageZone: Zone) {
   return h('div', { id: 'figures' }, h('div.charts', figures), h('p.hint', notes.filter(Boolean).join(' ')));
 }
 
+/** Returns the format of a column's ticks, with the unit that ends its name. Decimal units keep the ticks round. */
+export function tickFormat(name: string) {
+  if (/(^|_)ms$|[a-z]Ms$/.test(name)) return durationTick;
+  if (!/bytes$/i.test(name)) return numberTick;
+  return (bytes: number) => {
+    const power = Math.max(0, Math.min(5, Math.floor(Math.log10(Math.abs(bytes)) / 3)));
+    return `${numberTick(bytes / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB', 'PB'][power]}`;
+  };
+}
+
 function textOf(json = 'null') {
   return json.startsWith('"') ? String(JSON.parse(json)).slice(0, 200) : json;
 }
 
-/** Returns a range that includes zero and all values. */
-function rangeOf(points: Point[]) {
-  const values = points.map(({ value }) => value).filter(Number.isFinite);
-  return { low: Math.min(0, ...values), high: Math.max(0, ...values) };
-}
-
 function barsView(points: Point[]) {
   const shown = points.slice(0, barsMax);
-  const { low, high } = rangeOf(shown);
+  const values = shown.map(({ value }) => value).filter(Number.isFinite);
+  const low = Math.min(0, ...values);
+  const high = Math.max(0, ...values);
   const share = (value: number) => `${Number.isFinite(value) ? (100 * value) / (high - low || 1) : 0}%`;
   const bars = shown.map(({ label, json, value }) => {
     const bar = { x: share(Math.min(0, value) - low), width: share(Math.abs(value)), height: '100%', rx: 4 };
@@ -78,23 +86,21 @@ function barsView(points: Point[]) {
   return [h('ul.bars', bars), h('p.hint', points.length > barsMax && `The first ${barsMax} rows.`)];
 }
 
-function linesView(title: string, all: Point[], zone: Zone) {
+function linesView(title: string, all: Point[], zone: Zone, tick: (value: number) => string) {
   const known = all.filter(({ ms, value }) => Number.isFinite(ms + value)).sort((a, b) => a.ms - b.ms);
   const peak = (name: string) => Math.max(...known.map(({ label, value }) => (label === name ? Math.abs(value) : 0)));
   const peaks = new Map([...new Set(known.map(({ label }) => label))].map((label) => [label, peak(label)]));
   const labels = [...peaks.keys()].sort((a, b) => Number(peaks.get(b)) - Number(peaks.get(a))).slice(0, linesMax);
   const points = known.filter(({ label }) => labels.includes(label));
   if (points.length === 0) return [h('p.hint', 'No row has a time and a number.')];
-  const first = Number(points[0]?.ms);
-  const last = Number(points.at(-1)?.ms);
-  const span = first === last ? { from: first - 1000, to: last + 1000 } : { from: first, to: last };
-  const { low, high } = rangeOf(points);
-  const bottom = low < 0 ? -roundUp(-low) : 0;
-  const top = high > 0 || low === 0 ? roundUp(high) : 0;
-  const x = (ms: number) => (100 * (ms - span.from)) / (span.to - span.from);
-  const y = (value: number) => (100 * (top - value)) / (top - bottom);
-  const step = stepFor(span, 5);
-  const ticks = edgesOf(span, step, zone).filter((ms) => ms >= span.from && x(ms) < 97);
+  const times = points.map(({ ms }) => ms);
+  const first = Number(times[0]);
+  const last = Number(times.at(-1));
+  // The axis has no ticks within a second, so a shorter span is widened.
+  const moments = last - first < 2000 ? [first - 1000, last + 1000] : times;
+  const x = (ms: number) => (100 * (ms - Number(moments[0]))) / (Number(moments.at(-1)) - Number(moments[0]));
+  const numbers = points.map(({ value }) => value);
+  const { y, view: scale } = valueAxis(valueTicks(numbers, 5, numbers.every(Number.isInteger)), tick);
   const color = (label: string) => `var(--${peaks.size > 1 ? `hue${labels.indexOf(label)}` : 'all'})`;
   const paths = labels.flatMap((label) => {
     const places = points.filter((point) => point.label === label).map(({ ms, value }) => `${x(ms)} ${y(value)}`);
@@ -121,9 +127,7 @@ function linesView(title: string, all: Point[], zone: Zone) {
       h('div.tip', { style: side }, h('div.muted', zone.text(ms)), values),
     );
   };
-  const grid = `M0 0H100M0 50H100M0 100H100${ticks.map((ms) => `M${x(ms)} 0V103`).join('')}`;
   const picture = { viewBox: '0 0 100 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': title };
-  const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
   const notes = [
     peaks.size > linesMax && `The ${linesMax} highest of ${peaks.size} lines.`,
     known.length < all.length && 'Rows without a time or a number are left out.',
@@ -132,15 +136,9 @@ function linesView(title: string, all: Point[], zone: Zone) {
     h(
       'div.plot',
       { onpointermove, onpointerleave: ({ currentTarget }) => show(currentTarget.lastElementChild!) },
-      svg('svg', picture, svg('path', { class: 'grid', d: grid }), ...paths),
-      h(
-        'div.scale',
-        [top, (top + bottom) / 2, bottom].map((value) => h('span', short.format(value))),
-      ),
-      h(
-        'div.ticks',
-        ticks.map((ms) => h('span', { style: `left:${x(ms)}%` }, tickText(ms, step, zone))),
-      ),
+      scale,
+      timeAxis(moments, zone),
+      svg('svg', picture, ...paths),
       h('div'),
     ),
     labels.join() !== '' &&

@@ -20,6 +20,7 @@ import {
   readTables,
   sqlName,
 } from './requests.ts';
+import { suggestions, tableToSuggest } from './suggest.ts';
 import { type Translation, translations } from './translate.ts';
 
 const shownLimits = { rows: 1_000, cells: 20_000, characters: 5_000_000 };
@@ -46,8 +47,10 @@ export class SqlPage {
   // The SQL in the editor.
   text = '';
   sought = '';
-  /** The statements from "Open in SQL" that the user can choose. */
+  /** The statements that the user can choose: suggestions, or those from "Open in SQL". */
   offers: Translation[] = [];
+  /** The statement that the page has put into the editor unasked. The URL omits it until the user runs or changes it. */
+  suggested = '';
 
   tables: string[] | Error | undefined;
   /** The columns of the tables that are unfolded. They are undefined while they load. */
@@ -70,11 +73,30 @@ export class SqlPage {
     void orProblem(readTables()).then((tables) => {
       this.tables = tables;
       this.host.render();
+      if (place.sql + place.table === '' && Array.isArray(tables)) void this.suggest(tables);
     });
     if (place.sql !== '') {
+      this.suggested = '';
       if (keyText(place.sql) !== this.text) this.begin(keyText(place.sql));
-    } else if (place.table === '') this.remember();
-    else void this.translate(place);
+    } else if (place.table !== '') void this.translate(place);
+    else if (this.text !== this.suggested) this.remember();
+  }
+
+  /** Offers statements for the present tables, unless the editor has one that the user has written or asked for. */
+  async suggest(names: string[]) {
+    const { hash } = location;
+    const isFree = () => location.hash === hash && (this.text === '' || this.text === this.suggested);
+    const table = tableToSuggest(names, this.host.tables());
+    if (table === undefined || !isFree()) return;
+    const columns = table.isSmall ? await readColumns(table.name).catch(() => []) : [];
+    if (!isFree()) return;
+    this.offers = suggestions(table.name, columns);
+    // A user who has entered the editor is about to type.
+    if (document.activeElement !== editor()) {
+      this.suggested = this.offers[0]!.sql;
+      this.setText(this.suggested);
+    }
+    this.host.render();
   }
 
   begin(text: string) {
@@ -122,6 +144,7 @@ export class SqlPage {
   /** Puts the statement into the URL, where "Share" and a reload find it. */
   remember() {
     if (!location.hash.startsWith('#/sql')) return;
+    this.suggested = '';
     const sql = encodeURIComponent(this.text.replace(/\p{Surrogate}/gu, '\ufffd'));
     const zone = encodeURIComponent(this.host.zone.name);
     history.replaceState(null, '', addressOf('sql', { table: '', sql, zone }));
@@ -228,7 +251,7 @@ export class SqlPage {
     const work = h(
       'section',
       { id: 'work', 'aria-label': 'Statement and result' },
-      offers.length > 1 && h('div.forms', { role: 'group', 'aria-label': 'Statements for the view' }, offers),
+      offers.length > 1 && h('div.forms', { role: 'group', 'aria-label': 'Suggested statements' }, offers),
       h('textarea', { ...props, oninput, onchange: () => this.remember() }, this.text),
       h(
         'div.actions',

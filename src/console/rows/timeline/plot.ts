@@ -1,9 +1,9 @@
 // Draws the bars of a histogram. Dragging in it selects a time range.
 
+import { timeAxis, valueAxis, valueTicks } from '../../base/axes.ts';
 import { type Child, count, h, part, show, svg } from '../../base/dom.ts';
-import { dayMs, type Zone } from '../../base/time.ts';
 import { valueLabel } from '../cards/cards.ts';
-import { type Bar, edgesOf, type Span, type Step, stepFor } from './time-counts.ts';
+import type { Bar, Span } from './time-counts.ts';
 import { spanText } from './time-picker.ts';
 import type { Chart, Timeline } from './timeline.ts';
 
@@ -12,15 +12,11 @@ type Plotted = Pick<Chart, 'bars' | 'series' | 'range' | 'zone'>;
 interface PlotOptions {
   /** Keeps the user's selection between redraws. */
   pointer: Pick<Timeline, 'cursor' | 'anchor'>;
-  /** Whether the plot shares the page's width. */
-  isNarrow: boolean;
   countText: (count: number) => string;
   onChoose: (span: Span) => unknown;
   /** Draws over the bars. `share` converts a time to a percentage of the width. */
   shade?: (share: (ms: number) => number) => Child;
 }
-
-const dayFormat = new Intl.DateTimeFormat('en-US', { timeZone: 'UTC', month: 'short', day: 'numeric' });
 
 /** Splits a bar's row count by color. */
 export function partsOf({ series }: Plotted, { rows, parts }: Pick<Bar, 'rows' | 'parts'>) {
@@ -45,16 +41,12 @@ export function entry({ series: all }: Plotted, { json, color, rows }: ReturnTyp
   ];
 }
 
-export function plot(chart: Plotted, { pointer: own, isNarrow, countText, onChoose, shade }: PlotOptions) {
+export function plot(chart: Plotted, { pointer: own, countText, onChoose, shade }: PlotOptions) {
   const { bars, range, zone } = chart;
   const span = spanOf(bars);
   const share = (ms: number) => (100 * (ms - span.from)) / (span.to - span.from);
   const heights = bars.map((bar) => partsOf(chart, bar).reduce((sum, { rows }) => sum + rows, 0));
-  const most = Math.max(1, ...heights);
-  const power = 10 ** Math.floor(Math.log10(most));
-  const top = Number(
-    [1.2, 1.6, 2, 3, 4, 6, 8, 10].map((round) => round * power).find((round) => round >= most && round % 2 === 0),
-  );
+  const scale = valueAxis(valueTicks(heights, 4, true));
   const rects = bars.flatMap((bar) => {
     const width = share(bar.to) - share(bar.from);
     const gap = Math.min(0.15 * width, 0.3);
@@ -62,13 +54,11 @@ export function plot(chart: Plotted, { pointer: own, isNarrow, countText, onChoo
     return partsOf(chart, bar).flatMap(({ color, rows }) => {
       if (rows === 0) return [];
       // The minimum height keeps one error visible among thousands of other rows.
-      const height = Math.max(2, (100 * rows) / top);
+      const height = Math.max(2, 100 - scale.y(rows));
       y -= height;
       return svg('rect', { fill: `var(--${color})`, x: share(bar.from) + gap / 2, width: width - gap, y, height });
     });
   });
-  const tickStep = stepFor(span, innerWidth > 900 && !isNarrow ? 12 : 6);
-  const ticks = edgesOf(span, tickStep, zone).filter((ms) => ms >= span.from && share(ms) < 97);
 
   const chosen = () => {
     const ends = [own.cursor, own.anchor ?? own.cursor].map(Number);
@@ -162,32 +152,14 @@ export function plot(chart: Plotted, { pointer: own, isNarrow, countText, onChoo
       onpointerleave: () => point(undefined),
       onblur: () => point(undefined),
     },
-    svg(
-      'svg',
-      { viewBox: '0 0 100 100', preserveAspectRatio: 'none' },
-      svg('path', { d: `M0 0H100M0 50H100${ticks.map((ms) => `M${share(ms)} 0V104`).join('')}` }),
-      ...rects,
-    ),
+    scale.view,
+    timeAxis([span.from, ...bars.map(({ to }) => to)], zone),
+    svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none' }, ...rects),
     shade?.(share),
-    h(
-      'div.scale',
-      [top, top / 2, 0].map((rows) => h('span', rows.toLocaleString('en', { notation: 'compact' }))),
-    ),
-    h(
-      'div.ticks',
-      ticks.map((ms) => h('span', { style: `left:${share(ms)}%` }, tickText(ms, tickStep, zone))),
-    ),
     h('div', { id: 'pointed' }, pointed()),
   );
 }
 
 function spanOf(bars: Bar[]) {
   return { from: Number(bars[0]?.from), to: Number(bars.at(-1)?.to) };
-}
-
-export function tickText(ms: number, { unit, ms: stepMs }: Step, zone: Zone) {
-  const [date = '', time = ''] = zone.parts(ms);
-  if (unit === 'y' || unit === 'mo') return date.slice(0, unit === 'y' ? 4 : 7);
-  if (stepMs >= dayMs || time === '00:00:00') return dayFormat.format(zone.wall(ms));
-  return unit === 's' ? time : time.slice(0, 5);
 }

@@ -32,34 +32,7 @@ export interface Extent {
   zone: Zone;
 }
 
-const stepTexts = [
-  '1s',
-  '5s',
-  '15s',
-  '30s',
-  '1m',
-  '5m',
-  '15m',
-  '30m',
-  '1h',
-  '3h',
-  '6h',
-  '12h',
-  '1d',
-  '1w',
-  '1mo',
-  '3mo',
-  '1y',
-  '5y',
-  '25y',
-  '100y',
-  '1000y',
-];
-const steps = stepTexts.map((text) => {
-  const amount = Number.parseInt(text, 10);
-  const unit = text.replace(/\d+/, '');
-  return { amount, unit, text, ms: amount * Number(unitMs[unit]) };
-});
+const steps = stepsOf('1s 5s 15s 30s 1m 5m 15m 30m 1h 3h 6h 12h 1d 1w 1mo 3mo 1y 5y 25y 100y 1000y');
 export const groupsMax = 10_000;
 const chosenBarsMax = 400;
 /**
@@ -67,6 +40,15 @@ const chosenBarsMax = 400;
  * all.
  */
 export const outliers = { gapMs: 90 * dayMs, share: 0.05 };
+
+/** @param texts such as "15m 1h" */
+export function stepsOf(texts: string): Step[] {
+  return texts.split(' ').map((text) => {
+    const amount = Number.parseInt(text, 10);
+    const unit = text.replace(/\d+/, '');
+    return { amount, unit, text, ms: amount * Number(unitMs[unit]) };
+  });
+}
 
 /** Returns the shortest step that makes at most about `most` ranges. */
 export function stepFor({ from, to }: Span, most: number): Step {

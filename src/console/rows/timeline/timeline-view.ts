@@ -82,7 +82,6 @@ export function timelineView(page: KeysPage) {
     chart
       ? plot(chart, {
           pointer: timeline,
-          isNarrow: place.key !== '',
           countText: rowCount,
           onChoose: (span) => isOutdated(page) || showSpan(page, field, span),
           shade: (share) => shadeView(page, share),

@@ -1,0 +1,166 @@
+import { expect } from 'chai';
+import type { Browser, Page } from 'playwright-core';
+import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
+import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { createTopic, produceRaw } from '../support/kafka/topics.ts';
+import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
+import { outputOf } from '../support/nodes/cli-process.ts';
+import { ConfiguredNodes, type TablesInFile } from '../support/nodes/configured-nodes.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+
+describe(`a newcomer's first steps in the console, on ${kafkaName}`, function () {
+  this.timeout(120_000);
+  const errors: string[] = [];
+  let kafka: OwnKafka;
+  let nodes: ConfiguredNodes<InProcessNode>;
+  let browser: Browser;
+  let page: Page;
+
+  before(async function () {
+    kafka = await ownKafka(this);
+    browser = await orSkip(this, startBrowser({ hosts: [] }));
+  });
+  beforeEach(async () => {
+    nodes = new ConfiguredNodes(kafka, InProcessNode);
+    page = await browser.newPage();
+    page.on('pageerror', ({ message }) => errors.push(message));
+  });
+  afterEach(async () => {
+    await page.close();
+    await nodes.stop();
+    expect(errors.splice(0)).to.deep.equal([]);
+  });
+  after(async () => {
+    await browser?.close();
+    await kafka?.stop();
+  });
+
+  const start = async (tables: TablesInFile, environment = {}) => (await nodes.start(tables, environment)).ready();
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const link = (name: string) => page.getByRole('link', { name, exact: true });
+  const welcome = () => page.getByRole('region', { name: 'Welcome to bitacora' });
+
+  it('writes a first key from the welcome, which then gives way to the charts', async () => {
+    const node = await start({ first: { valueFormat: 'json' } });
+    await page.goto(node.url);
+    await welcome().getByText('npx bitacora demo').waitFor();
+    expect(await page.locator('.chart').or(page.getByText('the only node')).count()).to.equal(0);
+    await expectAccessible(page);
+    await page.getByLabel('Key', { exact: true }).fill('a & b');
+    await page.getByLabel('Value').fill('{');
+    await button('Write').click();
+    await welcome().getByRole('alert').waitFor();
+    await page.getByLabel('Value').fill('{"name":"Cádiz"}');
+    await button('Write').click();
+    await page.getByRole('region', { name: 'Chosen key' }).getByText('"Cádiz"').waitFor();
+    await link('Overview').click();
+    await page.getByRole('img', { name: 'Reads: ' }).waitFor();
+    expect(await welcome().count()).to.equal(0);
+  });
+
+  it('gives a command that loads the chosen table of this node, also on the empty Keys page', async () => {
+    const node = await start({ one: {}, two: {} });
+    const command = () => page.locator('pre', { hasText: 'bitacora load' }).textContent();
+    await page.goto(node.url);
+    await page.getByLabel('Table to fill').selectOption('two');
+    const shown = await command();
+    await link('two').click();
+    await button('Write the first key').click();
+    await page.getByRole('heading', { name: 'New key' }).waitFor();
+    await button('Cancel').click();
+    expect(await command()).to.equal(shown);
+    await expectAccessible(page);
+    expect(await outputOf(kafka, shown!.split(' ').slice(2))).to.include('Wrote 4 rows to table "two"');
+    await page.getByText('Brass compass').waitFor();
+  });
+
+  it('offers no write to a token that may only read', async () => {
+    const access = new AccessFile({ bo: ['read'] });
+    try {
+      const node = await start({ guarded: {} }, { ACCESS_FILE: access.path });
+      const login = JSON.stringify({ name: 'bo', token: tokenOf('bo') });
+      await page.addInitScript(`sessionStorage.setItem('bitacora-login', ${JSON.stringify(login)})`);
+      await page.goto(node.url);
+      await welcome().getByText('Your token may not write').waitFor();
+      expect(await welcome().locator('.way h2').allTextContents()).to.deep.equal([
+        'Start the demo',
+        'Explore your Kafka',
+      ]);
+    } finally {
+      access.remove();
+    }
+  });
+
+  describe('with a week of rows', () => {
+    const tables = { blank: {}, 'shop.orders': { valueFormat: 'json', types: { placedAt: 'time' } } };
+    const editor = () => page.getByRole('textbox', { name: 'Statement' });
+
+    before(async () => {
+      const rows = Array.from({ length: 168 }, (_, i) => ({
+        placedAt: new Date(Date.UTC(2026, 11, 20, 23 + i)).toISOString(),
+        status: i % 3 === 0 ? 'open' : 'paid',
+        order: i - 45,
+      }));
+      await createTopic(kafka, 'shop.orders', { config: { 'cleanup.policy': 'compact' } });
+      await produceRaw(
+        kafka,
+        'shop.orders',
+        rows.map((row, i) => ({ key: `k${i}`, value: JSON.stringify(row) })),
+      );
+    });
+
+    it("suggests statements that run, but runs none unasked, and keeps the user's text", async () => {
+      const node = await start(tables);
+      const posts: string[] = [];
+      page.on('request', (request) => request.method() === 'POST' && posts.push(request.url()));
+      await page.goto(`${node.url}/#/sql`);
+      await button('First rows').waitFor();
+      expect(await editor().inputValue()).to.equal(
+        'select _key, "placedAt", status, "order"\nfrom "shop.orders"\nlimit 100',
+      );
+      expect([posts, page.url().includes('select')]).to.deep.equal([[], false]);
+      for (const [title, rows] of Object.entries({ 'First rows': 100, 'Count by status': 2, 'Count per hour': 168 })) {
+        await button(title).click();
+        await button('Run').click();
+        await page.getByText(`${rows} rows`, { exact: true }).waitFor();
+      }
+      await editor().fill('select 1');
+      await link('Overview').click();
+      await link('SQL').click();
+      await page.waitForURL(/sql=select%201/);
+      await button('Run').click();
+      await page.getByText('1 row', { exact: true }).waitFor();
+      expect(await editor().inputValue()).to.equal('select 1');
+    });
+
+    it('names the days in the histogram and in a chart of SQL, without overlaps at any width', async () => {
+      const node = await start(tables);
+      const expectDays = async () => {
+        await page.locator('.ticks').waitFor();
+        for (const [width, daysMin] of [
+          [1280, 7],
+          [700, 7],
+          [360, 3],
+        ] as const) {
+          await page.setViewportSize({ width, height: 800 });
+          const labels = await page.locator('.ticks span:visible').evaluateAll((all) =>
+            all.map((each) => {
+              const { left, right } = each.getBoundingClientRect();
+              return { text: String(each.textContent), left, right };
+            }),
+          );
+          expect(labels.filter(({ text }) => /^Dec \d\d$/.test(text)).length).to.be.at.least(daysMin);
+          expect(labels.filter(({ left }, at) => left < (labels[at - 1]?.right ?? 0))).to.deep.equal([]);
+        }
+      };
+      await page.goto(`${node.url}/#/keys/shop.orders?zone=Europe%2FMadrid&every=1h`);
+      await expectDays();
+      expect(await page.locator('.scale span').allTextContents()).to.deep.equal(['0', '1']);
+      await page.goto(`${node.url}/#/sql/?sql=${encodeURIComponent('select "placedAt", "order" from "shop.orders"')}`);
+      await button('Run').click();
+      await expectDays();
+      expect(await page.locator('.scale span').allTextContents()).to.deep.equal(['-50', '0', '50', '100', '150']);
+    });
+  });
+});
