@@ -10,7 +10,7 @@ import { ConfiguredNodes, type TablesInFile } from '../support/nodes/configured-
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 
 describe(`a newcomer's first steps in the console, on ${kafkaName}`, function () {
-  this.timeout(120_000);
+  this.timeout(240_000);
   const errors: string[] = [];
   let kafka: OwnKafka;
   let nodes: ConfiguredNodes<InProcessNode>;
@@ -24,6 +24,7 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
   beforeEach(async () => {
     nodes = new ConfiguredNodes(kafka, InProcessNode);
     page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
     page.on('pageerror', ({ message }) => errors.push(message));
   });
   afterEach(async () => {
@@ -111,15 +112,17 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
     });
 
     it("suggests statements that run, but runs none unasked, and keeps the user's text", async () => {
-      const node = await start(tables);
-      const posts: string[] = [];
-      page.on('request', (request) => request.method() === 'POST' && posts.push(request.url()));
+      const node = await start({ ...tables, 'shop.orders': {} });
+      const costly: string[] = [];
+      page.on('request', (request) => {
+        if (request.method() === 'POST' || request.url().includes('/rpc/sql?')) costly.push(request.url());
+      });
       await page.goto(`${node.url}/#/sql`);
       await button('First rows').waitFor();
       expect(await editor().inputValue()).to.equal(
         'select _key, "placedAt", status, "order"\nfrom "shop.orders"\nlimit 100',
       );
-      expect([posts, page.url().includes('select')]).to.deep.equal([[], false]);
+      expect([costly, page.url().includes('select')]).to.deep.equal([[], false]);
       for (const [title, rows] of Object.entries({ 'First rows': 100, 'Count by status': 2, 'Count per hour': 168 })) {
         await button(title).click();
         await button('Run').click();

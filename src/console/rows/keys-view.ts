@@ -254,11 +254,14 @@ function emptyList(page: KeysPage, shown: Table) {
   const hidden = hiddenNote(shown);
   if (hidden) return h('p.empty', hidden);
   if (shown.view && prefix === '') return h('p.empty', `The view “${table}” has no rows.`);
+  // `bitacora explore` never writes, so it needs no help with that.
+  const help = !page.host.explore() && emptyTableHelp(page.host, shown, () => begin(page.panel, 'new'));
   if (page.isRecords) {
     return h(
       'div.empty',
       h('p', `The table “${table}” has no records.`),
       h('p', completeNote(completeSince, page.host.zone)),
+      help,
     );
   }
   if (prefix !== '') return h('div.empty', h('p', `No key begins with “${keyText(prefix)}”.`), historyNote(page));
@@ -266,7 +269,5 @@ function emptyList(page: KeysPage, shown: Table) {
     const why = `The node has skipped ${skipped.summary}. ${skipped.advice}`;
     return h('div.empty', h('p', `The table “${table}” has no keys.`), h('p.why', why));
   }
-  // `bitacora explore` never writes, so it needs no help with that.
-  const help = !page.host.explore() && emptyTableHelp(page.host, shown, () => begin(page.panel, 'new'));
   return h('div.empty', h('p', `The table “${table}” has no keys yet.`), help);
 }

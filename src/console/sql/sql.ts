@@ -20,7 +20,7 @@ import {
   readTables,
   sqlName,
 } from './requests.ts';
-import { suggestions, tableToSuggest } from './suggest.ts';
+import { readSample, suggestions, tableToSuggest } from './suggest.ts';
 import { type Translation, translations } from './translate.ts';
 
 const shownLimits = { rows: 1_000, cells: 20_000, characters: 5_000_000 };
@@ -86,11 +86,12 @@ export class SqlPage {
   async suggest(names: string[]) {
     const { hash } = location;
     const isFree = () => location.hash === hash && (this.text === '' || this.text === this.suggested);
-    const table = tableToSuggest(names, this.host.tables());
-    if (table === undefined || !isFree()) return;
-    const columns = table.isSmall ? await readColumns(table.name).catch(() => []) : [];
+    const name = tableToSuggest(names, this.host.tables());
+    if (name === undefined || !isFree()) return;
+    const table = this.host.tables().find((each) => each.table === name);
+    const rows = await readSample(table);
     if (!isFree()) return;
-    this.offers = suggestions(table.name, columns);
+    this.offers = suggestions(name, table, rows);
     // A user who has entered the editor is about to type.
     if (document.activeElement !== editor()) {
       this.suggested = this.offers[0]!.sql;

@@ -31,7 +31,7 @@ export function isEmptyNode({
 
 /** Says why the client cannot write to the table, if it cannot. */
 export function whyNoWrites(table: Table) {
-  const fromKafka = `Rows appear when a producer writes to the topic “${table.topic ?? table.table}”.`;
+  const fromKafka = 'Rows appear when a producer writes to its topic.';
   if (table.rows === 'records') return `“${table.table}” is a table of records, which takes no writes. ${fromKafka}`;
   if (table.readOnly) return `The table “${table.table}” is read-only. ${fromKafka}`;
   return may(table, 'write') ? undefined : `Your token may not write to the table “${table.table}”. ${fromKafka}`;

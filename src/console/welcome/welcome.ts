@@ -35,7 +35,8 @@ export function welcomeView(own: Welcome, host: Host) {
     'section',
     { id: 'welcome', 'aria-labelledby': 'welcome-title' },
     h('h2', { id: 'welcome-title' }, 'Welcome to bitacora'),
-    h('p.muted', `This node is ready, and ${subject} no rows yet. `, !table && whyNoWrites(tables[0]!)),
+    h('p', `This node is ready, and ${subject} no rows yet. `, !table && whyNoWrites(tables[0]!)),
+    whereToRun(),
     writable.length > 1 && h('label.target', 'Table to fill', h('select', { onchange }, options)),
     h(
       'div.ways',
@@ -52,7 +53,6 @@ export function welcomeView(own: Welcome, host: Host) {
         commandView('npx bitacora explore kafka-1:9092', 'explores a Kafka'),
       ),
     ),
-    whereToRun(),
   );
 }
 
@@ -88,7 +88,7 @@ function loadWay(host: Host, table: Table) {
       'Load a file',
       h(
         'p',
-        'Each row of a CSV or JSON file becomes a key. This one has four products.',
+        'Each row of the file becomes a JSON value. This example has four products.',
         login() && [' First set ', h('code', 'BITACORA_TOKEN'), ' to your token.'],
       ),
       commandView(command, 'loads a file'),
@@ -165,6 +165,8 @@ function whereToRun() {
     'p.hint',
     'Run the commands in another terminal, in your clone of bitacora. Elsewhere, ',
     h('code', 'npx'),
-    ' would fetch another project of that name; if you have installed bitacora, leave it out.',
+    ' would fetch another project of that name. If you have installed bitacora, omit ',
+    h('code', 'npx'),
+    '.',
   );
 }

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { Member, Table, Trouble } from '../../../src/console/base/api.ts';
 import { suggestions, tableToSuggest } from '../../../src/console/sql/suggest.ts';
 import { isEmptyNode, loadCommand, sampleOf } from '../../../src/console/welcome/first-steps.ts';
-import { plainTable } from './samples.ts';
+import { plainTable, rowOf } from './samples.ts';
 
 const empty: Table = { ...plainTable, keys: 0 };
 
@@ -52,15 +52,31 @@ describe("the console's welcome", () => {
 });
 
 describe("the console's suggestions of SQL", () => {
-  it('prefer a table with rows, and read the columns only of a small one that is open', () => {
-    const known = [empty, { ...empty, table: 'small', keys: 5 }, { ...empty, table: 'large', keys: 1e6 }];
-    expect(tableToSuggest(['t', 'small'], known)).to.include({ name: 'small', isSmall: true });
-    expect(tableToSuggest(['t', 'large'], known)).to.include({ name: 'large', isSmall: false });
-    expect(tableToSuggest(['_schemas', 'closed'], known)).to.include({ name: 'closed', isSmall: false });
+  const statements = (table: Table, ...values: object[]) => {
+    const rows = values.map((value) => rowOf({ key: 'k', valueJson: JSON.stringify(value) }, 'json'));
+    return suggestions('a.b', table, rows).map(({ sql }) => sql.split('\n')[0]);
+  };
+
+  it('prefer a table with rows, and then a topic that is not internal', () => {
+    const known = [empty, { ...empty, table: 'filled', keys: 5 }];
+    expect(tableToSuggest(['t', 'closed', 'filled'], known)).to.equal('filled');
+    expect(tableToSuggest(['_schemas', 't', 'closed'], known)).to.equal('closed');
     expect(tableToSuggest([], known)).to.equal(undefined);
   });
 
-  it('name no column that is not known to exist', () => {
-    expect(suggestions('a.b', []).map(({ sql }) => sql)).to.deep.equal(['select *\nfrom "a.b"\nlimit 100']);
+  it('name no column that SQL may lack', () => {
+    expect(statements(empty)).to.deep.equal(['select *']);
+    const value = { xmin: 1, _key: 2, ['a'.repeat(64)]: 3, none: null, 'a "b"': 4 };
+    expect(statements({ ...plainTable, view: true }, value)).to.deep.equal(['select "a ""b"""']);
+  });
+
+  it('count by a text that repeats, and by a time of the rows or else of the records', () => {
+    const rows = ['x', 'y'].map((id) => ({ id, on: '2026-12-24', shop: 'Vigo' }));
+    expect(statements(plainTable, ...rows).slice(1)).to.deep.equal([
+      'select shop, count(*)',
+      `select date_trunc('day', "on"::timestamptz) as day, count(*)`,
+    ]);
+    expect(statements({ ...plainTable, types: { n: 'epoch_s' } }, { n: 1 })[1]).to.include("date_trunc('hour', n)");
+    expect(statements(plainTable, { n: 1 })[1]).to.include("date_trunc('hour', _timestamp)");
   });
 });
