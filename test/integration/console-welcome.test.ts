@@ -140,7 +140,7 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
     it('names the days in the histogram and in a chart of SQL, without overlaps at any width', async () => {
       const node = await start(tables);
       const expectDays = async () => {
-        await page.locator('.ticks').waitFor();
+        await page.locator('.ticks span:visible').first().waitFor();
         for (const [width, daysMin] of [
           [1280, 7],
           [700, 7],

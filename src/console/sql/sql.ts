@@ -49,7 +49,7 @@ export class SqlPage {
   sought = '';
   /** The statements that the user can choose: suggestions, or those from "Open in SQL". */
   offers: Translation[] = [];
-  /** The statement that the page has put into the editor unasked. The URL omits it until the user runs or changes it. */
+  /** The statement that the page has suggested in the editor. The URL omits it until the user runs or changes it. */
   suggested = '';
 
   tables: string[] | Error | undefined;
