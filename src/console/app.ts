@@ -295,7 +295,8 @@ function render(withMain = true) {
   } else if (!self && status.tables.length === 0) {
     show(part('main'), h('h1.hidden', 'No tables'), h('p.empty', withoutRights));
   } else {
-    show(part('main'), pageView() ?? overview(status, { traffic: app.traffic, queries, welcome, host: app.host }));
+    const parts = { traffic: app.traffic, queries, welcome, host: app.host, isDemo: app.demo?.tour !== undefined };
+    show(part('main'), pageView() ?? overview(status, parts));
   }
 }
 

@@ -39,9 +39,18 @@ export function stateOf(of: Condition) {
   return h('span', { class: `state ${color}` }, text);
 }
 
+interface OverviewParts {
+  traffic: Traffic;
+  queries: Queries;
+  welcome: Welcome;
+  host: Host;
+  /** Whether the node is that of `bitacora demo`, which no other node can join. */
+  isDemo: boolean;
+}
+
 export function overview(
   status: { tables: Table[]; members: Member[]; troubles: Trouble[] },
-  { traffic, queries, welcome, host }: { traffic: Traffic; queries: Queries; welcome: Welcome; host: Host },
+  { traffic, queries, welcome, host, isDemo }: OverviewParts,
 ) {
   const { tables: all, members, troubles } = status;
   const isEmpty = isEmptyNode(status);
@@ -124,6 +133,7 @@ export function overview(
     ),
     members.length === 1 &&
       !isEmpty &&
+      !isDemo &&
       h('p.hint', 'This is the only node. To start another one on this machine: ', command),
   ];
 }

@@ -44,7 +44,7 @@ export function welcomeView(own: Welcome, host: Host) {
       table && loadWay(host, table),
       way(
         'Start the demo',
-        h('p', 'Try the console on sample data.'),
+        h('p', 'Search, join and undo in a made-up shop. The demo runs beside this node, and does not touch it.'),
         commandView('npx bitacora demo', 'starts the demo'),
       ),
       way(
@@ -141,7 +141,10 @@ async function write(own: Welcome, host: Host, { table, format }: Table, key: st
     // The user may have gone on to another page meanwhile.
     if (location.hash === hash) location.assign(addressOf('keys', place));
   } catch (error) {
-    own.problem = error instanceof ApiError ? error.message : 'The node did not respond. Try again.';
+    own.problem =
+      error instanceof ApiError
+        ? error.message
+        : 'The node did not respond, so the key may or may not have been written. Try again.';
   }
   own.isWriting = false;
   host.render();
