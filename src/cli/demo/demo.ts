@@ -45,7 +45,7 @@ const tables = {
   },
   customers: { valueFormat: 'json' },
   products: { valueFormat: 'json' },
-  logs: { valueFormat: 'json', rows: 'records', types: { at: 'time' } },
+  logs: { valueFormat: 'json', rows: 'records', types: { at: 'time' }, columns: ['at', 'level', 'service'] },
 };
 type Topic = keyof typeof tables;
 
