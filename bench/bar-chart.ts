@@ -1,25 +1,20 @@
-export interface BarGroup {
-  readonly title: string;
-  readonly bars: readonly Bar[];
-}
-
 export interface Bar {
   readonly name: string;
+  readonly peer: string;
   readonly ratio: number;
   /** The ratio as a person reads it. */
   readonly label: string;
 }
 
-const width = 800;
-const left = 190;
-const right = 40;
+const width = 960;
+/** The names end here. */
+const left = 440;
+/** The peers have this much room at the right edge. */
+const right = 150;
 const top = 52;
 const bottom = 14;
-const titleHeight = 24;
-const rowHeight = 18;
+const rowHeight = 20;
 const barHeight = 12;
-/** Between the last bar of a group and the next title. */
-const gap = 6;
 /** Room for a label beside a bar. */
 const labelWidth = 36;
 
@@ -47,40 +42,29 @@ text { fill: #1f2328 }
  * Ratios as bars over a logarithmic axis. They begin at 1: to the right bitacora is better, to the left the other
  * program.
  */
-export function barChart(groups: readonly BarGroup[]): string {
-  const ticks = ticksFor(groups.flatMap(({ bars }) => bars.map(({ ratio }) => ratio)));
+export function barChart(bars: readonly Bar[]): string {
+  const ticks = ticksFor(bars.map(({ ratio }) => ratio));
   const least = Math.log(ticks.at(0)!);
   const most = Math.log(ticks.at(-1)!);
   const start = left + labelWidth;
   const end = width - right - labelWidth;
   const xOf = (ratio: number): number => tenths(start + ((end - start) * (Math.log(ratio) - least)) / (most - least));
-  const parts: string[] = [];
-  let y = top;
-  for (const { title, bars } of groups) {
-    parts.push(text(title, { x: 16, y: y + 16, weight: 'bold' }));
-    y += titleHeight;
-    // The lines leave out the titles, which are read more easily so.
-    const linesEnd = y + bars.length * rowHeight - (rowHeight - barHeight);
-    for (const tick of ticks) {
-      const kind = tick === 1 ? 'one' : 'line';
-      parts.push(`<line class="${kind}" x1="${xOf(tick)}" y1="${y - 3}" x2="${xOf(tick)}" y2="${linesEnd + 3}"/>`);
-    }
-    for (const bar of bars) {
-      parts.push(barSvg(bar, y, xOf));
-      y += rowHeight;
-    }
-    y += gap;
-  }
-  const height = y + bottom;
+  const barsEnd = top + bars.length * rowHeight;
+  const lines = ticks.map((tick) => {
+    const kind = tick === 1 ? 'one' : 'line';
+    return `<line class="${kind}" x1="${xOf(tick)}" y1="${top - 3}" x2="${xOf(tick)}" y2="${barsEnd - 3}"/>`;
+  });
+  const height = barsEnd + bottom;
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" font-family="sans-serif" font-size="12">`,
-    '<title>How many times as fast bitacora is as other programs</title>',
+    '<title>How many times as fast bitacora is as the fastest peer</title>',
     `<style>${style}</style>`,
     `<rect class="page" x="0.5" y="0.5" width="${width - 1}" height="${height - 1}" rx="6"/>`,
-    text('← the other is better', { x: xOf(1) - 10, y: 22, anchor: 'end', kind: 'quiet' }),
+    text('← the peer is better', { x: xOf(1) - 10, y: 22, anchor: 'end', kind: 'quiet' }),
     text('bitacora is better →', { x: xOf(1) + 10, y: 22, kind: 'quiet' }),
     ...ticks.map((tick) => text(String(tick), { x: xOf(tick), y: top - 8, anchor: 'middle', kind: 'quiet' })),
-    ...parts,
+    ...lines,
+    ...bars.map((bar, i) => barSvg(bar, top + i * rowHeight, xOf)),
     '</svg>\n',
   ].join('\n');
 }
@@ -96,7 +80,7 @@ export function ticksFor(ratios: readonly number[]): number[] {
   return all.slice(first, last + 1);
 }
 
-function barSvg({ name, ratio, label }: Bar, y: number, xOf: (ratio: number) => number): string {
+function barSvg({ name, peer, ratio, label }: Bar, y: number, xOf: (ratio: number) => number): string {
   const one = xOf(1);
   const end = xOf(ratio);
   const isAbove = ratio >= 1;
@@ -105,6 +89,7 @@ function barSvg({ name, ratio, label }: Bar, y: number, xOf: (ratio: number) => 
     text(name, { x: left, y: baseline, anchor: 'end' }),
     `<rect class="${isAbove ? 'above' : 'below'}" x="${Math.min(one, end)}" y="${y}" width="${tenths(Math.abs(end - one))}" height="${barHeight}"/>`,
     text(label, { x: isAbove ? end + 5 : end - 5, y: baseline, anchor: isAbove ? 'start' : 'end' }),
+    text(peer, { x: width - right, y: baseline, kind: 'quiet' }),
   ].join('\n');
 }
 
@@ -112,14 +97,12 @@ interface TextPlace {
   readonly x: number;
   readonly y: number;
   readonly anchor?: 'start' | 'middle' | 'end';
-  readonly weight?: 'bold';
   readonly kind?: 'quiet';
 }
 
-function text(content: string, { x, y, anchor = 'start', weight, kind }: TextPlace): string {
+function text(content: string, { x, y, anchor = 'start', kind }: TextPlace): string {
   const attributes = [
     `x="${tenths(x)}" y="${y}" text-anchor="${anchor}"`,
-    ...(weight === undefined ? [] : [`font-weight="${weight}"`]),
     ...(kind === undefined ? [] : [`class="${kind}"`]),
   ];
   return `<text ${attributes.join(' ')}>${escaped(content)}</text>`;

@@ -182,9 +182,9 @@ export const pendingCallsMax = 1_000;
  * The unanswered calls of a connection, by serial number. This class assigns the serials. A serial's low bits are the
  * call's index in an array.
  *
- * A Map would be simpler, but it took a fifth of the client's time (`npm run bench -- avro`). V8 replaces a Map's hash
- * table after a number of deletions, and each old table points to the next. When one of them reaches the heap's old
- * generation, all later tables and their calls stay in memory until the next full garbage collection.
+ * A Map would be simpler, but it took a fifth of the client's time. V8 replaces a Map's hash table after a number of
+ * deletions, and each old table points to the next. When one of them reaches the heap's old generation, all later
+ * tables and their calls stay in memory until the next full garbage collection.
  */
 export class PendingCalls {
   readonly #calls: (Call | undefined)[] = new Array(slots).fill(undefined);

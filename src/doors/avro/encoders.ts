@@ -11,8 +11,7 @@ import {
 } from '../../table/table.ts';
 
 // These encoders write the types of `schemas/database.avdl` exactly as avsc does, but take values straight from the
-// store. avsc would need an object with a Buffer for each value, which takes a fifth of the time of a read
-// (`npm run bench -- avro`).
+// store. avsc would need an object with a Buffer for each value, which takes a fifth of the time of a read.
 
 /**
  * The most bytes that a `Reading`, `Entry` or `Failure` needs besides its keys, values and texts: six 10-byte numbers,

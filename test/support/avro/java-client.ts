@@ -29,34 +29,6 @@ export async function runJavaClient(
   return JSON.parse(stdout);
 }
 
-export interface JavaRates {
-  readonly threads: number;
-  readonly sequentialPerSecond: number;
-  readonly concurrentPerSecond: number;
-}
-
-/**
- * Calls a second of Avro's Java client: from one thread, and from `threads` over one connection; `seconds` and one more
- * each.
- */
-export async function benchJavaClient(
-  program: JavaProgram,
-  { avroPort, seconds, threads }: { avroPort: number; seconds: number; threads: number },
-): Promise<JavaRates> {
-  const args = [
-    '-cp',
-    program.classPath,
-    clientPath,
-    'bench',
-    '127.0.0.1',
-    String(avroPort),
-    `${seconds}`,
-    `${threads}`,
-  ];
-  const { stdout } = await runWell(program.java, args, { cwd: root, timeoutMs: (2 * seconds + 60) * 1_000 });
-  return JSON.parse(stdout) as JavaRates;
-}
-
 /** Compiles and runs one source file with Avro's jars. Rejects with what it printed when it fails. */
 export async function runJavaSource(
   program: JavaProgram,

@@ -1,11 +1,10 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:fs';
 import { access, mkdtemp, open, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { killWhenThisProcessDies } from '../kafka/java.ts';
 import { freePort } from '../kafka/ports.ts';
 
@@ -40,27 +39,6 @@ async function search({ name, file, variable, howToGet }: PeerProgram): Promise<
   }
   console.warn(`${name} is left out, because it is not installed: ${howToGet}, or name it in ${variable}`);
   return undefined;
-}
-
-/** As a program tells it that knows `--version`. */
-export async function versionOf(path: string): Promise<string> {
-  const { stdout } = await promisify(execFile)(path, ['--version']);
-  return /\d+(\.\d+)+/.exec(stdout)?.[0] ?? 'of an unknown version';
-}
-
-/** Runs the program to its end, and measures its processor time. */
-export async function runTimed(path: string, args: readonly string[], timeoutMs: number) {
-  // The last line of the shell has the time of what it has run.
-  const { stdout } = await promisify(execFile)('bash', ['-c', '"$0" "$@"; times', path, ...args], {
-    timeout: timeoutMs,
-  });
-  const times = stdout
-    .trimEnd()
-    .split('\n')
-    .at(-1)!
-    .matchAll(/(\d+)m([\d.]+)s/g);
-  const seconds = [...times].reduce((sum, [, minutes, rest]) => sum + 60 * Number(minutes) + Number(rest), 0);
-  return { stdout, processorUs: seconds * 1_000_000 };
 }
 
 export interface PeerPlace {

@@ -35,8 +35,6 @@ export class Tpch {
   readonly tables: Table[] = [];
   readonly judge = new Judge(this.tables);
   questions: Question[] = [];
-  /** Holds the first 1,000 rows of `lineitem`, by their keys. */
-  someItems: [string, Row][] = [];
 
   fileOf({ name }: Pick<Table, 'name'>): string {
     return join(this.judge.folder, `${name}.csv`);
@@ -63,7 +61,6 @@ export class Tpch {
       const { data } = Papa.parse<Row>(texts[i]!, { header: true, skipEmptyLines: true });
       const rows = data.map((row, line): [string, Row] => [`${line}`, row]);
       await this.judge.produce(table, rows);
-      this.someItems = rows.slice(0, 1_000);
       const { node } = this.judge;
       await node.until(async () =>
         (await node.tables()).some((each) => each.table === table.name && each.keys === rows.length),

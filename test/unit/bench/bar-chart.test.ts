@@ -15,7 +15,7 @@ describe('the bar chart of the benchmarks', () => {
       { name: 'faster', ratio: 0.5, label: '0.50' },
       { name: 'much slower', ratio: 4, label: '4.0' },
     ];
-    const svg = barChart([{ title: 'title', bars }]);
+    const svg = barChart(bars.map((bar) => ({ ...bar, peer: 'Redis' })));
     const found = [...svg.matchAll(/<rect class="(above|below)" x="([\d.]+)" y="\d+" width="([\d.]+)"/g)];
     const [two, half, four] = found.map(([, kind, x, width]) => ({ kind, x: Number(x), width: Number(width) }));
     expect([two!.kind, half!.kind, four!.kind]).to.deep.equal(['above', 'below', 'above']);
@@ -25,7 +25,7 @@ describe('the bar chart of the benchmarks', () => {
   });
 
   it('takes names as text, whatever they have in them', () => {
-    const svg = barChart([{ title: 'a < b', bars: [{ name: 'x & y', ratio: 1, label: '>' }] }]);
+    const svg = barChart([{ name: 'a < b', peer: 'x & y', ratio: 1, label: '>' }]);
     expect(svg).to.include('a &lt; b').and.include('x &amp; y').and.include('&gt;');
   });
 });

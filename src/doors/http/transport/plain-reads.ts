@@ -93,8 +93,8 @@ const answeredPost: Answered = { route: '/rpc/query', method: 'POST', statusCode
 
 /**
  * Answers the most frequent requests without node:http: reads of one value in memory, and short queries. node:http
- * would take more than half of their processor time (`npm run bench -- http`). This class handles only requests that it
- * fully understands. It leaves other requests, errors, and requests that arrive in pieces to node:http.
+ * would take more than half of their processor time. This class handles only requests that it fully understands.
+ * It leaves other requests, errors, and requests that arrive in pieces to node:http.
  */
 export class PlainReads {
   readonly #options: PlainReadsOptions;

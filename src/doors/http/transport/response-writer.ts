@@ -45,9 +45,9 @@ const statusLines = new Map<number, string>();
  * Sends a response with a single write to the socket, bypassing node:http where that is safe.
  *
  * node:http's `writeHead` and `end` check every field and write in three pieces. That takes a quarter of the processor
- * time of a read from memory (`npm run bench -- http`). This class writes the same bytes as one string, and then emits
- * `finish` on the response, so that node:http goes on to the next request. It emits `finish` only when the operating
- * system has all the bytes, because node:http may close the connection as idle from then on.
+ * time of a read from memory. This class writes the same bytes as one string, and then emits `finish` on the response,
+ * so that node:http goes on to the next request. It emits `finish` only when the operating system has all the bytes,
+ * because node:http may close the connection as idle from then on.
  *
  * The class leaves a response to node:http if:
  * - the response must wait for earlier ones on a pipelined connection (it has no socket yet);

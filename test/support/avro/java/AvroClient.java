@@ -33,7 +33,6 @@ import org.apache.avro.ipc.netty.NettyTransceiver;
  *
  *   calls HOST PORT TOKEN            what every kind of call comes to, after a login
  *   capture HOST PORT                a fixed series of calls, for who listens in between
- *   bench HOST PORT SECONDS THREADS  calls a second: one after the other, and from many threads over one connection
  */
 public class AvroClient {
   static final String ORIGINAL = "schemas/rpc.avpr";
@@ -47,7 +46,6 @@ public class AvroClient {
         yield calls(node);
       }
       case "capture" -> capture(node);
-      case "bench" -> bench(node, Integer.parseInt(args[3]), Integer.parseInt(args[4]));
       default -> throw new IllegalArgumentException(args[0]);
     };
     System.out.println(new ObjectMapper().writeValueAsString(answer));
@@ -349,32 +347,6 @@ public class AvroClient {
       }
     }
     return entry("calls", calls);
-  }
-
-  static Object bench(InetSocketAddress node, int seconds, int threads) throws Exception {
-    try (Connection c = Connection.open(node, Protocol.parse(new File(OURS)))) {
-      c.call("put", "key", bytes("bench"), "value", ByteBuffer.wrap(new byte[100]));
-      GenericRecord request = c.request("get", "key", bytes("bench"));
-      Map<String, Object> rates = entry("threads", threads);
-      rates.put("sequentialPerSecond", perSecond(c, request, seconds, 1));
-      rates.put("concurrentPerSecond", perSecond(c, request, seconds, threads));
-      return rates;
-    }
-  }
-
-  /** Each thread waits for an answer before it asks again. The first second is for the compiler and does not count. */
-  static long perSecond(Connection c, GenericRecord request, int seconds, int threads) throws Exception {
-    long startNs = System.nanoTime() + 1_000_000_000L;
-    long endNs = startNs + seconds * 1_000_000_000L;
-    List<Integer> counts = inThreads(threads, thread -> {
-      int calls = 0;
-      for (long nowNs = System.nanoTime(); nowNs < endNs; nowNs = System.nanoTime()) {
-        c.requestor().request("get", request);
-        if (nowNs >= startNs) calls += 1;
-      }
-      return calls;
-    });
-    return counts.stream().mapToLong(Integer::longValue).sum() / seconds;
   }
 
   interface Work<T> {

@@ -1,0 +1,27 @@
+import type { Figure } from '../figures.ts';
+import type { Stage } from '../stage.ts';
+
+export interface Benchmark {
+  readonly name: string;
+  /** A large benchmark runs only if it is named, and has a part of the page to itself. */
+  readonly isLarge?: boolean;
+  /** Imports the benchmark and runs it. Importing all of them would cost each process some seconds. */
+  run(stage: Stage): Promise<Figure[]>;
+}
+
+/** The benchmarks run in this order, and the page lists them in it. */
+export const benchmarks: readonly Benchmark[] = [
+  { name: 'look-ups', run: async (stage) => (await import('./look-ups.ts')).lookUps(stage) },
+  { name: 'writes', run: async (stage) => (await import('./writes.ts')).writes(stage) },
+  { name: 'queries', run: async (stage) => (await import('./queries.ts')).queries(stage) },
+  { name: 'first-query', run: async (stage) => (await import('./first-query.ts')).firstQuery(stage) },
+  { name: 'tpch', run: async (stage) => (await import('./tpch.ts')).tpch(stage) },
+  { name: 'live', run: async (stage) => (await import('./live.ts')).live(stage) },
+  { name: 'log', run: async (stage) => (await import('./log.ts')).log(stage) },
+  { name: 'load', run: async (stage) => (await import('./load.ts')).load(stage) },
+  { name: 'undo', run: async (stage) => (await import('./undo.ts')).undo(stage) },
+  { name: 'start', run: async (stage) => (await import('./start.ts')).start(stage) },
+  { name: 'broker', run: async (stage) => (await import('./broker.ts')).broker(stage) },
+  { name: 'log-30m', isLarge: true, run: async (stage) => (await import('./log.ts')).largeLog(stage) },
+  { name: 'sql-30m', isLarge: true, run: async (stage) => (await import('./sql-30m.ts')).largeSql(stage) },
+];

@@ -1,0 +1,54 @@
+import { deepStrictEqual } from 'node:assert/strict';
+import type { Figure } from '../figures.ts';
+import { checkedMs, inWords, type Stage, timed } from '../stage.ts';
+import { checkTable, command } from '../support/nodes.ts';
+import { startPostgres } from '../support/peers.ts';
+import { newTopic, writeLines } from '../support/topics.ts';
+
+/** Returns a row of about 150 bytes as JSON. */
+function rowAt(i: number) {
+  return {
+    sku: `sku-${String(i).padStart(7, '0')}`,
+    name: `Notebook with ruled pages no. ${i}`,
+    category: `stationery/${i % 97}`,
+    price: (i % 9_973) / 4,
+    stock: i % 1_000,
+    updated: `2026-12-${10 + (i % 19)}`,
+  };
+}
+
+export async function load(stage: Stage): Promise<Figure[]> {
+  const rows = stage.size(500_000);
+  const postgres = await startPostgres(stage);
+  const lineAt = (i: number): string => String(i === 0 ? Object.keys(rowAt(0)) : Object.values(rowAt(i - 1)));
+  const file = writeLines(stage, 'rows.csv', rows + 1, lineAt);
+  const loadMs = async (isThroughNode: boolean): Promise<number> => {
+    const topic = await newTopic(stage);
+    const start = () => stage.startNode({ KAFKA_TOPIC: topic });
+    let node = isThroughNode ? await start() : undefined;
+    const target = node ? ['--node', node.url] : ['--broker-list', stage.kafka.brokerList, '--topic', topic];
+    const { ms } = await timed(() => command(['load', file, '--key', 'sku', ...target]));
+    node ??= await start();
+    await checkTable(node, rows, (i) => [rowAt(i).sku, JSON.stringify(rowAt(i))]);
+    await node.kill();
+    return ms;
+  };
+  const copyMs = async (): Promise<number> => {
+    await postgres.sql(`DROP TABLE IF EXISTS items;
+      CREATE TABLE items (sku text PRIMARY KEY, name text, category text, price numeric, stock integer, updated date)`);
+    return checkedMs(
+      () => postgres.sql(`\\copy items FROM '${file}' CSV HEADER`),
+      (lines) => deepStrictEqual(lines, [`COPY ${rows}`]),
+    );
+  };
+  const { throughNode, intoTopic, PostgreSQL } = await stage.alternate({
+    throughNode: () => loadMs(true),
+    PostgreSQL: copyMs,
+    intoTopic: () => loadMs(false),
+  });
+  const what = `\`load\` of a CSV file with ${inWords(rows)} rows`;
+  return [
+    { what: `${what}, through a node`, unit: 'ms', rounds: { bitacora: throughNode, PostgreSQL } },
+    { what: `${what}, with \`--topic\``, unit: 'ms', rounds: { bitacora: intoTopic, PostgreSQL } },
+  ];
+}

@@ -1,0 +1,100 @@
+import { deepStrictEqual, ok } from 'node:assert/strict';
+import { freePort } from '../../test/support/kafka/ports.ts';
+import type { Figure } from '../figures.ts';
+import type { Load, Stage } from '../stage.ts';
+import { byteLoop, httpServer } from '../support/byte-loop.ts';
+import { keyAt, randomKey, valueAt } from '../support/keys.ts';
+import { startNats } from '../support/nats.ts';
+import { checkTable, connectClient } from '../support/nodes.ts';
+import { redisBenchmark, redisCommand, redisServer, startRedis, withRedis } from '../support/redis.ts';
+import { newTopic } from '../support/topics.ts';
+
+const writers = 64;
+/** Redis then appends each write to a file, and does not wait for the disk. Kafka does the same. */
+const logged = ['--appendonly', 'yes', '--appendfsync', 'everysec'];
+/** The script sets a key only if it has the given value. The empty text stands for no value. */
+const compareAndSet = `if (redis.call('get', KEYS[1]) or '') ~= ARGV[1] then return redis.error_reply('changed') end
+return redis.call('set', KEYS[1], ARGV[2])`;
+
+export async function writes(stage: Stage): Promise<Figure[]> {
+  const keys = stage.size(10_000);
+  return [await plain(stage, keys), await conditional(stage, keys), await durable(stage, keys)];
+}
+
+async function plain(stage: Stage, keys: number): Promise<Figure> {
+  const redis = await startRedis(stage, logged);
+  const node = await stage.startNode({ KAFKA_TOPIC: await newTopic(stage) });
+  const fields = 'Host: 127.0.0.1\r\nContent-Type: application/octet-stream\r\nContent-Length: 100';
+  const puts = Array.from({ length: keys }, (_, i) =>
+    Buffer.from(`PUT /rpc?key=${keyAt(i)} HTTP/1.1\r\n${fields}\r\n\r\n${valueAt(i)}`),
+  );
+  const sets = Array.from({ length: keys }, (_, i) => redisCommand('SET', keyAt(i), valueAt(i)));
+  const figure = await stage.rates(`Writes over HTTP, on ${writers} connections`, {
+    bitacora: byteLoop(httpServer(node.port), puts, writers),
+    Redis: byteLoop(redisServer(redis.port, '+OK\r\n'), sets, writers),
+  });
+  await checkTable(node, keys, (i) => [keyAt(i), valueAt(i)]);
+  await node.kill();
+  return figure;
+}
+
+async function conditional(stage: Stage, keys: number): Promise<Figure> {
+  const nats = await startNats(stage);
+  const redis = await startRedis(stage, logged);
+  const node = await stage.startNode({ KAFKA_TOPIC: await newTopic(stage) });
+  const db = await connectClient(stage, node);
+  return withRedis(redis.port, async (client) => {
+    const script = String(await client.script('LOAD', compareAndSet));
+    return stage.rates(`Conditional writes, ${writers} at a time on one connection`, {
+      bitacora: updates<{ partition: number; offset: number }>(keys, (key, value, last) =>
+        db.put(key, value, { onlyIf: last ?? 'absent' }),
+      ),
+      Redis: updates<Buffer>(keys, (key, value, last) =>
+        client.evalsha(script, 1, key, last ?? '', value).then(() => value),
+      ),
+      'NATS KV': updates<number>(keys, (key, value, last) => nats.update(key, value, last ?? 0)),
+    });
+  });
+}
+
+/**
+ * Returns a load in which each writer updates keys of its own. `update` must write a key only if it has the version
+ * `last`, and return the new version.
+ */
+function updates<Version>(
+  keys: number,
+  update: (key: string, value: Buffer, last: Version | undefined) => Promise<Version>,
+): Load {
+  const versions: Version[] = [];
+  const value = Buffer.from(valueAt(0));
+  return async (durationMs) => {
+    const startedMs = performance.now();
+    let written = 0;
+    const write = async (writer: number): Promise<void> => {
+      for (let i = writer; performance.now() < startedMs + durationMs; i = i + writers < keys ? i + writers : writer) {
+        versions[i] = await update(keyAt(i), value, versions[i]);
+        written += 1;
+      }
+    };
+    await Promise.all(Array.from({ length: writers }, (_, writer) => write(writer)));
+    return (1_000 * written) / (performance.now() - startedMs);
+  };
+}
+
+async function durable(stage: Stage, keys: number): Promise<Figure> {
+  const redis = await startRedis(stage, ['--appendonly', 'yes', '--appendfsync', 'always']);
+  const port = await freePort();
+  const ports = { BROKER_PORT: String(await freePort()), REDIS_PORT: String(port) };
+  await stage.startNode({ ...ports, BROKER_FLUSH: 'acks-all', DATA_DIR: stage.file('durable') });
+  const sets = { words: ['SET', randomKey, valueAt(0)], keys, pipeline: 1, roughPerSecond: 8_000 };
+  const figure = await stage.rates('`SET` on 50 connections, on disk before the response', {
+    bitacora: await redisBenchmark(stage, port, sets),
+    Redis: await redisBenchmark(stage, redis.port, sets),
+  });
+  // The keys are random, so a few of them may not have been written.
+  const values = await withRedis(port, (client) => client.mget(Array.from({ length: 100 }, (_, i) => keyAt(i))));
+  const found = values.filter((value) => value !== null);
+  ok(found.length >= 90, `only ${found.length} of 100 keys have a value`);
+  deepStrictEqual(new Set(found), new Set([valueAt(0)]));
+  return figure;
+}

@@ -1,0 +1,64 @@
+import { deepStrictEqual } from 'node:assert/strict';
+import { Agent } from 'node:http';
+import { fileURLToPath } from 'node:url';
+import type { Client } from '../../src/client/client.ts';
+import { ask } from '../../test/support/clients/http-client.ts';
+import { runWell } from '../../test/support/conformance/program.ts';
+import type { NodeProcess } from '../../test/support/nodes/node-process.ts';
+import type { Stage } from '../stage.ts';
+import { scattered } from './keys.ts';
+
+export const program = fileURLToPath(new URL('../../dist/cli.js', import.meta.url));
+export const commandTimeoutMs = 1_800_000;
+const checkedRows = 1_000;
+/** The agent closes an idle connection before the node does, so that no request meets a closing one. */
+const agent = new Agent({ keepAlive: true, timeout: 1_000 });
+
+/** Sends JSON to a node, and returns the JSON of a successful response. */
+export async function post<Answer>(node: NodeProcess, path: string, body: object): Promise<Answer> {
+  const headers = { 'content-type': 'application/json' };
+  const { status, text } = await ask(node, 'POST', path, { headers, body: JSON.stringify(body), agent });
+  if (status !== 200) throw new Error(`${path} has answered ${status}: ${text}`);
+  return JSON.parse(text);
+}
+
+/** Connects the built client, as the package exports it, for as long as the benchmark runs. */
+export async function connectClient(stage: Stage, { avroPort, token }: NodeProcess): Promise<Client> {
+  const { connect }: typeof import('../../src/client/client.ts') = await import(
+    import.meta.resolve('bitacora-db/client')
+  );
+  const client = await connect({ nodes: [`127.0.0.1:${avroPort}`], ...(token !== undefined && { token }) });
+  stage.defer(() => client.close());
+  return client;
+}
+
+/** A node is ready before it has sorted its keys. A scan waits for that. */
+export async function whenSorted(node: NodeProcess): Promise<void> {
+  await post(node, '/rpc/query', { limit: 1 });
+}
+
+/** Checks that the node's table has this many rows, and compares a sample of them with `recordAt`. */
+export async function checkTable(
+  node: NodeProcess,
+  rows: number,
+  recordAt: (index: number) => [string, string],
+): Promise<void> {
+  deepStrictEqual((await node.tables())[0]?.keys, rows);
+  const sample = scattered(checkedRows, rows).map(recordAt);
+  const { values } = await post<{ values: { value?: string }[] }>(node, '/rpc/batch', {
+    keys: sample.map(([key]) => key),
+  });
+  deepStrictEqual(
+    values.map(({ value }) => value),
+    sample.map(([, value]) => value),
+  );
+}
+
+/** Runs a command of `dist/cli.js` as a process. `nodeFlags` are for Node.js. */
+export function command(words: readonly string[], nodeFlags: readonly string[] = []) {
+  return runWell(process.execPath, [...nodeFlags, program, ...words], { timeoutMs: commandTimeoutMs });
+}
+
+export function linesOf(text: string): string[] {
+  return text.split('\n').slice(0, -1);
+}

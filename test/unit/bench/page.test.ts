@@ -1,0 +1,80 @@
+import { readFileSync } from 'node:fs';
+import { expect } from 'chai';
+import { barChart } from '../../../bench/bar-chart.ts';
+import { benchmarks as allBenchmarks } from '../../../bench/benchmarks/all.ts';
+import { type Figure, inDigits, type Result } from '../../../bench/figures.ts';
+import { barsOf, pageWith, readResults, rowsOf, withResult } from '../../../bench/page.ts';
+import { pageUrl } from '../../../tools/write-docs.ts';
+
+const reads: Figure = {
+  what: 'Reads',
+  unit: 'a second',
+  rounds: { bitacora: [100, 200, 300], Slow: [10, 10, 900], Fast: [400, 400, 400] },
+};
+
+function resultOf(figure: Figure, changes: Partial<Result> = {}): Result {
+  const run = { date: '2027-01-01', build: '1.0', machine: 'two processors', versions: { Fast: '7' }, seconds: 70 };
+  return { ...run, figures: [figure], ...changes };
+}
+
+describe('a row of the benchmarks', () => {
+  const rowOf = (figure: Figure): string => rowsOf('name', resultOf(figure))[0]!;
+
+  it('names the peer with the best median, also if that peer wins', () => {
+    expect(rowOf(reads)).to.equal('| Reads | 200 a second | Fast | 400 a second | **0.50** (0.25 – 0.75) | `name` |');
+  });
+
+  it('takes the lowest time for the best', () => {
+    const rounds = { bitacora: [500], Slow: [9_000], Fast: [1_500] };
+    expect(rowOf({ what: 'Start', unit: 'ms', rounds })).to.equal(
+      '| Start | 500 ms | Fast | 1.5 s | **3.0** | `name` |',
+    );
+  });
+
+  it("gives the range of bitacora's rounds if there is no peer", () => {
+    const row = rowOf({ what: 'Delay', unit: 'ms', rounds: { bitacora: [41, 1_049, 24] } });
+    expect(row).to.equal('| Delay | 41 ms (24 ms – 1.0 s) |  |  |  | `name` |');
+  });
+
+  it('has few digits', () => {
+    const texts = [0.404, 7.16, 9.99, 99.7, 176, 12_345].map(inDigits);
+    expect(texts).to.deep.equal(['0.40', '7.2', '10', '100', '176', '12,300']);
+  });
+});
+
+describe('the page of the benchmarks', () => {
+  const benchmarks = [{ name: 'a' }, { name: 'b' }, { name: 'large', isLarge: true }];
+  const page = '<!-- Measured: -->\nold\n<!-- End. -->\n<!-- Measured by large: -->\nearlier\n<!-- End. -->\n';
+
+  it('says which benchmarks have no figures, and keeps the part of a large one that has not run', () => {
+    const text = pageWith(page, benchmarks, { a: resultOf(reads) });
+    expect(text).to.include('no figures yet: `b`.').and.include('earlier').and.not.include('old');
+  });
+
+  it('puts a large benchmark into its own part, and not into the picture', () => {
+    const results = { large: resultOf(reads) };
+    const [main, large] = pageWith(page, benchmarks, results).split('<!-- End. -->');
+    expect(main).not.to.include('Reads');
+    expect(large).to.include('Reads').and.not.include('earlier');
+    expect(barsOf(benchmarks, results)).to.deep.equal([]);
+  });
+
+  it('names each build that it has figures from, and adds the times up', () => {
+    const text = pageWith(page, benchmarks, { a: resultOf(reads), b: resultOf(reads, { build: '1.1' }) });
+    expect(text).to.include('bitacora 1.0 for `a`; on 2027-01-01 with bitacora 1.1 for `b`, in 3 minutes.');
+  });
+
+  it('keeps the other results of the same machine, and drops those of another', () => {
+    const results = { a: resultOf(reads) };
+    expect(withResult(results, 'b', resultOf(reads))).to.have.keys('a', 'b');
+    expect(withResult(results, 'b', resultOf(reads, { machine: 'another' }))).to.have.keys('b');
+  });
+
+  it('has the figures of results.json, as its picture does', () => {
+    const [text, picture] = ['BENCHMARKS.md', 'benchmarks.svg'].map((name) =>
+      readFileSync(pageUrl(`docs/${name}`), 'utf8'),
+    );
+    expect(text).to.equal(pageWith(text!, allBenchmarks, readResults()));
+    expect(picture).to.equal(barChart(barsOf(allBenchmarks, readResults())));
+  });
+});
