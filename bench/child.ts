@@ -13,7 +13,9 @@ export interface Task {
 export type Report = Pick<Result, 'figures' | 'versions'>;
 
 // This process leads a process group, which also holds its nodes. They all end if main.ts is interrupted.
-process.on('disconnect', () => process.kill(-process.pid, 'SIGKILL'));
+const endGroup = (): boolean => process.kill(-process.pid, 'SIGKILL');
+process.on('disconnect', endGroup);
+if (!process.connected) endGroup();
 
 const { name, brokerList, isQuick } = JSON.parse(process.argv[2]!) as Task;
 const stage = new Stage({ how: 'given', brokerList }, isQuick);

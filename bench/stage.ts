@@ -13,6 +13,7 @@ export type Load = (durationMs: number) => Promise<number>;
 /** V8 needs some seconds to optimize the code that serves a request. */
 const warmUpMs = 4_000;
 const roundMs = 2_000;
+const quickRounds = 2;
 const quickMs = 200;
 const quickDivisor = 100;
 const readyPollMs = 10;
@@ -21,7 +22,7 @@ const readyPollMs = 10;
 export class Stage {
   /** All benchmarks of a run share this Kafka. */
   readonly kafka: Kafka;
-  /** A quick run has tiny sizes and one round. It shows only that the benchmark works. */
+  /** A quick run has tiny sizes and short rounds. It shows only that the benchmark works. */
   readonly isQuick: boolean;
   /** The benchmark adds the version of each peer that it starts. */
   readonly versions: Record<string, string> = {};
@@ -53,7 +54,7 @@ export class Stage {
     for (const stop of this.#stops.reverse()) await Promise.resolve().then(stop).catch(console.error);
   }
 
-  /** Starts `dist/cli.js`, and returns as soon as it is ready. Without `BROKER_PORT`, the node uses the shared Kafka. */
+  /** Starts `dist/cli.js`, and returns once it is ready. Without `BROKER_PORT`, the node uses the shared Kafka. */
   async startNode(environment: Record<string, string>): Promise<NodeProcess> {
     const broker = 'BROKER_PORT' in environment ? {} : { BROKER_LIST: this.kafka.brokerList };
     const usual = { DATA_DIR: this.file('data'), READ_THREADS: '0', READ_TIMEOUT_MS: '300000' };
@@ -80,7 +81,7 @@ export class Stage {
   ): Promise<Record<Name, T[]>> {
     const names = Object.keys(programs) as Name[];
     const results = Object.fromEntries(names.map((name) => [name, [] as T[]])) as Record<Name, T[]>;
-    for (let round = 0; round < (this.isQuick ? 1 : rounds); round += 1) {
+    for (let round = 0; round < (this.isQuick ? Math.min(rounds, quickRounds) : rounds); round += 1) {
       for (const name of round % 2 === 0 ? names : names.toReversed()) results[name].push(await programs[name]());
     }
     return results;

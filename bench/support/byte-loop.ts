@@ -6,7 +6,7 @@ import type { Load } from '../stage.ts';
 
 export interface Server {
   readonly port: number;
-  /** Each connection begins with these bytes. `isAnswered` gets all that has arrived, with a character for each byte. */
+  /** Each connection begins with these bytes. `isAnswered` gets all that has arrived, decoded as Latin-1. */
   readonly greeting?: { readonly bytes: Buffer; isAnswered(received: string): boolean };
   /** Returns the end of the response at `start`, or -1 if it goes on after `end`. Throws if it reports an error. */
   answerEnd(bytes: Buffer, start: number, end: number): number;
