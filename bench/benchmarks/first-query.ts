@@ -34,8 +34,9 @@ export async function firstQuery(stage: Stage): Promise<Figure[]> {
       await whenSorted(node);
       const ms = await msOf(() => rowsAt(node, question));
       // SQL makes a copy of its own, so the columns of the query do not help it.
-      if (format === 'JSON')
+      if (format === 'JSON') {
         sqlMs.push(await msOf(async () => (await post<{ rows: Rows }>(node, '/rpc/sql', { sql })).rows));
+      }
       await node.stop();
       return ms;
     };

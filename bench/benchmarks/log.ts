@@ -131,8 +131,9 @@ class Week {
   async #command<Line>(...words: string[]): Promise<Line[]> {
     const place = ['--broker-list', this.#stage.kafka.brokerList, '--topics', this.#orders.name, '--json'];
     const { stdout, stderr } = await command([...words, ...place], ['--import', printsPeak]);
-    for (const [, kib] of stderr.matchAll(/VmHWM:\s+(\d+) kB/g))
+    for (const [, kib] of stderr.matchAll(/VmHWM:\s+(\d+) kB/g)) {
       this.#peakMib = Math.max(this.#peakMib, Number(kib) / 1_024);
+    }
     return linesOf(stdout).map((line) => JSON.parse(line));
   }
 
