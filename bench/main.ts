@@ -1,7 +1,8 @@
 import { execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { availableParallelism, cpus, totalmem } from 'node:os';
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { availableParallelism, cpus, tmpdir, totalmem } from 'node:os';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { KAFKA_VERSION } from '../test/support/kafka/java.ts';
 import { typeScriptFlags } from '../test/support/typescript/flags.ts';
@@ -28,6 +29,13 @@ const isOfOtherMachine = Object.values(readResults()).some((result) => result.ma
 if (writesPage && names.length > 0 && isOfOtherMachine) {
   refuse('The page has the figures of another machine. Run "npm run bench" without names to replace them all.');
 }
+
+// All temporary files go into one folder, so that none stays after Ctrl-C. PostgreSQL's user must be able to enter it.
+const folder = mkdtempSync(join(tmpdir(), 'bitacora-bench-'));
+chmodSync(folder, 0o1777);
+process.env.TMPDIR = folder;
+process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+process.on('SIGINT', () => process.exit(130));
 
 const failed: string[] = [];
 const kafka = await startKafka();

@@ -2,11 +2,8 @@ import { EmbeddedBroker } from '../../test/support/kafka/embedded-broker.ts';
 import { createTopic } from '../../test/support/kafka/topics.ts';
 import type { Figure } from '../figures.ts';
 import type { Stage } from '../stage.ts';
-import { brokerLoad, consumer, producer } from '../support/broker-load.ts';
+import { brokerLoad, consumer, kafkaPortOf, producer, warmUpKafka } from '../support/broker-load.ts';
 import { flushDisks, newTopic } from '../support/topics.ts';
-
-/** Java's compilers need about ten million records, which is more than the usual warm-up has. */
-const kafkaWarmUpMs = 12_000;
 
 export async function broker(stage: Stage): Promise<Figure[]> {
   // The flag restores the default, which the tests' broker shortens.
@@ -14,14 +11,13 @@ export async function broker(stage: Stage): Promise<Figure[]> {
   stage.defer(() => embedded.stop());
   const topic = await newTopic(stage, {});
   await createTopic(embedded, topic);
-  const kafka = { port: Number(stage.kafka.brokerList.split(':')[1]), topic };
   const compare = async (what: string, client: typeof producer): Promise<Figure> => {
-    await brokerLoad(client, kafka, stage.size(kafkaWarmUpMs));
-    flushDisks();
-    return stage.rates(what, {
-      bitacora: (durationMs) => brokerLoad(client, { port: embedded.port, topic }, durationMs),
-      Kafka: (durationMs) => brokerLoad(client, kafka, durationMs),
-    });
+    await warmUpKafka(stage, client, topic);
+    const loadAt = (port: number) => (durationMs: number) => {
+      flushDisks();
+      return brokerLoad(client, { port, topic }, durationMs);
+    };
+    return stage.rates(what, { bitacora: loadAt(embedded.port), Kafka: loadAt(kafkaPortOf(stage)) });
   };
   return [
     await compare('Records produced to the embedded broker', producer),

@@ -3,7 +3,7 @@ import type { Figure } from '../figures.ts';
 import { checkedMs, inWords, type Stage, timed } from '../stage.ts';
 import { checkTable, command } from '../support/nodes.ts';
 import { startPostgres } from '../support/peers.ts';
-import { newTopic, writeLines } from '../support/topics.ts';
+import { flushDisks, newTopic, writeLines } from '../support/topics.ts';
 
 /** Returns a row of about 150 bytes as JSON. */
 function rowAt(i: number) {
@@ -27,6 +27,7 @@ export async function load(stage: Stage): Promise<Figure[]> {
     const start = () => stage.startNode({ KAFKA_TOPIC: topic });
     let node = isThroughNode ? await start() : undefined;
     const target = node ? ['--node', node.url] : ['--broker-list', stage.kafka.brokerList, '--topic', topic];
+    flushDisks();
     const { ms } = await timed(() => command(['load', file, '--key', 'sku', ...target]));
     node ??= await start();
     await checkTable(node, rows, (i) => [rowAt(i).sku, JSON.stringify(rowAt(i))]);
@@ -35,7 +36,9 @@ export async function load(stage: Stage): Promise<Figure[]> {
   };
   const copyMs = async (): Promise<number> => {
     await postgres.sql(`DROP TABLE IF EXISTS items;
-      CREATE TABLE items (sku text PRIMARY KEY, name text, category text, price numeric, stock integer, updated date)`);
+      CREATE TABLE items (sku text PRIMARY KEY, name text, category text, price numeric, stock integer, updated date)
+      WITH (autovacuum_enabled = off)`);
+    flushDisks();
     return checkedMs(
       () => postgres.sql(`\\copy items FROM '${file}' CSV HEADER`),
       (lines) => deepStrictEqual(lines, [`COPY ${rows}`]),

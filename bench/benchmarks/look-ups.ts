@@ -34,7 +34,7 @@ export async function lookUps(stage: Stage): Promise<Figure[]> {
   const overAvro = await checked(avroServer(node.avroPort), avroGet);
   const inRedis = await checkedRedis(redis.port);
   await checkedRedis(redisPort);
-  const gets = { words: ['GET', randomKey], keys, pipeline: 16, roughPerSecond: 200_000 };
+  const gets = { words: ['GET', randomKey], keys, pipeline: 16, roughPerSecond: 400_000 };
   return [
     await stage.rates('Look-ups by key over HTTP, on 64 connections', {
       bitacora: overHttp(64, 1),

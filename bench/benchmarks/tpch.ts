@@ -19,7 +19,11 @@ export async function tpch(stage: Stage): Promise<Figure[]> {
   for (const [i, question] of data.questions.entries()) {
     const { outcome, reason } = await judge.compare(question);
     if (outcome !== 'equal') throw new Error(`query ${i + 1} is ${outcome}: ${reason}`);
+    const { currentRowCount } = await duckDb.runAndReadAll(question.sql);
+    const { rows } = await judge.theirs(question.sql);
+    if (currentRowCount !== rows.length) throw new Error(`DuckDB has ${currentRowCount} rows for query ${i + 1}`);
   }
+  // The check has also warmed all three up.
   flushDisks();
   const allQueries = (ask: (sql: string) => Promise<unknown>) => async (): Promise<number> => {
     let totalMs = 0;
@@ -31,8 +35,6 @@ export async function tpch(stage: Stage): Promise<Figure[]> {
     DuckDB: allQueries(async (sql) => (await duckDb.runAndReadAll(sql)).getRowsJson()),
     PostgreSQL: allQueries((sql) => judge.theirs(sql)),
   };
-  // The check has warmed the other two up.
-  await programs.DuckDB();
   const what = `The 22 SQL queries of TPC-H at scale ${scale}, not audited`;
   return [{ what, unit: 'ms', rounds: await stage.alternate(programs) }];
 }

@@ -2,12 +2,13 @@ import { deepStrictEqual, ok } from 'node:assert/strict';
 import { freePort } from '../../test/support/kafka/ports.ts';
 import type { Figure } from '../figures.ts';
 import type { Load, Stage } from '../stage.ts';
+import { producer, warmUpKafka } from '../support/broker-load.ts';
 import { byteLoop, httpServer } from '../support/byte-loop.ts';
 import { keyAt, randomKey, valueAt } from '../support/keys.ts';
 import { startNats } from '../support/nats.ts';
 import { checkTable, connectClient } from '../support/nodes.ts';
 import { redisBenchmark, redisCommand, redisServer, startRedis, withRedis } from '../support/redis.ts';
-import { newTopic } from '../support/topics.ts';
+import { flushDisks, newTopic } from '../support/topics.ts';
 
 const writers = 64;
 /** Redis then appends each write to a file, and does not wait for the disk. Kafka does the same. */
@@ -19,6 +20,7 @@ return redis.call('set', KEYS[1], ARGV[2])`;
 export async function writes(stage: Stage): Promise<Figure[]> {
   // Each writer gets through all of its keys in a round, even on a slow machine.
   const keys = stage.size(100 * writers);
+  await warmUpKafka(stage, producer, await newTopic(stage, {}));
   return [await plain(stage, keys), await conditional(stage, keys), await durable(stage, keys)];
 }
 
@@ -35,7 +37,7 @@ async function plain(stage: Stage, keys: number): Promise<Figure> {
     Redis: byteLoop(redisServer(redis.port, '+OK\r\n'), sets, writers),
   });
   await checkTable(node, keys, (i) => [keyAt(i), valueAt(i)]);
-  await node.kill();
+  await Promise.all([node.kill(), redis.stop()]);
   return figure;
 }
 
@@ -44,7 +46,7 @@ async function conditional(stage: Stage, keys: number): Promise<Figure> {
   const redis = await startRedis(stage, logged);
   const node = await stage.startNode({ KAFKA_TOPIC: await newTopic(stage) });
   const db = await connectClient(stage, node);
-  return withRedis(redis.port, async (client) => {
+  const figure = await withRedis(redis.port, async (client) => {
     const script = String(await client.script('LOAD', compareAndSet));
     return stage.rates(`Conditional writes, ${writers} at a time on one connection`, {
       bitacora: updates<{ partition: number; offset: number }>(keys, (key, value, last) =>
@@ -56,6 +58,8 @@ async function conditional(stage: Stage, keys: number): Promise<Figure> {
       'NATS KV': updates<number>(keys, (key, value, last) => nats.update(key, value, last ?? 0)),
     });
   });
+  await Promise.all([node.kill(), redis.stop()]);
+  return figure;
 }
 
 /**
@@ -87,6 +91,7 @@ async function durable(stage: Stage, keys: number): Promise<Figure> {
   const port = await freePort();
   const ports = { BROKER_PORT: String(await freePort()), REDIS_PORT: String(port) };
   await stage.startNode({ ...ports, BROKER_FLUSH: 'acks-all', DATA_DIR: stage.file('durable') });
+  flushDisks();
   const sets = { words: ['SET', randomKey, valueAt(0)], keys, pipeline: 1, roughPerSecond: 8_000 };
   const figure = await stage.rates('`SET` on 50 connections, on disk before the response', {
     bitacora: await redisBenchmark(stage, port, sets),

@@ -50,6 +50,7 @@ public class Replay {
         settings.put(ConsumerConfig.BOOTSTRAP_SERVERS_CONFIG, brokers);
         settings.put(ConsumerConfig.MAX_PARTITION_FETCH_BYTES_CONFIG, FETCH_BYTES);
         settings.put(ConsumerConfig.MAX_POLL_RECORDS_CONFIG, 10_000);
+        settings.put(ConsumerConfig.RECEIVE_BUFFER_CONFIG, -1);
         Map<Bytes, byte[]> table = new HashMap<>();
         long started = System.nanoTime();
         KafkaConsumer<Bytes, byte[]> consumer =
@@ -80,6 +81,7 @@ public class Replay {
         settings.put(StreamsConfig.STATE_DIR_CONFIG, folder);
         settings.put(StreamsConfig.globalConsumerPrefix(ConsumerConfig.MAX_PARTITION_FETCH_BYTES_CONFIG), FETCH_BYTES);
         settings.put(StreamsConfig.globalConsumerPrefix(ConsumerConfig.MAX_POLL_RECORDS_CONFIG), 10_000);
+        settings.put(StreamsConfig.globalConsumerPrefix(ConsumerConfig.RECEIVE_BUFFER_CONFIG), -1);
         StreamsBuilder builder = new StreamsBuilder();
         builder.globalTable(
             topic,

@@ -4,6 +4,8 @@ import { writeRequest } from '../../src/kafka/protocol/frames.ts';
 import { fetchApi } from '../../src/kafka/protocol/messages/fetch.ts';
 import { produceApi } from '../../src/kafka/protocol/messages/produce.ts';
 import { writeBatch } from '../../src/kafka/protocol/record-batch.ts';
+import type { Stage } from '../stage.ts';
+import { flushDisks } from './topics.ts';
 
 // A producer and a consumer that cost far less than any broker. They prepare their requests, and read only the start
 // of each response.
@@ -179,4 +181,14 @@ export async function brokerLoad(
   } finally {
     socket.destroy();
   }
+}
+
+export function kafkaPortOf(stage: Stage): number {
+  return Number(stage.kafka.brokerList.split(':')[1]);
+}
+
+/** Java's compilers need about ten million records, which is more than the usual warm-up has. */
+export async function warmUpKafka(stage: Stage, client: typeof producer, topic: string): Promise<void> {
+  await brokerLoad(client, { port: kafkaPortOf(stage), topic }, stage.size(12_000));
+  flushDisks();
 }

@@ -54,7 +54,11 @@ async function format(folder: string, port: number): Promise<{ clusterId: string
   const clusterId = randomBytes(16).toString('base64url');
   const configPath = join(folder, 'server.properties');
   const listeners = { listenHost: host, advertisedHost: host, port, controllerPort: await freePort() };
-  const settings = { ...serverSettings(listeners), 'log.dirs': join(folder, 'data') };
+  const settings = {
+    ...serverSettings(listeners),
+    'log.dirs': join(folder, 'data'),
+    'log.segment.delete.delay.ms': '1000',
+  };
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
   await writeFile(configPath, lines.join(''));
   // With '=', as a random id may start with a dash.

@@ -54,6 +54,9 @@ export class NatsConnection {
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
+    socket.on('close', () => {
+      for (const { reject } of this.#requests.values()) reject(new Error('NATS has closed the connection'));
+    });
     socket.write(`CONNECT {"verbose":false,"headers":true,"no_responders":true}\r\nSUB ${this.#inbox}.* 1\r\n`);
   }
 
@@ -74,6 +77,11 @@ export class NatsConnection {
     const bytes = Buffer.byteLength(payload);
     const sizes = headers === '' ? `${bytes}` : `${headers.length} ${headers.length + bytes}`;
     const head = `${headers === '' ? 'PUB' : 'HPUB'} ${subject} ${name} ${sizes}\r\n${headers}`;
+    // The requests of one turn go out together, as those of the other clients do.
+    if (this.#socket.writableCorked === 0) {
+      this.#socket.cork();
+      process.nextTick(() => this.#socket.uncork());
+    }
     this.#socket.write(`${head}${payload.toString('latin1')}\r\n`, 'latin1');
     return new Promise((resolve, reject) => this.#requests.set(name, { resolve, reject }));
   }

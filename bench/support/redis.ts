@@ -33,7 +33,7 @@ export async function startRedis(stage: Stage, flags: readonly string[] = []): P
 
 /** Connects to Redis, or to the Redis port of a node, for as long as `use` runs. */
 export async function withRedis<T>(port: number, use: (client: Redis) => Promise<T>): Promise<T> {
-  const options = { lazyConnect: true, enableReadyCheck: false, retryStrategy: () => null };
+  const options = { lazyConnect: true, enableReadyCheck: false, enableAutoPipelining: true, retryStrategy: () => null };
   // The commands report each failure, so the event needs no handling.
   const client = new Redis(port, '127.0.0.1', options).on('error', () => undefined);
   try {
@@ -74,7 +74,7 @@ export interface RedisLoad {
   readonly words: readonly string[];
   readonly keys: number;
   readonly pipeline: number;
-  /** redis-benchmark takes a number of requests and no duration, so a load needs a rough idea of its rate. */
+  /** redis-benchmark takes a number of requests and no duration, so the first run needs a rough idea of its rate. */
   readonly roughPerSecond: number;
 }
 
@@ -86,11 +86,13 @@ export async function redisBenchmark(stage: Stage, port: number, load: RedisLoad
     variable: 'REDIS_BENCHMARK',
     howToGet,
   });
+  let perSecond = load.roughPerSecond;
   return async (durationMs) => {
-    const requests = (load.roughPerSecond * durationMs) / 1_000;
+    const requests = Math.ceil((perSecond * durationMs) / 1_000);
     const flags = ['-p', port, '-c', 50, '-n', requests, '-r', load.keys, '-P', load.pipeline, '--csv'].map(String);
     const { stdout } = await runWell(path, [...flags, ...load.words], { timeoutMs: commandTimeoutMs });
     // The line after the titles begins with the command and its rate, both in quotes.
-    return Number(/^"[A-Z]+ [^"]*","([\d.]+)"/m.exec(stdout)?.[1]);
+    perSecond = Number(/^"[A-Z]+ [^"]*","([\d.]+)"/m.exec(stdout)?.[1]);
+    return perSecond;
   };
 }

@@ -421,6 +421,8 @@ function tablesView(page: SqlPage) {
 /** Inserts a name at the cursor. */
 function insert(page: SqlPage, name: string) {
   const area = editor()!;
+  // A name would break a suggestion that the user has not touched, so it takes its place.
+  if (page.text === page.suggested) area.select();
   const isApart = /(^|[\s.(])$/.test(area.value.slice(0, area.selectionStart).slice(-1));
   area.focus();
   // Unlike `setRangeText`, this command can be undone.

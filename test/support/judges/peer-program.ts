@@ -82,7 +82,7 @@ export class PeerServer {
           const output = await readFile(logPath, 'utf8');
           throw new Error(`${path} did not start:\n${output.slice(-logExcerptCharacters)}`);
         }
-        await delay(50);
+        await delay(10);
       }
       return server;
     } catch (error) {
