@@ -5,7 +5,7 @@ export const changeKinds = ['changed', 'added', 'deleted', 'unknown'] as const;
 export type ChangeKind = (typeof changeKinds)[number];
 
 /** Maps each action that an undo can take on a row to the words that describe it for users. */
-export const actionWords = {
+const actionWords = {
   restore: 'put back to the old value',
   delete: 'deleted, because the range has added them',
   added: 'kept, because the log does not prove that they are new',
@@ -23,9 +23,16 @@ export const undoActions = Object.keys(actionWords) as readonly UndoAction[];
 /** An undo with rows of these actions has not done all that it was asked for. */
 export const shortfalls: readonly UndoAction[] = ['unknown', 'denied', 'failed', 'unconfirmed', 'left'];
 export const ownersNote =
-  'An undo writes conditionally, so the table gets owners: from then on, one node makes all writes to each partition, and the others forward theirs.';
+  'An undo writes conditionally, so the table gets owners: from then on, one node makes all writes to each partition, and the others forward theirs. Clients need no change.';
 
 export const othersNote = 'Others have written during the undo. Without authors, its range has their changes too.';
+
+/** Says what an undo does with this many rows, such as "to be put back to the old value". */
+export function actionText(action: UndoAction, rows: number, isPlan: boolean): string {
+  const singular: Record<string, string> = { them: 'it', their: 'its', 'they are': 'it is', 'they were': 'it was' };
+  const words = actionWords[action].replace(/\bthe(m|ir|y \w+)\b/, (plural) => (rows === 1 ? singular[plural]! : plural));
+  return isPlan && (action === 'restore' || action === 'delete') ? `to be ${words}` : words;
+}
 
 export const noteCodes = [
   'contradicted',

@@ -40,7 +40,6 @@ const logger = createLogger(logLevel, { terminal });
 const tables = {
   orders: {
     valueFormat: 'json',
-    types: { at: 'time' },
     relations: { customer: { table: 'customers', key: 'customer_id' }, product: { table: 'products', key: 'sku' } },
   },
   customers: { valueFormat: 'json' },

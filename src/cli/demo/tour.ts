@@ -33,14 +33,15 @@ export function tourOf(shop: Shop, node: string, folder: string | undefined): To
   // Double quotes work in the shells of Windows too.
   const command = (words: string): string => `${folder === undefined ? '' : 'npx '}bitacora ${words} --node ${node}`;
   const order = shop.orders.find(({ row }) => row.status === 'failed')!.row.id;
+  const corrected = shop.products.find(({ release }) => release === badRelease)!.row.sku;
   const since = new Date(shop.deployMs - hourMs).toISOString().replace(':00.000', '');
   const header = `release=${badRelease}`;
   const questions: Question[] = [
     {
       title: 'Find an order',
-      text: `A customer asks what became of ${order}. The search finds the order, with its customer and its product.`,
+      text: `A customer asks what became of ${order}. The search finds the order, and its customer stands below it.`,
       address: addressOf('keys/orders', { search: order, key: order, fields: 'at,status,total' }),
-      command: command(`query --table orders --search ${order} --include customer,product`),
+      command: command(`query --table orders --search ${order} --fields status,total --include customer`),
     },
     {
       title: 'Errors by the hour',
@@ -56,13 +57,13 @@ export function tourOf(shop: Shop, node: string, folder: string | undefined): To
     },
     {
       title: 'A live total',
-      text: 'How much is paid, but not yet shipped? The sum in the card grows with each order that arrives.',
+      text: 'How much is paid, but not yet shipped? The sum in the card “total” grows with each order that arrives.',
       address: addressOf('keys/orders', { q: 'status=paid', sort: '-at', columns: 'total' }),
       command: command('query --table orders --where status=paid --count --sum total --live'),
     },
     {
       title: 'Undo the deploy',
-      text: `Release ${badRelease} has cut prices to a hundredth. Click “Undo…” to put them back. A price that somebody has corrected since then stays.`,
+      text: `Release ${badRelease} has cut prices to a hundredth. Click “Undo…” to put them back. Somebody has since corrected ${corrected} by hand, so the undo leaves that one alone.`,
       address: addressOf('changes/products', { time: '$record.time', from: since, to: 'now', header }),
       command: command(`undo --table products --since ${since} --header ${header}`),
     },

@@ -126,10 +126,12 @@ function update(old: Element, next: Element) {
   for (const { name } of [...old.attributes]) if (!next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) setAttribute(old, name, value);
   for (const name of handlers) Reflect.set(old, name, Reflect.get(next, name));
+  // Read the choice first, because `morph` may move the chosen option out of `next`.
+  const chosen = next instanceof HTMLSelectElement ? next.value : '';
   morph(old, [...next.childNodes]);
   if (isOther && old !== document.activeElement) old.value = next.getAttribute('value') ?? '';
   if (old instanceof HTMLInputElement) old.checked = next.hasAttribute('checked');
-  if (old instanceof HTMLSelectElement) old.value = (next as HTMLSelectElement).value;
+  if (old instanceof HTMLSelectElement) old.value = chosen;
 }
 
 function idOf(node: Node) {

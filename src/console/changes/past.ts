@@ -31,16 +31,23 @@ const narrowings = {
 export class PastPage {
   readonly host: Host;
   readonly place: Place;
-  readonly read = new PastRead<DiffSummary>();
+  read = new PastRead<DiffSummary>();
   readonly pointer = { cursor: undefined as number | undefined, anchor: undefined as number | undefined };
   readonly leave: AbortSignal;
-  /** The time at which the page was opened. Relative ends of the range count from it. */
-  readonly nowMs = Date.now();
+  /** The time at which the page has read the log. Relative ends of the range count from it. */
+  nowMs = Date.now();
 
   constructor(host: Host, place: Place, leave: AbortSignal) {
     this.host = host;
     this.place = place;
     this.leave = leave;
+    this.load();
+  }
+
+  load() {
+    const { host, place, leave } = this;
+    this.read = new PastRead();
+    this.nowMs = Date.now();
     const members = { limit: rowsMax, bars: innerWidth > 600 ? 150 : 50 };
     void this.read.run('/rpc/diff', place, members, host.options(leave), () => leave.aborted || host.render());
   }
@@ -131,7 +138,7 @@ function resultView(page: PastPage, result: DiffSummary): Child[] {
     all.slice(0, talliesMax).map(({ name, rows }) => h('span.tally', nameView(name), ` ${count(rows)}`));
   const authorLink = (name: string) => h('a', { href: changedAddress({ author: encodeURIComponent(name) }) }, name);
   const isClear = since.earliest === undefined && until.earliest === undefined;
-  const undo = () => openUndo(host, place, result, page.leave);
+  const undo = () => openUndo(host, place, result, page.leave, () => page.load());
   const rows = changeKinds.flatMap((kind) => read.rows.filter(({ change }) => change === kind));
   return [
     h(

@@ -1,7 +1,7 @@
 // The dialog of an undo: its plan, the user's consent, and the outcome.
 
 import {
-  actionWords,
+  actionText,
   commandLine,
   type DiffSummary,
   othersNote,
@@ -12,7 +12,7 @@ import {
 } from '../../query/past.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
-import { button, type Child, count, h, openDialog, rowCount, show } from '../base/dom.ts';
+import { button, type Child, copyButton, count, h, openDialog, rowCount, show } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { nodeUrl } from '../base/node-url.ts';
 import { oldRecordsWarning } from '../rows/about.ts';
@@ -21,8 +21,11 @@ import { PastRead, progressView, rowsView } from './past-read.ts';
 
 const rowsMax = 20;
 
-/** Opens the plan for the positions of a diff, so that the undo covers what the user has seen. */
-export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: AbortSignal) {
+/**
+ * Opens the plan for the positions of a diff, so that the undo covers what the user has seen.
+ * @param onWritten is called when the dialog closes, if the undo may have written rows
+ */
+export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: AbortSignal, onWritten: () => void) {
   const cutText = ({ time, position }: DiffSummary['since']) =>
     time ? host.zone.text(Date.parse(time)) : `position ${position}`;
   const content = h('div', { id: 'undo-plan' });
@@ -37,7 +40,10 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
   const plan = new PastRead<UndoSummary>();
   let writing: PastRead<UndoSummary> | undefined;
   let deletesAdded = false;
-  dialog.addEventListener('close', () => closed.abort());
+  dialog.addEventListener('close', () => {
+    closed.abort();
+    if (writing && !leave.aborted) onWritten();
+  });
   // Escape must not interrupt the writes by accident.
   dialog.addEventListener('cancel', (event) => writing?.isRunning && event.preventDefault());
   leave.addEventListener('abort', () => writing?.isRunning || dialog.close());
@@ -59,6 +65,7 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
     return [
       h('p.hint', 'This command does the same, and finishes the work if it is interrupted:'),
       h('pre.value', line),
+      h('div.actions', Object.assign(copyButton('Copy the command'), { className: '' })),
     ];
   };
   const planView = (result: UndoSummary): Child[] => {
@@ -69,7 +76,7 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
       draw();
     };
     return [
-      ...actionsView(plan, result, 'to be '),
+      ...actionsView(plan, result, true),
       ...[...diff.notes.filter(({ code }) => code === 'burst_cut'), ...result.notes].map(({ message }) =>
         h('p', { class: 'problem advice' }, message),
       ),
@@ -104,7 +111,7 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
         { role: 'status' },
         isWhole ? 'The undo is done.' : 'The undo is not complete.',
       ),
-      ...actionsView(read, result, ''),
+      ...actionsView(read, result, false),
       written?.hasOthers && written.author === undefined && h('p.hint', othersNote),
       h(
         'div.actions',
@@ -113,13 +120,13 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
       ),
     ];
   };
-  const actionsView = ({ rows }: PastRead<UndoSummary>, { actions }: UndoSummary, tense: string) =>
+  const actionsView = ({ rows }: PastRead<UndoSummary>, { actions }: UndoSummary, isPlan: boolean) =>
     undoActions
       .filter((action) => actions[action] > 0)
       .map((action) => {
         const title = [
           h('strong', count(actions[action])),
-          ` ${action === 'restore' || action === 'delete' ? tense : ''}${actionWords[action]}`,
+          ` ${actionText(action, actions[action], isPlan)}`,
         ];
         const own = rows.filter((row) => row.action === action);
         return h('details', { id: `undo-${action}` }, h('summary', title), rowsView(own, place, options));

@@ -78,6 +78,7 @@ function listView(page: KeysPage, table: Table | undefined) {
   const { place, list, problem, isBuilding, trail, total } = page;
   if (table === undefined) return h('p.empty', 'Choose another table.');
   if (noRightNote(table) !== undefined) return h('p.empty', noRightNote(table));
+  if (problem instanceof TypeError) return h('p.problem', { role: 'alert' }, 'The connection to the node broke.');
   if (problem !== undefined && !isBuilding) {
     const all = isQuery(place) && h('a', { href: page.address(unfiltered) }, 'Show all rows');
     return [h('p.problem', { role: 'alert' }, problem.message), all];

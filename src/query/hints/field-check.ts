@@ -111,6 +111,8 @@ export class FieldCheck implements Check {
   readonly #mayBeUnset: boolean;
   /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
   readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
+  /** A text constant in single quotes, as SQL has them. A filter takes those for a part of the text. */
+  readonly #quoted: string | undefined;
   /**
    * The filter's comparisons that no sampled value could have matched so far, because the values were of another kind,
    * such as text instead of numbers.
@@ -155,6 +157,7 @@ export class FieldCheck implements Check {
       const text = item.startsWith('"') ? (JSON.parse(item) as string) : '';
       const [, separator, field] = laterCondition.exec(text.slice(0, searchedLengthMax)) ?? [];
       if (field !== undefined) this.#joined ??= { text, separator: separator!, field };
+      if (text.length <= exampleBytesMax && /^'.*'$/.test(text)) this.#quoted ??= text;
     }
     for (const [item] of this.#unmet.flatMap(({ constants }) => constants)) {
       const bytes = item.startsWith('"') ? hexIdOf(JSON.parse(item) as string) : undefined;
@@ -219,7 +222,7 @@ export class FieldCheck implements Check {
       return { code: 'conditions_joined', field, message };
     }
     const [unmet] = this.#unmet;
-    if (unmet === undefined) return this.#hexHint();
+    if (unmet === undefined) return this.#quoteHint() ?? this.#hexHint();
     const [json, { kind }] = unmet.constants[0]!;
     const held = heldText(this.#held);
     if (this.#mayBeUnset && (held === 'only null' || held === 'only arrays')) return undefined;
@@ -235,6 +238,14 @@ export class FieldCheck implements Check {
     }
     const message = `${holds}, and you compared it with ${words.get(kind)![1]}.${adviceOn(held, kind, constant, unmet.needsText, this.#example)}`;
     return { code: 'kind_differs', field, message };
+  }
+
+  /** Returns a hint if a constant has single quotes, unless the field's values seem to have them too. */
+  #quoteHint(): Hint | undefined {
+    const text = this.#quoted;
+    if (text === undefined || this.#example.startsWith(`"'`)) return undefined;
+    const message = `The single quotes of ${text} were read as a part of the text. Write ${JSON.stringify(text.slice(1, -1))}.`;
+    return { code: 'kind_differs', field: this.#path.name, message };
   }
 
   /** Returns a hint if the field holds base64 of the size of an id that the filter has in hex. */

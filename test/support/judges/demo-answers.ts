@@ -5,7 +5,7 @@ import type { Shop } from '../../../src/cli/demo/shop.ts';
 import type { Demo } from '../nodes/demo.ts';
 import { eventually, patiently, until } from '../until.ts';
 
-const cents = (amount: number | string): number => Math.round(100 * Number(amount));
+const cents = (amount: number | string): number => Math.round(100 * Number(String(amount).replaceAll(',', '')));
 const numberIn = (text: string): number => Number(text.replace(/\D/g, ''));
 
 function totalsBy<Item>(items: readonly Item[], keyOf: (item: Item) => string, amountOf = (_: Item) => 1) {
@@ -76,6 +76,7 @@ export const answers: Readonly<Record<string, (page: Page, demo: Demo) => Promis
     const { errors } = errorsByHour(demo.shop());
     const count = (rows: number) => page.locator('#result strong').getByText(`${rows} rows`, { exact: true }).waitFor();
     await count(errors.length);
+    await eventually(async () => expect(await page.locator('#timeline-every').inputValue()).to.equal('1h'));
     for (const [service, rows] of totalsBy(errors, ({ service }) => service)) {
       expect(numberIn(await page.locator('#timeline').getByRole('button', { name: service }).innerText())).to.equal(
         rows,
@@ -115,6 +116,8 @@ export const answers: Readonly<Record<string, (page: Page, demo: Demo) => Promis
     await page.getByRole('button', { name: 'Write 39 rows' }).click();
     await page.getByText('The undo is done.').waitFor();
     expect(await pricesIn(demo)).to.deep.equal(right);
+    await page.getByText('1 left alone, because somebody else has written it').waitFor();
     await page.keyboard.press('Escape');
+    await page.locator('#diff-counts').getByText(/^1 changed/).waitFor();
   },
 };

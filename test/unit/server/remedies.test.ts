@@ -127,6 +127,7 @@ const hintCases: readonly HintCase[] = [
     1,
   ],
   ['kind_differs', { values: each('5'), where: { a: 5 } }, write('$eq'), 1],
+  ['kind_differs', { values: each('error', 'info'), where: { a: "'error'" } }, write('$eq'), 1],
   ['kind_differs', { values: each('NA', '9', '10'), where: { a: { $gt: 5 } } }, giveType(), 2],
   ['kind_differs', { values: each(7), where: { a: '007' } }, write('$eq'), 1],
   [

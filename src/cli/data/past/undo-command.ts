@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import type { ReadStream } from 'node:tty';
 import {
-  actionWords,
+  actionText,
   commandLine,
   othersNote,
   ownersNote,
@@ -107,7 +107,7 @@ async function step(
     const count = result.actions[action];
     const isWrite = action === 'restore' || action === 'delete';
     const isListed = action !== 'done' && !(isWrite && members.write);
-    const title = `${withCommas(count)} ${isWrite && !members.write ? 'to be ' : ''}${actionWords[action]}`;
+    const title = `${withCommas(count)} ${actionText(action, count, !members.write)}`;
     return groupLines(title, count, isListed ? listed.filter((row) => row.action === action) : []);
   });
   const head = members.write ? ['Outcome'] : [...rangeLines(result), ...summaryLines(result)];

@@ -199,7 +199,9 @@ function histogramView(
   const mean =
     Math.abs(average) < 1e15 &&
     String(Math.abs(average) < 1e3 ? Number(average.toPrecision(4)) : Number(average.toFixed(1)));
-  const facts = Object.entries({ Min: min, Average: mean, Max: max, Sum: sum !== 'null' && sum });
+  // The sum stays text, so that it keeps all its digits.
+  const total = sum?.replace(/\d+/, (whole) => whole.replace(/\B(?=(\d{3})+$)/g, ','));
+  const facts = Object.entries({ Sum: total && total !== 'null' && h('strong', total), Min: min, Average: mean, Max: max });
   return h(
     'div',
     h(

@@ -49,7 +49,7 @@ export function filterBar(
       name: 'filter',
       value: filter,
       'aria-label': own?.label ?? 'Filter',
-      placeholder: own?.placeholder ?? 'Filter: city=Porto price<500',
+      placeholder: own?.placeholder ?? 'Filter, such as city=Porto price<500',
       ...verbatim,
       ...completing(completion, (text) => text === '' && !own && apply('')),
     }),

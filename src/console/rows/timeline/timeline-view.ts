@@ -51,7 +51,7 @@ export function timelineView(page: KeysPage) {
   const auto = drawn && place.every === '' ? `${perText(drawn)} (auto)` : 'auto';
   const isUnfit = drawn && !isBusy && place.every !== '' && place.every !== drawn;
   const notes = [
-    isUnfit && `The interval does not fit this range, so the bars are ${perText(drawn)}.`,
+    isUnfit && `For this range, the bars are ${perText(drawn)}.`,
     extent && leftOutNote(hasRange ? { ...extent, distant: 0 } : extent),
     chart?.note,
   ];
