@@ -30,7 +30,9 @@ export const othersNote = 'Others have written during the undo. Without authors,
 /** Says what an undo does with this many rows, such as "to be put back to the old value". */
 export function actionText(action: UndoAction, rows: number, isPlan: boolean): string {
   const singular: Record<string, string> = { them: 'it', their: 'its', 'they are': 'it is', 'they were': 'it was' };
-  const words = actionWords[action].replace(/\bthe(m|ir|y \w+)\b/, (plural) => (rows === 1 ? singular[plural]! : plural));
+  const words = actionWords[action].replace(/\bthe(m|ir|y \w+)\b/, (plural) =>
+    rows === 1 ? singular[plural]! : plural,
+  );
   return isPlan && (action === 'restore' || action === 'delete') ? `to be ${words}` : words;
 }
 

@@ -124,10 +124,7 @@ export function openUndo(host: Host, place: Place, diff: DiffSummary, leave: Abo
     undoActions
       .filter((action) => actions[action] > 0)
       .map((action) => {
-        const title = [
-          h('strong', count(actions[action])),
-          ` ${actionText(action, actions[action], isPlan)}`,
-        ];
+        const title = [h('strong', count(actions[action])), ` ${actionText(action, actions[action], isPlan)}`];
         const own = rows.filter((row) => row.action === action);
         return h('details', { id: `undo-${action}` }, h('summary', title), rowsView(own, place, options));
       });

@@ -79,9 +79,9 @@ describe('bitacora demo', function () {
 
     it('shows a command that finds the worst hour', async () => {
       const [at, service, count] = cellsOf(await run('Errors by the hour'))[0]!;
-      expect([`${at!.slice(0, 13)} ${service}`, Number(count)]).to.deep.equal(
-        expected.errorsByHour(demo.shop()).groups[0],
-      );
+      const { groups } = expected.errorsByHour(demo.shop());
+      const worst = groups.filter(([, errors]) => errors === groups[0]![1]);
+      expect(worst).to.deep.include([`${at!.slice(0, 13)} ${service}`, Number(count)]);
     });
 
     it('shows a command that joins', async () => {

@@ -88,8 +88,11 @@ export const answers: Readonly<Record<string, (page: Page, demo: Demo) => Promis
       .evaluateAll((all) => all.map((each) => each.getBoundingClientRect().toJSON()));
     const [tallest] = boxes.filter(({ width }) => width < 20).sort((a, b) => b.height - a.height);
     await page.mouse.click(tallest.x + tallest.width / 2, tallest.y + tallest.height / 2);
-    const [worst] = totalsBy(errors, ({ at }) => at.slice(0, 13));
-    await count(worst![1]);
+    // Two hours of the incident may be about as bad, so the address says which one was clicked.
+    const hour = await until(() => /[?&]from=([\d-]+T\d\d)/.exec(page.url())?.[1]);
+    const { length } = errors.filter(({ at }) => at.startsWith(hour));
+    expect(length).to.be.above(errors.length / 3);
+    await count(length);
   },
 
   async 'Join two tables'(page, demo) {
@@ -118,6 +121,9 @@ export const answers: Readonly<Record<string, (page: Page, demo: Demo) => Promis
     expect(await pricesIn(demo)).to.deep.equal(right);
     await page.getByText('1 left alone, because somebody else has written it').waitFor();
     await page.keyboard.press('Escape');
-    await page.locator('#diff-counts').getByText(/^1 changed/).waitFor();
+    await page
+      .locator('#diff-counts')
+      .getByText(/^1 changed/)
+      .waitFor();
   },
 };

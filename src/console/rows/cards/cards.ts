@@ -201,7 +201,12 @@ function histogramView(
     String(Math.abs(average) < 1e3 ? Number(average.toPrecision(4)) : Number(average.toFixed(1)));
   // The sum stays text, so that it keeps all its digits.
   const total = sum?.replace(/\d+/, (whole) => whole.replace(/\B(?=(\d{3})+$)/g, ','));
-  const facts = Object.entries({ Sum: total && total !== 'null' && h('strong', total), Min: min, Average: mean, Max: max });
+  const facts = Object.entries({
+    Sum: total && total !== 'null' && h('strong', total),
+    Min: min,
+    Average: mean,
+    Max: max,
+  });
   return h(
     'div',
     h(
