@@ -190,7 +190,7 @@ async function enterMode(mode: string | undefined) {
   app.explore = pages;
 }
 
-/** Follows `bitacora demo`, whose first page has rows. Another run or a node may take its port while the page is open. */
+/** Shows the questions of `bitacora demo`, and opens its first view. Each poll may reach another run, or a node. */
 async function enterDemo(tour: Tour | undefined) {
   if (tour && location.hash === '') history.replaceState(null, '', tour.address);
   if (tour || app.demo) app.demo = { ...(await import('./demo/tour.ts')), tour };

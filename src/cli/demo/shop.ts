@@ -174,8 +174,9 @@ export class Shop {
   #requestLine(atMs: number): Write<LogLine> {
     const [service, request] = this.#pick(requests);
     const chance = this.#random();
-    if (chance < 0.008)
+    if (chance < 0.008) {
       return logLine(atMs, 'error', service, `${request} failed: connection reset`, this.#between(1, 40));
+    }
     if (chance < 0.04) return logLine(atMs, 'warn', service, `${request} is slow`, this.#between(900, 2_500));
     return logLine(atMs, 'info', service, request, this.#between(4, 180));
   }
