@@ -110,7 +110,7 @@ describe('the command line', () => {
     [['tpics'], 'unknown command "tpics"; did you mean topics?'],
     [
       ['frobnicate'],
-      /^unknown command "frobnicate"; expected start, explore, mcp, broker, status, doctor, config, rehome, get, set, delete, scan, watch, query, search, sql, history, diff, undo, types, load, dump, topics, groups, transactions, produce, consume, export, import, stream, snapshot, access, completion$/,
+      /^unknown command "frobnicate"; expected demo, start, explore, get, set, delete, scan, watch, query, search, sql, mcp, history, diff, undo, load, dump, export, import, config, access, broker, status, doctor, rehome, snapshot, produce, consume, topics, groups, transactions, types, stream, completion$/,
     ],
     [['gte', 'city'], 'unknown command "gte"; did you mean get?'],
     [['get'], '"get" needs KEY'],
