@@ -57,7 +57,7 @@ export function tourOf(shop: Shop, node: string, folder: string | undefined): To
     },
     {
       title: 'A live total',
-      text: 'How much is paid, but not yet shipped? The sum in the card “total” grows with each order that arrives.',
+      text: 'How much is paid, but not yet shipped? The sum in the card “total” grows as orders arrive.',
       address: addressOf('keys/orders', { q: 'status=paid', sort: '-at', columns: 'total' }),
       command: command('query --table orders --where status=paid --count --sum total --live'),
     },

@@ -230,6 +230,8 @@ async function tableOf(flags: NodeFlags): Promise<TableJson> {
   const found = tables.find(({ table }) => table === (flags.table ?? table));
   if (found !== undefined) return found;
   const names = tables.map(({ table }) => table);
-  const hint = suggestion(flags.table ?? '', names) || `; it has ${names.join(', ')}`;
+  const hint =
+    suggestion(flags.table ?? '', names) ||
+    `; it has ${names.join(', ')}. To add a table, name it in the node's KAFKA_TOPIC or CONFIG_FILE (docs/TABLES.md)`;
   throw new NodeError(`${flags.node} has no table "${flags.table}"${hint}`, { code: 'table_unknown', status: 404 });
 }

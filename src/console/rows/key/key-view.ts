@@ -93,7 +93,6 @@ function valueDetail(panel: KeyPanel, { entry, forms, headers }: Found) {
     task !== undefined && oldRecordsWarning(table),
     table?.keep && h('p.hint', keepNote(table)),
     isTombstone && h('p', 'This record is a tombstone: it deletes its key.'),
-    factList(facts),
     decodeError !== undefined && h('p.problem', `The value does not fit the format of the table: ${decodeError}`),
     isStored &&
       h(
@@ -105,6 +104,8 @@ function valueDetail(panel: KeyPanel, { entry, forms, headers }: Found) {
       ),
     h('div', valueView(forms, chosen)),
     relatedView(panel.related, host.tables(), host.zone),
+    h('h3', 'Record'),
+    factList(facts),
     headersView(headers),
     h('h3', 'In a terminal'),
     curlView(host, { path: panel.path() }),
