@@ -138,7 +138,11 @@ function resultView(page: PastPage, result: DiffSummary): Child[] {
     all.slice(0, talliesMax).map(({ name, rows }) => h('span.tally', nameView(name), ` ${count(rows)}`));
   const authorLink = (name: string) => h('a', { href: changedAddress({ author: encodeURIComponent(name) }) }, name);
   const isClear = since.earliest === undefined && until.earliest === undefined;
-  const undo = () => openUndo(host, place, result, page.leave, () => page.load());
+  const reload = () => {
+    page.load();
+    host.render();
+  };
+  const undo = () => openUndo(host, place, result, page.leave, reload);
   const rows = changeKinds.flatMap((kind) => read.rows.filter(({ change }) => change === kind));
   return [
     h(
