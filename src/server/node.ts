@@ -80,6 +80,8 @@ export interface NodeOptions {
   readonly clock?: Clock;
   /** The questions of `bitacora demo`, for the console. */
   readonly demo?: object;
+  /** The node reads the variables of OpenTelemetry from here. The default is `process.env`. */
+  readonly environment?: NodeJS.ProcessEnv;
 }
 
 /**
@@ -90,7 +92,7 @@ export function createNode(
   config: Config,
   logger: Logger,
   onFatal: (error: FatalError) => void,
-  { isProgram = false, clock = systemClock, demo }: NodeOptions = {},
+  { isProgram = false, clock = systemClock, demo, environment = process.env }: NodeOptions = {},
 ): Node {
   tuneThread();
   const metrics = new Metrics();
@@ -233,8 +235,7 @@ export function createNode(
   };
   const services = new Services(
     [
-      // The variables of OpenTelemetry are meant for the user's real programs.
-      ...(demo === undefined ? traces(config, logger) : []),
+      ...traces(config, environment, logger),
       ...(access === undefined ? [] : [access]),
       ...(tls === undefined ? [] : [tls]),
       // The HTTP port opens first, so that the node detects a port in use, or another node at its address, before it
@@ -289,8 +290,8 @@ export function createNode(
 }
 
 /** Returns the tracing service, if tracing is on. It stops last, after the spans of all requests have ended. */
-function traces(config: Config, logger: Logger): Service[] {
-  const settings = traceSettings(config, process.env, (line) => logger.warn(line));
+function traces(config: Config, environment: NodeJS.ProcessEnv, logger: Logger): Service[] {
+  const settings = traceSettings(config, environment, (line) => logger.warn(line));
   if (settings === undefined) return [];
   if (config.readThreads > 0) {
     logger.warn(

@@ -68,7 +68,8 @@ export async function runDemo({ folder, port, defaultPort, signal, onReady }: De
 
     const failure = new AbortController();
     const demo = tourOf(shop, config.nodeId, npxFolder());
-    const node = createNode(config, logger, (error) => failure.abort(error), { demo });
+    // The variables of OpenTelemetry are meant for the user's real programs.
+    const node = createNode(config, logger, (error) => failure.abort(error), { demo, environment: {} });
     stops.push(() => node.stop());
     await node.run();
     const ending = AbortSignal.any([signal, failure.signal]);
