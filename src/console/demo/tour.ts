@@ -52,7 +52,7 @@ function commandView({ title, text, command }: Question, { folder }: Tour) {
     // The id makes a new button for each question, so that none says "Copied" too early.
     { id: `tour-${encodeURIComponent(title)}` },
     h('p', text, h('span.hint', ` This command does the same${place}:`)),
-    h('pre.value', command),
+    h('pre.value', { tabindex: '0' }, command),
     h('div', copyButton('Copy')),
   );
 }
