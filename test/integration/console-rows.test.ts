@@ -242,6 +242,23 @@ describe('rows in the console', function () {
     await shows('77');
   });
 
+  it('says that it updates seldom if the rows take long to load', async () => {
+    const pace = page.getByText(/^Updates every \d+ s$/);
+    await open('keys/test?prefix=sku:');
+    await shows('1,000 rows');
+    expect(await pace.count()).to.equal(0);
+    await page.evaluate('{ let nowMs = 0; performance.now = () => (nowMs += 1000); }');
+    await filter('category=bikes');
+    await pace.waitFor();
+    await button('Live').click();
+    await pace.waitFor({ state: 'detached' });
+  });
+
+  it('counts one key in the singular', async () => {
+    await open('keys/test?prefix=x:3');
+    await shows('1 key');
+  });
+
   it('opens, edits and deletes a row on a phone, and keeps the filter', async () => {
     await page.setViewportSize({ width: 360, height: 740 });
     await put('edit:1', '{"state":"open","note":"first"}');

@@ -193,6 +193,14 @@ export function saveFile(name: string, text: string, type: string) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
+/**
+ * Returns how long to wait before a load that began at `startMs` is repeated: nine times as long as it took, so that it
+ * takes at most a tenth of the node's time.
+ */
+export function restAfter(startMs: number, leastMs = 1_000) {
+  return Math.max(leastMs, 9 * (performance.now() - startMs));
+}
+
 /** Waits for `ms`, and then until the page is visible or `signal` aborts. */
 export async function pause(ms: number, signal: AbortSignal) {
   do await new Promise((resolve) => setTimeout(resolve, ms));

@@ -19,6 +19,14 @@ import { buildingNote, isQuery, midnightNote, type Page, undecodedNote } from '.
 import { rowTable } from './rows.ts';
 import { timelineView } from './timeline/timeline-view.ts';
 
+/** From this pause between updates on, the page names it, because the user would take the rows for unchanged. */
+const longRestMs = 5_000;
+
+function paceNote(restMs: number) {
+  const title = 'These rows take long to load, so the page spares the node.';
+  return h('span.muted', { id: 'pace', title }, `Updates every ${Math.round(restMs / 1_000)} s`);
+}
+
 function applyFilter(page: KeysPage, text: string) {
   const filter = encodeURIComponent(text);
   if (filter === page.host.place().filter) void load(page);
@@ -106,10 +114,13 @@ function listView(page: KeysPage, table: Table | undefined) {
       isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
     ];
   }
+  const noun = (all ?? rows.length) === 1 ? 'key' : 'keys';
   return [
     hiddenNote(table) && h('p.hint', hiddenNote(table)),
     entryTable(rows, (key) => page.address({ key }), page.host.context(), place.key),
-    pages(h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} keys`)),
+    pages(
+      h('span', { role: 'status' }, `${count(rows.length)}${all === undefined ? '' : ` of ${count(all)}`} ${noun}`),
+    ),
   ];
 }
 
@@ -174,6 +185,7 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
       ),
       h(
         'div.tools',
+        live && page.restMs >= longRestMs && paceNote(page.restMs),
         columnChooser(
           { all: [...columns.keys()], shown: page.shownNames, lead, typeOf: (name) => page.typeOf(name) },
           (fields) => location.replace(page.address({ fields })),

@@ -3,7 +3,7 @@
 import { addressOf, type Place, unfiltered } from '../base/address.ts';
 import { ApiError, keyText, type Table, watch } from '../base/api.ts';
 import { cellsOf, changedCells, columnsOf, recordTime } from '../base/cells.ts';
-import { pause } from '../base/dom.ts';
+import { pause, restAfter } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { mayReadLog, noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
 import { isTimeField } from '../base/time.ts';
@@ -87,6 +87,8 @@ export class KeysPage {
   isStale = false;
   /** Whether a load or the pause after it is under way. Changes to the table cause no reload until it ends. */
   isResting = false;
+  /** The length of the pause after the last load. */
+  restMs = 0;
   isClosed = false;
   loading = new AbortController();
   /** The watch that keeps the rows current. */
@@ -372,17 +374,16 @@ export async function load(page: KeysPage, isUpdate = false) {
       }, 2_000);
     }
   }
-  // Pause nine times as long as the load took, so that this page takes at most a tenth of the node's time.
-  const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
+  page.restMs = restAfter(startMs);
   setTimeout(() => {
     if (signal.aborted) return;
     page.isResting = false;
     if (page.isStale && page.live !== undefined) void load(page, true);
-  }, restMs);
+  }, page.restMs);
   // Poll if a time filter is relative, such as "last hour". Also poll a view with several pages, since its live query
   // covers only one.
   if (followsClock(place) || (page.isView && (place.after !== '' || page.list?.next !== undefined))) {
-    void pause(Math.max(restMs, clockEveryMs), signal).then(() => {
+    void pause(Math.max(page.restMs, clockEveryMs), signal).then(() => {
       if (!signal.aborted && page.live) void load(page, true);
     });
   }

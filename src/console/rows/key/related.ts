@@ -3,7 +3,7 @@
 import { itemsOf, withoutSpace } from '../../../formats/json/text.ts';
 import type { Entry, Relation } from '../../base/api.ts';
 import { parseEntries, request, type Table } from '../../base/api.ts';
-import { count, h, pause, rowCount } from '../../base/dom.ts';
+import { count, h, pause, restAfter, rowCount } from '../../base/dom.ts';
 import { fieldsOf, membersOf } from '../../base/fields.ts';
 import type { Host } from '../../base/host.ts';
 import { type Context, cellView, type Zone } from '../../base/time.ts';
@@ -53,7 +53,7 @@ export async function followRelated(panel: PanelWithRelated, signal: AbortSignal
       panel.related = next;
       panel.host.render();
     }
-    await pause(Math.max(refreshEveryMs, 9 * (performance.now() - startMs)), signal);
+    await pause(restAfter(startMs, refreshEveryMs), signal);
   }
 }
 

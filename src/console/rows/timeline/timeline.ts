@@ -2,6 +2,7 @@
 
 import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
+import { restAfter } from '../../base/dom.ts';
 import { readValues } from '../cards/summary.ts';
 import { missingBeforeMs, type PageWithCoverage } from '../coverage.ts';
 import { type Options, type Page, readGroups, timeFieldOf } from '../query.ts';
@@ -135,12 +136,11 @@ export async function loadTimeline(page: PageWithTimeline) {
   }
   own.isBusy = false;
   host.render();
-  const restMs = Math.max(1_000, 9 * (performance.now() - startMs));
   setTimeout(() => {
     if (signal.aborted) return;
     own.isResting = false;
     if (own.isStale) void loadTimeline(page);
-  }, restMs);
+  }, restAfter(startMs));
 }
 
 async function readChart(
