@@ -45,8 +45,9 @@ describe('the console of bitacora demo', function () {
   it('shows the choice of the address in a menu that did not have it before', async () => {
     await follow(page, demo, 'Errors by the hour');
     await page.locator('#timeline-split option[value=message]').waitFor({ state: 'attached' });
-    // A second redraw would correct a wrong choice, so the test reads the menu right after the first.
-    const choice = await page.evaluate(`new Promise((resolve) => {
+    // The logs have no field `region`. A second redraw would correct a wrong choice, so the test reads the first.
+    const choice = await page.evaluate(`new Promise((resolve, reject) => {
+      setTimeout(() => reject(new Error('the menu has got no new option')), 30000);
       const menu = document.getElementById('timeline-split');
       new MutationObserver(() => resolve(menu.value)).observe(menu, { childList: true });
       location.hash = location.hash.replace('split=service', 'split=region');

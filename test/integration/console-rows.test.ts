@@ -243,10 +243,11 @@ describe('rows in the console', function () {
   });
 
   it('says that it updates seldom if the rows take long to load', async () => {
-    const pace = page.getByText(/^Updates every \d+ s$/);
+    const pace = page.getByText(/^At most every \d+ s$/);
     await open('keys/test?prefix=sku:');
     await shows('1,000 rows');
     expect(await pace.count()).to.equal(0);
+    // The clock of the tests' browser counts calls. From here on, each call counts as a second.
     await page.evaluate('{ let nowMs = 0; performance.now = () => (nowMs += 1000); }');
     await filter('category=bikes');
     await pace.waitFor();

@@ -19,12 +19,14 @@ import { buildingNote, isQuery, midnightNote, type Page, undecodedNote } from '.
 import { rowTable } from './rows.ts';
 import { timelineView } from './timeline/timeline-view.ts';
 
-/** From this pause between updates on, the page names it, because the user would take the rows for unchanged. */
 const longRestMs = 5_000;
 
-function paceNote(restMs: number) {
-  const title = 'These rows take long to load, so the page spares the node.';
-  return h('span.muted', { id: 'pace', title }, `Updates every ${Math.round(restMs / 1_000)} s`);
+/** Names a long pause between updates of the rows or the bars. Otherwise the user would think that nothing changes. */
+function paceNote(page: KeysPage) {
+  const restMs = Math.max(page.restMs, page.timeline.chart ? page.timeline.restMs : 0);
+  if (restMs < longRestMs) return undefined;
+  const title = 'This page takes long to load, so it pauses between updates to spare the node.';
+  return h('span.muted', { id: 'pace', title }, `At most every ${Math.round(restMs / 1_000)} s`);
 }
 
 function applyFilter(page: KeysPage, text: string) {
@@ -185,7 +187,6 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
       ),
       h(
         'div.tools',
-        live && page.restMs >= longRestMs && paceNote(page.restMs),
         columnChooser(
           { all: [...columns.keys()], shown: page.shownNames, lead, typeOf: (name) => page.typeOf(name) },
           (fields) => location.replace(page.address({ fields })),
@@ -199,6 +200,7 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
             class: live && !live.problem && 'on',
             'aria-pressed': String(host.isLive),
           }),
+        live && paceNote(page),
         h(
           'button',
           {

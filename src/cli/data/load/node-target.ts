@@ -232,6 +232,6 @@ async function tableOf(flags: NodeFlags): Promise<TableJson> {
   const names = tables.map(({ table }) => table);
   const hint =
     suggestion(flags.table ?? '', names) ||
-    `; it has ${names.join(', ')}. To add a table, name it in the node's KAFKA_TOPIC or CONFIG_FILE (docs/TABLES.md)`;
+    `; it has ${names.join(', ')}. To add a table, list it in the node's CONFIG_FILE, or restart the node with it in KAFKA_TOPIC (docs/TABLES.md)`;
   throw new NodeError(`${flags.node} has no table "${flags.table}"${hint}`, { code: 'table_unknown', status: 404 });
 }

@@ -49,6 +49,8 @@ export class Timeline {
 
   isBusy = false;
   isResting = false;
+  /** The length of the pause after the last load. */
+  restMs = 0;
   isStale = false;
   loading = new AbortController();
   /** The start of the bar that the user points at. */
@@ -135,12 +137,13 @@ export async function loadTimeline(page: PageWithTimeline) {
     own.problem = error as Error;
   }
   own.isBusy = false;
+  own.restMs = restAfter(startMs);
   host.render();
   setTimeout(() => {
     if (signal.aborted) return;
     own.isResting = false;
     if (own.isStale) void loadTimeline(page);
-  }, restAfter(startMs));
+  }, own.restMs);
 }
 
 async function readChart(
