@@ -163,7 +163,7 @@ function cliPage(): string {
     '',
     'Tools for Kafka connect to `localhost:9092`, and take [a node’s options for Kafka](CONFIGURATION.md#connection-to-kafka), `--broker-list` and `--config-file`.',
     'As in Kafka’s own tools, `--bootstrap-server` and `--command-config` work too. `search`, `query --broker-list`, `sql` and `load --topic` also take the options for a schema registry.',
-    '`topics create`, `alter` and `delete` wait up to 15 seconds until all brokers show the change. If some do not, the command says so, and still succeeds.',
+    '`topics create`, `alter` and `delete` wait up to 15 seconds until all reachable brokers show the change. If some do not, the command says so, and still succeeds.',
     '',
     '## Output and exit codes',
     '',

@@ -55,6 +55,23 @@ describe('the console of bitacora demo', function () {
     expect(choice).to.equal('region');
   });
 
+  it('says that only the bars update seldom, if only they take long to load', async () => {
+    const own = await browser.newPage();
+    const watching = own.waitForRequest(/\/rpc\/watch/);
+    // The watch starts when the rows have loaded. Then the page's clock jumps, while the bars still load.
+    const jumped = watching.then(() => own.evaluate('performance.now = () => 2000'));
+    await own.route(/\/rpc\/(query|watch)/, async (route) => {
+      const request = route.request();
+      // The watch waits too, because its response would make the rows load again.
+      if (request.url().includes('/watch') || request.postData()?.includes('"every"')) await jumped;
+      await route.continue();
+    });
+    await own.goto(demo.url);
+    await own.getByText('Bars update at most every 18 s').waitFor();
+    await own.unrouteAll({ behavior: 'ignoreErrors' });
+    await own.close();
+  });
+
   it('is accessible, and fits a narrow window', async () => {
     await page.setViewportSize({ width: 390, height: 800 });
     await follow(page, demo, 'Errors by the hour');

@@ -243,7 +243,7 @@ describe('rows in the console', function () {
   });
 
   it('says that it updates seldom if the rows take long to load', async () => {
-    const pace = page.getByText(/^At most every \d+ s$/);
+    const pace = page.getByText(/^Rows update at most every \d+ s$/);
     await open('keys/test?prefix=sku:');
     await shows('1,000 rows');
     expect(await pace.count()).to.equal(0);

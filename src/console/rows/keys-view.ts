@@ -22,11 +22,11 @@ import { timelineView } from './timeline/timeline-view.ts';
 const longRestMs = 5_000;
 
 /** Names a long pause between updates of the rows or the bars. Otherwise the user would think that nothing changes. */
-function paceNote(page: KeysPage) {
-  const restMs = Math.max(page.restMs, page.timeline.chart ? page.timeline.restMs : 0);
-  if (restMs < longRestMs) return undefined;
-  const title = 'This page takes long to load, so it pauses between updates to spare the node.';
-  return h('span.muted', { id: 'pace', title }, `At most every ${Math.round(restMs / 1_000)} s`);
+function paceNote({ restMs, timeline }: KeysPage) {
+  const [part, ms] = restMs < longRestMs && timeline.chart ? ['Bars', timeline.restMs] : ['Rows', restMs];
+  if (ms < longRestMs) return undefined;
+  const title = 'They take long to load, so the page pauses between updates to spare the node.';
+  return h('span.muted', { id: 'pace', title }, `${part} update at most every ${Math.round(ms / 1_000)} s`);
 }
 
 function applyFilter(page: KeysPage, text: string) {
