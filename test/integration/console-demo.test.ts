@@ -59,7 +59,7 @@ describe('the console of bitacora demo', function () {
     const own = await browser.newPage();
     const watching = own.waitForRequest(/\/rpc\/watch/);
     // The watch starts when the rows have loaded. Then the page's clock jumps, while the bars still load.
-    const jumped = watching.then(() => own.evaluate('performance.now = () => 2000'));
+    const jumped = watching.then(() => own.evaluate('performance.now = () => 2050'));
     await own.route(/\/rpc\/(query|watch)/, async (route) => {
       const request = route.request();
       // The watch waits too, because its response would make the rows load again.

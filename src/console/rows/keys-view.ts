@@ -2,7 +2,7 @@
 
 import { addressOf, unfiltered } from '../base/address.ts';
 import { keyParameter, keyText, type Table } from '../base/api.ts';
-import { button, type Child, count, h, rowCount } from '../base/dom.ts';
+import { button, type Child, count, duration, h, rowCount } from '../base/dom.ts';
 import { beginsWith, may, mayReadLog, maySql, noRightNote } from '../base/rights.ts';
 import { emptyTableHelp } from '../welcome/welcome.ts';
 import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote } from './about.ts';
@@ -25,8 +25,8 @@ const longRestMs = 5_000;
 function paceNote({ restMs, timeline }: KeysPage) {
   const [part, ms] = restMs < longRestMs && timeline.chart ? ['Bars', timeline.restMs] : ['Rows', restMs];
   if (ms < longRestMs) return undefined;
-  const title = 'They take long to load, so the page pauses between updates to spare the node.';
-  return h('span.muted', { id: 'pace', title }, `${part} update at most every ${Math.round(ms / 1_000)} s`);
+  const title = 'The last update was slow, so the page waits longer before the next one. That spares the node.';
+  return h('span.muted', { id: 'pace', title }, `${part} update at most every ${duration(ms)}`);
 }
 
 function applyFilter(page: KeysPage, text: string) {
