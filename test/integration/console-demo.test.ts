@@ -67,6 +67,7 @@ describe('the console of bitacora demo', function () {
       await route.continue();
     });
     await own.goto(demo.url);
+    // The pause is nine times the 2,050 ms of the load.
     await own.getByText('Bars update at most every 18 s').waitFor();
     await own.unrouteAll({ behavior: 'ignoreErrors' });
     await own.close();

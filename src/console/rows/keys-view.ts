@@ -23,10 +23,14 @@ const longRestMs = 5_000;
 
 /** Names a long pause between updates of the rows or the bars. Otherwise the user would think that nothing changes. */
 function paceNote({ restMs, timeline }: KeysPage) {
-  const [part, ms] = restMs < longRestMs && timeline.chart ? ['Bars', timeline.restMs] : ['Rows', restMs];
-  if (ms < longRestMs) return undefined;
+  const barsMs = timeline.chart && timeline.restMs > restMs ? timeline.restMs : 0;
+  const text = Object.entries({ Rows: restMs, Bars: barsMs })
+    .filter(([, ms]) => ms >= longRestMs)
+    .map(([part, ms]) => `${part} update at most every ${duration(ms)}`)
+    .join('. ');
+  if (text === '') return undefined;
   const title = 'The last update was slow, so the page waits longer before the next one. That spares the node.';
-  return h('span.muted', { id: 'pace', title }, `${part} update at most every ${duration(ms)}`);
+  return h('span.muted', { id: 'pace', title }, text);
 }
 
 function applyFilter(page: KeysPage, text: string) {
