@@ -1,4 +1,4 @@
-import { invalid, Path, shown } from '../formats/documents/path.ts';
+import { invalid, Path, pathLengthMax, shown } from '../formats/documents/path.ts';
 import { epochDigits, type FieldType } from '../formats/documents/types/field-type.ts';
 import type { FieldTypes } from '../formats/documents/types/types.ts';
 import { documentOf } from '../formats/json/bytes.ts';
@@ -206,7 +206,8 @@ function uniqueMembers(object: string): [name: string, json: string][] {
 }
 
 function checkTypes(field: string, json: string, types: FieldTypes | undefined): void {
-  const type = types?.get(field);
+  // A longer path has no type, and a look-up would copy it for each field below it.
+  const type = field.length > pathLengthMax ? undefined : types?.get(field);
   // SQL has no text with NUL, and would change the type of the column for all users.
   if (json.startsWith('"') && json.includes('\\u0000') && (JSON.parse(json) as string).includes('\0')) {
     throw misfit(`${shown(field)} must not have the character NUL.`);

@@ -7,6 +7,8 @@ import { changedNames, type Fields, membersOf, type Row } from './fields.ts';
 const depthMax = 4;
 /** An object with more members stays one cell, because it would push the other columns out. */
 const membersMax = 24;
+/** An object with a longer path stays one cell, because the name of each member would repeat that path. */
+const pathLengthMax = 200;
 export const recordTime = '$record.time';
 export const recordKey = '$record.key';
 
@@ -30,6 +32,7 @@ function addCells(cells: Map<string, Cell>, fields: Fields, above: string[]) {
     const isParent =
       inner !== undefined &&
       inner.size <= membersMax &&
+      name.length <= pathLengthMax &&
       ![member, ...inner.keys()].includes('') &&
       !json.startsWith('{"$');
     // As in a filter, the nested field a.b wins over a field named "a.b".

@@ -40,7 +40,7 @@ export interface Reached {
 
 const dot = 0x2e;
 const partsMax = 16;
-const lengthMax = 1_000;
+export const pathLengthMax = 1_000;
 /** Caches parsed paths, because queries name the same few fields again and again. */
 const knownPaths = new Map<string, Path>();
 const knownPathsMax = 128;
@@ -136,8 +136,8 @@ export class Path {
     // A field name with a leading, trailing or doubled dot, such as `Order no.`, is taken literally instead of being
     // split at its dots.
     const parts = /^\.|\.\.|\.$/.test(name) ? [name] : name.split('.', partsMax + 1);
-    if (name.length > lengthMax || parts.length > partsMax) {
-      const allowed = `up to ${lengthMax} characters in ${partsMax} parts are allowed`;
+    if (name.length > pathLengthMax || parts.length > partsMax) {
+      const allowed = `up to ${pathLengthMax} characters in ${partsMax} parts are allowed`;
       throw invalid(`The field ${shown(name)} is too long: ${allowed}.`);
     }
     if (name === '') throw invalid('The name of a field is empty.');

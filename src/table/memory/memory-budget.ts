@@ -3,8 +3,10 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import type { Store } from '../../store/store.ts';
 import { Allowance } from './allowance.ts';
+import { bytesOf, type Counted, StoreSizes } from './store-sizes.ts';
+
+export { bytesOf };
 
 /**
  * The default budget is this share of the memory. The rest is for requests, snapshots, and overwritten values that are
@@ -31,6 +33,8 @@ const tombstoneSteps = [
   { usedShare: 0.75, keptShare: 0.05 },
   { usedShare: 0.85, keptShare: 0.01 },
 ] as const;
+/** While the stores take at most this share of the budget, no table gives up anything but caches for another. */
+const roomyShare = tombstoneSteps[0].usedShare;
 /** Messages name tombstones if they take this share of the budget. */
 const namedShare = 0.02;
 /**
@@ -48,8 +52,6 @@ export function defaultMemoryMax(): number {
   const constrained = process.constrainedMemory() || Number.POSITIVE_INFINITY;
   return Math.floor(Math.min(constrained, totalmem()) * defaultShare);
 }
-
-type Counted = Pick<Store, 'memory' | 'rows'>;
 
 /** A cache whose content can be rebuilt from the stores, so the budget may evict it at any time. */
 export interface Cache {
@@ -125,7 +127,7 @@ export class MemoryBudget {
   makeRoom: ((store: Counted) => boolean) | undefined;
   /** The size of the latest value that `requireRoom` has refused. */
   #refusedBytes = 0;
-  readonly #stores = new Set<Counted>();
+  readonly #sizes = new StoreSizes();
   readonly #guests = new Set<Counted>();
   /**
    * Maps the store of each table of records to a callback that starts to drop its oldest records if it exceeds its
@@ -140,23 +142,24 @@ export class MemoryBudget {
 
   /** Adds a store to the budget. Only a table of records passes `trim`. */
   add(store: Counted, trim?: () => void): void {
-    this.#stores.add(store);
+    this.#sizes.add(store, trim !== undefined);
     if (trim !== undefined) this.#recordStores.set(store, trim);
   }
 
   remove(store: Counted): void {
-    this.#stores.delete(store);
+    this.#sizes.remove(store);
     this.#guests.delete(store);
     this.#recordStores.delete(store);
   }
 
   /**
    * Returns the bytes that a table of records may take now. If memory is short, each such table gives up the same
-   * fraction of what it has.
+   * fraction of what it has. The other tables count with their sizes at the last check.
    */
   shareOf(store: Counted, wantedBytes = (this.bytesMax * recordsShare) / this.#recordStores.size): number {
-    const yieldingBytes = bytesOf(this.#recordStores.keys());
-    const roomBytes = Math.max(0, this.bytesMax * withRecordsShare - (this.usedBytes - yieldingBytes));
+    this.#sizes.measure(store);
+    const { bytes: usedBytes, recordsBytes: yieldingBytes } = this.#sizes;
+    const roomBytes = Math.max(0, this.bytesMax * withRecordsShare - (usedBytes - yieldingBytes));
     return Math.min(wantedBytes, roomBytes * (yieldingBytes > roomBytes ? bytesOf([store]) / yieldingBytes : 1));
   }
 
@@ -180,12 +183,27 @@ export class MemoryBudget {
   }
 
   get usedBytes(): number {
-    return bytesOf(this.#stores);
+    this.#sizes.measureAll();
+    return this.#sizes.bytes;
+  }
+
+  /**
+   * Returns `usedBytes` by the stores' last sizes, which are recent because each table reports its growth. It measures
+   * all stores only if those sizes exceed `roomyShare`.
+   */
+  #estimateUsedBytes(): number {
+    this.#sizes.measureSome();
+    return this.#sizes.bytes <= this.bytesMax * roomyShare ? this.#sizes.bytes : this.usedBytes;
+  }
+
+  #isRoomy(grown: Counted): boolean {
+    this.#sizes.measure(grown);
+    return this.#estimateUsedBytes() <= this.bytesMax * roomyShare;
   }
 
   /** Returns the stores of all tables except tables of records. */
   get #keyStores(): Counted[] {
-    return [...this.#stores].filter((store) => !this.#recordStores.has(store));
+    return this.#sizes.stores.filter((store) => !this.#recordStores.has(store));
   }
 
   /** Returns the stores of the ordinary tables that are no guests. */
@@ -199,7 +217,7 @@ export class MemoryBudget {
   }
 
   #storeOf(rows: object): Counted | undefined {
-    return [...this.#stores].find((store) => store.rows === rows);
+    return this.#sizes.stores.find((store) => store.rows === rows);
   }
 
   #indexesOf({ rows }: Counted): Indexes | undefined {
@@ -251,12 +269,17 @@ export class MemoryBudget {
    * last resort drops indexes. Call it whenever a table or an index has grown.
    */
   takeBack(): void {
+    this.#sizes.measureAll();
     this.shed();
     for (const trim of this.#recordStores.values()) trim();
     // Tables of records are not counted, because `trim` frees their memory only gradually.
     if (this.#guests.size > 0) this.#giveUpIndexes([...this.#guests], this.#keyStores, this.bytesMax * writableShare);
     const served = this.#servedStores;
     this.#giveUpIndexes(served, served, this.bytesMax);
+    this.#updateFreeShare();
+  }
+
+  #updateFreeShare(): void {
     this.freeShare = (this.roomBytes - this.#cachedBytes) / (this.bytesMax * writableShare);
   }
 
@@ -266,14 +289,14 @@ export class MemoryBudget {
    */
   forgetTombstones(grown: Counted, recordCount = 0): boolean {
     const { bytesMax } = this;
-    if (this.usedBytes <= bytesMax * tombstoneSteps[0].usedShare) return false;
+    if (this.#isRoomy(grown)) return false;
     const isGuest = this.#guests.has(grown);
     const counted = this.#countedFor(grown);
     const holders = this.#tombstonesOf(isGuest ? [grown] : counted);
     let mayDropMore = false;
+    let usedBytes = bytesOf(counted);
+    let heldBytes = sumOfBytes(holders);
     for (const holder of holders) {
-      const usedBytes = bytesOf(counted);
-      const heldBytes = sumOfBytes(holders);
       const excesses = tombstoneSteps.map(({ usedShare, keptShare }) => {
         const keptBytes = bytesMax * keptShare;
         const ownExcess = holder.bytes - keptBytes / holders.length;
@@ -284,7 +307,11 @@ export class MemoryBudget {
       // A long search is better than the loss of an index or a table.
       const isUrgent = usedBytes > bytesMax * this.#limitShare(grown);
       const entriesMax = isUrgent ? Number.POSITIVE_INFINITY : entriesPerSearch + entriesPerRecord * recordCount;
+      const bytesBefore = holder.bytes;
       if (holder.forget(bytes, entriesMax)) mayDropMore = true;
+      if (holder.bytes === bytesBefore) continue;
+      usedBytes = bytesOf(counted);
+      heldBytes = sumOfBytes(holders);
     }
     return mayDropMore;
   }
@@ -314,7 +341,7 @@ export class MemoryBudget {
 
   /** Returns the room that the stores leave below 90% of the budget. Caches may be using it. */
   get roomBytes(): number {
-    return this.bytesMax * writableShare - this.usedBytes;
+    return this.bytesMax * writableShare - this.#estimateUsedBytes();
   }
 
   hasRoom(bytes: number): boolean {
@@ -374,6 +401,12 @@ export class MemoryBudget {
    */
   isExceededBy(store: Counted): boolean {
     if (this.makeRoom?.(store) === false) return true;
+    if (this.#isRoomy(store)) {
+      this.shed();
+      this.#recordStores.get(store)?.();
+      this.#updateFreeShare();
+      return false;
+    }
     // Check this before freeing any memory: the caller will drop the store's content, so other tables can keep their
     // indexes.
     if (!this.#recordStores.has(store) && this.#firmBytes(store) > this.bytesMax * this.#limitShare(store)) return true;
@@ -395,12 +428,6 @@ export class MemoryBudget {
     const held = tombstones === undefined ? '' : `. It holds ${mebibytes(usedBytes)}, and ${tombstones}`;
     return `the topic does not fit into memory${beside}: the node needs ${needs}, and MEMORY_MAX allows ${mebibytes(bytesMax)}${held}`;
   }
-}
-
-export function bytesOf(stores: Iterable<Counted>): number {
-  let bytes = 0;
-  for (const { memory } of stores) bytes += memory.tableBytes + memory.liveBytes + memory.indexBytes;
-  return bytes;
 }
 
 function sumOfBytes(all: readonly Forgettable[]): number {

@@ -1,20 +1,13 @@
 import { awaitSchema, DocumentReader, shownJson } from '../../formats/documents/documents.ts';
 import type { TableFormat } from '../../formats/format.ts';
-import { compact, membersOf } from '../../formats/json/text.ts';
 import type { Filter } from '../../query/filter.ts';
 import type { ChangeKind, Tally } from '../../query/past.ts';
-import { addToCount } from '../../runtime/maps.ts';
 import { paced } from '../../runtime/turns.ts';
+import { differences, type FieldChange } from './differences.ts';
 import type { Past } from './read-past.ts';
 import type { PastRecord, PastRow } from './rows.ts';
 import { liveAt, type State, type States } from './states.ts';
-
-/** The two texts are JSON. One is undefined if the field is missing on that side. */
-export interface FieldChange {
-  readonly name: string;
-  readonly before: string | undefined;
-  readonly after: string | undefined;
-}
+import { Tallies } from './tallies.ts';
 
 export interface RowChange {
   readonly row: PastRow;
@@ -26,12 +19,6 @@ export interface RowChange {
   readonly after: PastRecord | undefined;
   readonly fields: readonly FieldChange[];
 }
-
-/** Objects are compared member by member down to this depth, and as a whole below it. */
-const depthMax = 4;
-/** Fields and authors beyond this many names are not counted. */
-const namesMax = 10_000;
-const talliesMax = 100;
 
 export function isSameValue(a: PastRecord | undefined, b: PastRecord | undefined): boolean {
   return a?.latin1 === b?.latin1 && a?.contentType === b?.contentType && a?.expiresAtMs === b?.expiresAtMs;
@@ -47,8 +34,8 @@ export class Changes {
   readonly #format: TableFormat;
   readonly #filter: Filter | undefined;
   readonly #reader: DocumentReader;
-  readonly #fields = new Map<string, number>();
-  readonly #authors = new Map<string, number>();
+  readonly #fields = new Tallies();
+  readonly #authors = new Tallies();
 
   constructor(format: TableFormat, filter: Filter | undefined) {
     this.#format = format;
@@ -57,11 +44,11 @@ export class Changes {
   }
 
   get fields(): Tally[] {
-    return talliesOf(this.#fields);
+    return this.#fields.mostFrequent;
   }
 
   get authors(): Tally[] {
-    return talliesOf(this.#authors);
+    return this.#authors.mostFrequent;
   }
 
   /** Yields the rows that differ between the cuts, or may do so. Rejects with `schema_unavailable`. */
@@ -89,8 +76,8 @@ export class Changes {
       const kind = !isKnown ? 'unknown' : before === undefined ? 'added' : after === undefined ? 'deleted' : 'changed';
       this.counts[kind] += 1;
       if (kind === 'added' && earlier.record === undefined) this.unproven += 1;
-      for (const { name } of fields ?? []) count(this.#fields, name);
-      for (const author of row.authors) count(this.#authors, author);
+      for (const { name } of fields ?? []) this.#fields.count(name);
+      for (const author of row.authors) this.#authors.count(author);
       yield { row, kind, earlier, before, after, fields: fields ?? [] };
     }
   }
@@ -115,36 +102,11 @@ export class Changes {
       if (typeof this.#reader.of(record) === 'string') return undefined;
       texts.push(shownJson(format, record, undefined).trim());
     }
-    return texts.every((text) => text.startsWith('{')) ? differences(texts[0]!, texts[1]!, '', 1) : undefined;
+    return texts.every((text) => text.startsWith('{')) ? differences(texts[0]!, texts[1]!) : undefined;
   }
 }
 
 /** Whether somebody has deleted a row whose earlier records Kafka may have removed. An expired value is no loss. */
 function isLostDeletion(row: PastRow, earlier: State, { record }: State): boolean {
   return earlier.isDoubtful && !row.hasValueWithin && record?.expiresAtMs === undefined;
-}
-
-function differences(before: string, after: string, path: string, depth: number): FieldChange[] {
-  const old = new Map(membersOf(before));
-  const own = new Map(membersOf(after));
-  const found: FieldChange[] = [];
-  for (const member of new Set([...own.keys(), ...old.keys()])) {
-    const was = old.get(member);
-    const is = own.get(member);
-    if (was === is) continue;
-    const change = { name: path + member, before: was && compact(was), after: is && compact(is) };
-    if (depth < depthMax && was?.startsWith('{') && is?.startsWith('{')) {
-      for (const inner of differences(was, is, `${change.name}.`, depth + 1)) found.push(inner);
-    } else if (change.before !== change.after) found.push(change);
-  }
-  return found;
-}
-
-function count(counts: Map<string, number>, name: string): void {
-  if (counts.size < namesMax || counts.has(name)) addToCount(counts, name, 1);
-}
-
-function talliesOf(counts: ReadonlyMap<string, number>): Tally[] {
-  const all = [...counts].map(([name, rows]) => ({ name, rows }));
-  return all.sort((a, b) => b.rows - a.rows || (a.name < b.name ? -1 : 1)).slice(0, talliesMax);
 }

@@ -17,6 +17,10 @@ describe("the console's cells", () => {
     expect([...columnsOf(rows, new Map(), undefined).keys()]).to.deep.equal(['a.x', 'a.y', '_id', 'map']);
   });
 
+  it('do not repeat a very long name for each field below it', () => {
+    expect(cellsOf(row(`{"${'n'.repeat(10_000)}":{"a":{"x":1},"b":2}}`)).size).to.equal(1);
+  });
+
   it('are found in a value of many megabytes, whatever its texts have', () => {
     const file = JSON.stringify(`${'QUJD'.repeat(2_500_000)}${'\n'.repeat(6_000_000)}`);
     const odd = JSON.stringify('\\" ,\u2028}\\');

@@ -152,6 +152,62 @@ describe('the memory budget', () => {
     expect(deadBytesMax / store.memory.liveBytes).to.be.within(0.04, 0.08);
   });
 
+  describe('with many tables of records', () => {
+    let measurements = 0;
+
+    function addTables(count: number, usedShare: number) {
+      memory = new MemoryBudget(bytesMax);
+      return Array.from({ length: count }, () => {
+        const store = {
+          liveBytes: Math.floor((bytesMax * usedShare) / count),
+          shareBytes: 0,
+          get memory() {
+            measurements += 1;
+            return { liveBytes: this.liveBytes, tableBytes: 0, indexBytes: 0, deadBytes: 0, unusedBytes: 0 };
+          },
+        };
+        memory.add(store, () => {
+          store.shareBytes = memory.shareOf(store, bytesMax);
+        });
+        return store;
+      });
+    }
+
+    function measurementsOfWrite(count: number, usedShare: number): number {
+      const [store] = addTables(count, usedShare);
+      measurements = 0;
+      memory.requireRoom(1);
+      memory.forgetTombstones(store!);
+      memory.isExceededBy(store!);
+      return measurements;
+    }
+
+    it('checks one table with the same work however many there are, while memory is plentiful', () => {
+      expect(measurementsOfWrite(200, 0.5)).to.equal(measurementsOfWrite(20, 0.5));
+    });
+
+    it('checks with work in proportion to the tables when memory is short', () => {
+      expect(measurementsOfWrite(200, 0.85)).to.be.at.most(10 * measurementsOfWrite(20, 0.85));
+    });
+
+    it('makes all of them give way as soon as one has grown, but not for memory that is free again', () => {
+      const stores = addTables(200, 0.5);
+      const yielding = () => stores.filter(({ shareBytes, liveBytes }) => shareBytes > 0 && shareBytes < liveBytes);
+      stores[150]!.liveBytes = bytesMax / 2;
+      memory.isExceededBy(stores[150]!);
+      expect(yielding()).to.have.length(200);
+      stores[150]!.liveBytes = 0;
+      memory.isExceededBy(stores[0]!);
+      expect(yielding()).not.to.include(stores[0]);
+    });
+
+    it('notices growth that no table has reported', () => {
+      const stores = addTables(200, 0.5);
+      stores[150]!.liveBytes = bytesMax / 2;
+      expect(stores.map(() => memory.hasRoom(1)).at(-1)).to.equal(false);
+    });
+  });
+
   it('is three quarters of a container by default, however small that is', () => {
     const { constrainedMemory } = process;
     const defaults = [128, 256, 512].map((mib) => {
