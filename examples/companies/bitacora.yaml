@@ -47,6 +47,8 @@ views:
     table: notes
     where: { company_id: { $claim: company } }
     fields: [order_id, text, author, author_name, at]
+    # One company gets at most a twentieth of the table.
+    bytesMax: 5MiB
     insert:
       fields: [order_id, text]
       set: { company_id: { $claim: company }, author: { $claim: sub }, author_name: { $claim: name }, at: { $now: 0s } }
@@ -58,4 +60,5 @@ views:
     table: requests
     where: { company_id: { $claim: company } }
     fields: [order_id, outcome]
+    bytesMax: 5MiB
     insert: { fields: [order_id], set: { company_id: { $claim: company }, outcome: pending, at: { $now: 0s } } }

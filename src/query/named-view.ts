@@ -23,7 +23,11 @@ export interface ViewSettings extends WriteSettings {
   readonly fields: readonly string[];
   /** Lists the relations that clients may include, such as `lines` and `lines.product`. */
   readonly relations: readonly string[];
+  readonly bytesMax?: number;
 }
+
+/** The key of a row counts towards `bytesMax` with this size, which is about the memory of an inserted one. */
+export const viewKeyBytes = 100;
 
 /**
  * A view as it is declared in the configuration file. Its filter may have placeholders for claims of a client's JWT,

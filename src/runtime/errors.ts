@@ -148,6 +148,11 @@ export const errorTable = {
     title: 'The view does not allow this write to this row; nothing was written',
     cure: 'Read the row again, and see `where` and `check` in the [rules of the view](VIEWS.md#writes).',
   },
+  idempotency_key_reused: {
+    status: 409,
+    title: 'The user has used this Idempotency-Key for a row of other claims; nothing was written',
+    cure: 'Send [a new key for each row](VIEWS.md#keys-and-retries), also in another company.',
+  },
   condition_failed: {
     status: 412,
     title: 'The condition is false; nothing was written',
@@ -368,8 +373,8 @@ export const errorTable = {
   },
   view_full: {
     status: 507,
-    title: 'The user has too many rows in the view; nothing was written',
-    cure: 'Delete rows, or raise `rowsMax` of the [view](VIEWS.md#writes).',
+    title: 'The user has too many rows or bytes in the view; nothing was written',
+    cure: 'Delete rows, or raise `rowsMax` or `bytesMax` of the [view](VIEWS.md#writes).',
   },
   write_outcome_unknown: {
     status: 504,

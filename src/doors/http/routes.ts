@@ -143,7 +143,15 @@ export const routes: Routes = {
       query: new Query({ table, key, wait, ttlMs }),
       body: 'patch',
       returns: 'written',
-      errors: ['key_not_found', 'body_unexpected', 'request_malformed', 'value_not_json', 'rule_failed'],
+      errors: [
+        'key_not_found',
+        'body_unexpected',
+        'request_malformed',
+        'value_not_json',
+        'rule_failed',
+        'view_full',
+        'query_too_slow',
+      ],
       handle: patchKey,
     }),
     DELETE: tableOperation({
@@ -167,7 +175,9 @@ export const routes: Routes = {
       errors: [
         'request_malformed',
         'rule_failed',
+        'idempotency_key_reused',
         'view_full',
+        'position_not_reached',
         'not_caught_up',
         'schema_unavailable',
         'query_too_slow',

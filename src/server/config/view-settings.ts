@@ -11,6 +11,7 @@ import { ruleMembers, type WriteKind } from '../../query/write-rule.ts';
 import { BitacoraError, FatalError, orError } from '../../runtime/errors.ts';
 import { nameSuggestion } from '../../runtime/options/file-options.ts';
 import { topicName } from '../../runtime/options/option-types.ts';
+import { byteSize } from '../../runtime/options/quantities.ts';
 import type { YamlValue } from '../../runtime/options/yaml-file.ts';
 import type { FileView } from './file-content.ts';
 import { jsonOf } from './relation-settings.ts';
@@ -19,6 +20,7 @@ import { reachOf } from './view-reach.ts';
 const names = { type: 'array', minItems: 1, items: { type: ['string', 'number'] } };
 const object = { type: 'object' };
 const count = { type: 'integer', minimum: 1 };
+const size = byteSize(1_024);
 const kinds = Object.keys(ruleMembers) as WriteKind[];
 const isList = (member: string): boolean => member === 'fields' || member === 'nested';
 const ruleSchemaOf = (kind: WriteKind): object => ({
@@ -34,6 +36,7 @@ const members = {
   ...Object.fromEntries(kinds.map((kind) => [kind, ruleSchemaOf(kind)])),
   rowBytesMax: count,
   rowsMax: count,
+  bytesMax: { type: ['string', 'integer'] },
   sharedTables: names,
 };
 /**
@@ -84,6 +87,11 @@ function writeSetting(member: string, entry: YamlValue): [name: string, value: u
   if (member === 'rowBytesMax' || member === 'rowsMax') {
     if (!/^[1-9]\d{0,8}$/.test(entry.text())) throw entry.fault(`${member} must be a whole number above 0`);
     return [[member, Number(entry.text())]];
+  }
+  if (member === 'bytesMax') {
+    const bytes = size.parse(entry.text());
+    if (bytes === undefined) throw entry.fault(`bytesMax must be ${size.label}`);
+    return [[member, bytes]];
   }
   if (!kinds.includes(member as WriteKind)) return [];
   if (entry.kind !== 'map') throw entry.fault(`"${member}" takes settings, or {} if it needs none`);
@@ -191,7 +199,9 @@ function problemOf(
 
 function writeProblemOf({ rules, settings }: NamedView, table: TableSettings, tables: TableList): string | undefined {
   if (Object.keys(rules).length === 0) {
-    const idle = (['rowBytesMax', 'rowsMax', 'sharedTables'] as const).find((name) => settings[name] !== undefined);
+    const idle = (['rowBytesMax', 'rowsMax', 'bytesMax', 'sharedTables'] as const).find(
+      (name) => settings[name] !== undefined,
+    );
     return idle && `"${idle}" concerns writes. Add "insert" or "update", or leave it out.`;
   }
   if (table.valueFormat === 'debezium') {

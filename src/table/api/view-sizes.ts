@@ -1,63 +1,191 @@
-import type { NamedView } from '../../query/named-view.ts';
+import { shownJson } from '../../formats/documents/documents.ts';
+import { viewKeyBytes } from '../../query/named-view.ts';
+import type { Place } from '../../query/order.ts';
 import { parseQuery } from '../../query/query.ts';
+import { writeLimits } from '../../query/write-rule.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { paced } from '../../runtime/turns.ts';
 import { local } from '../consistency.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 
-interface Size {
-  readonly countedMs: number;
-  readonly counted: Promise<number>;
-  /** The inserts that this node has begun since the count. */
-  added: number;
+/** A number of rows and the bytes of their shown fields, or a change of both. */
+export interface Size {
+  readonly rows: number;
+  readonly bytes: number;
 }
 
-/** A count serves for this long, and for `fullForMs` if it has refused an insert. */
+/** The room that one write holds in a client's view. */
+export interface Room {
+  readonly size: Size;
+  /** The error for a write that needs more than `size`. It is set if the view lacks the room that was asked for. */
+  readonly refusal: BitacoraError | undefined;
+  /** Must be called once, with the change that the write has made or may have made. */
+  settle(change: Size): void;
+}
+
+interface Count {
+  readonly endedMs: number;
+  /** The counted size, with the growth of the writes that the count may have missed. */
+  grown: Size;
+  /** The negative changes of the writes that began after the count. */
+  shrunk: Size;
+}
+
+export const unchanged: Size = { rows: 0, bytes: 0 };
+
+/** A count serves for this long, and for `fullForMs` once the view seems full. */
 const validForMs = 10_000;
 const fullForMs = 1_000;
-const sizes = new WeakMap<NamedView, ViewSizes>();
+const rowsPerPage = 2_000;
+/** Recent inserts are counted in this many periods, so that their number costs no memory. */
+const insertPeriods = 16;
+const sizesByTable = new WeakMap<Table, { readonly byName: Map<string, ViewSize>; sweptMs: number }>();
 
-/** Estimates how many rows each client has in one named view. Clients with the same claims share a count. */
-export class ViewSizes {
-  /** The sizes by the names of the clients' views, the oldest first. */
-  readonly #byName = new Map<string, Size>();
+/**
+ * Applies `rowsMax` and `bytesMax` to the rows that one client has in a named view. Clients with the same claims share
+ * one object, which lasts until it is idle. It counts the rows now and then, and adds this node's writes in between.
+ * See docs/adr/0060-one-users-share.md.
+ */
+export class ViewSize {
+  readonly #table: Table;
+  readonly #view: View;
+  #count: Count | undefined;
+  #counting: Promise<void> | undefined;
+  readonly #held = new Set<Room>();
+  /** The inserts whose keys take memory even if their rows were deleted since, the oldest first. */
+  #inserts: { readonly untilMs: number; count: number }[] = [];
 
-  static of(view: NamedView): ViewSizes {
-    return sizes.get(view) ?? sizes.set(view, new ViewSizes()).get(view)!;
-  }
-
-  /** Counts a further row, and returns a function that takes that back. Returns undefined if there is no room. */
-  async takePlace(table: Table, view: View, rowsMax: number): Promise<(() => void) | undefined> {
+  static of(table: Table, view: View): ViewSize {
     const nowMs = table.clock.monotonicMs();
-    for (const [name, { countedMs }] of this.#byName) {
-      if (nowMs - countedMs < validForMs) break;
-      this.#byName.delete(name);
+    const sizes = sizesByTable.get(table) ?? { byName: new Map<string, ViewSize>(), sweptMs: nowMs };
+    sizesByTable.set(table, sizes);
+    if (nowMs - sizes.sweptMs >= validForMs) {
+      sizes.sweptMs = nowMs;
+      for (const [name, size] of sizes.byName) if (size.#isIdle) sizes.byName.delete(name);
     }
-    let size = this.#byName.get(view.name) ?? this.#count(table, view);
-    let counted = await size.counted;
-    if (counted + size.added >= rowsMax && nowMs - size.countedMs >= fullForMs) {
-      const latest = this.#byName.get(view.name);
-      size = latest !== undefined && latest !== size ? latest : this.#count(table, view);
-      counted = await size.counted;
+    return getOrAdd(sizes.byName, view.name, () => new ViewSize(table, view));
+  }
+
+  private constructor(table: Table, view: View) {
+    this.#table = table;
+    this.#view = view;
+  }
+
+  /** Holds room for a write. If the view lacks it, an insert gets none, and an update gets the bytes that are left. */
+  async take(wanted: Size): Promise<Room> {
+    if (wanted.rows === 0 && (wanted.bytes === 0 || this.#bytesMax === undefined)) return this.#hold(unchanged);
+    // Only a fresh count may give away freed room, because the freed rows may have come from other nodes after it.
+    const seemsFull = this.#count !== undefined && this.#refusalOf(this.#count.grown, wanted) !== undefined;
+    if (this.#ageMs >= (seemsFull ? fullForMs : validForMs)) {
+      this.#counting ??= this.#countAnew().finally(() => {
+        this.#counting = undefined;
+      });
     }
-    if (counted + size.added >= rowsMax) return undefined;
-    size.added += 1;
-    return () => {
-      size.added -= 1;
+    await this.#counting;
+    const size = sum(this.#count!.grown, this.#count!.shrunk);
+    const refusal = this.#refusalOf(size, wanted);
+    if (refusal === undefined) return this.#hold(wanted);
+    return this.#hold({ rows: 0, bytes: wanted.rows > 0 ? 0 : Math.max(0, this.#freeBytes(size, unchanged)) }, refusal);
+  }
+
+  get #bytesMax(): number | undefined {
+    return this.#view.declaration!.settings.bytesMax;
+  }
+
+  get #ageMs(): number {
+    return this.#table.clock.monotonicMs() - (this.#count?.endedMs ?? Number.NEGATIVE_INFINITY);
+  }
+
+  get #isIdle(): boolean {
+    const isInUse = this.#held.size > 0 || this.#counting !== undefined;
+    return !isInUse && this.#ageMs >= validForMs && this.#recentInserts() === 0;
+  }
+
+  #refusalOf(size: Size, wanted: Size): BitacoraError | undefined {
+    const { name, bytesMax, rowsMax = writeLimits.rowsMax } = this.#view.declaration!.settings;
+    const full = (limit: string, cure: string): BitacoraError =>
+      new BitacoraError('view_full', `The view "${name}" may have up to ${limit}. Nothing was written. ${cure}`);
+    if (wanted.rows > 0 && size.rows >= rowsMax) return full(`${rowsMax} rows for one user (rowsMax)`, 'Delete some.');
+    if (this.#freeBytes(size, wanted) >= 0) return undefined;
+    const orWait = this.#recentInserts() > size.rows ? ', or wait until the keys of deleted rows no longer count' : '';
+    return full(`${bytesMax} bytes for one user (bytesMax)`, `Delete or shorten rows${orWait}.`);
+  }
+
+  /** Returns the bytes that a view of this size would have left after the growth. */
+  #freeBytes(size: Size, growth: Size): number {
+    if (this.#bytesMax === undefined) return Number.POSITIVE_INFINITY;
+    const keys = Math.max(size.rows, this.#recentInserts()) + growth.rows;
+    return this.#bytesMax - Math.max(0, size.bytes) - growth.bytes - keys * viewKeyBytes;
+  }
+
+  #hold(size: Size, refusal?: BitacoraError): Room {
+    const countBefore = this.#count;
+    const period = size.rows > 0 && this.#bytesMax !== undefined ? this.#presentPeriod() : undefined;
+    const grow = (growth: Size): void => {
+      if (period !== undefined) period.count += growth.rows;
+      if (this.#count !== undefined) this.#count.grown = sum(this.#count.grown, growth);
     };
+    const settle = (change: Size): void => {
+      this.#held.delete(room);
+      grow({ rows: Math.max(0, change.rows) - size.rows, bytes: Math.max(0, change.bytes) - size.bytes });
+      const hasShrunk = change.rows < 0 || change.bytes < 0;
+      if (hasShrunk && countBefore !== undefined) countBefore.shrunk = sum(countBefore.shrunk, change);
+    };
+    const room = { size, refusal, settle };
+    this.#held.add(room);
+    grow(size);
+    return room;
   }
 
-  /** Notes that the client has deleted a row. */
-  free(view: View): void {
-    const size = this.#byName.get(view.name);
-    if (size !== undefined) size.added -= 1;
+  #presentPeriod(): { count: number } {
+    const { clock, store } = this.#table;
+    const nowMs = clock.monotonicMs();
+    const last = this.#inserts.at(-1);
+    if (last !== undefined && nowMs < last.untilMs) return last;
+    this.#inserts.push({ untilMs: nowMs + store.tombstoneRetentionMs / insertPeriods, count: 0 });
+    return this.#inserts.at(-1)!;
   }
 
-  #count(table: Table, view: View): Size {
-    const counted = table.query(view.ask(parseQuery({ count: true })), local).then(({ count }) => count!);
-    const size = { countedMs: table.clock.monotonicMs(), counted, added: 0 };
-    this.#byName.delete(view.name);
-    this.#byName.set(view.name, size);
-    counted.catch(() => this.#byName.get(view.name) === size && this.#byName.delete(view.name));
-    return size;
+  #recentInserts(): number {
+    const { clock, store } = this.#table;
+    const sinceMs = clock.monotonicMs() - store.tombstoneRetentionMs;
+    this.#inserts = this.#inserts.filter(({ untilMs }) => untilMs > sinceMs);
+    return this.#inserts.reduce((all, { count }) => all + count, 0);
   }
+
+  async #countAnew(): Promise<void> {
+    // The count may miss the writes that are under way. No further write takes room until it has ended.
+    const held = [...this.#held].map(({ size }) => size);
+    const counted = await measure(this.#table, this.#view, this.#bytesMax);
+    this.#count = { endedMs: this.#table.clock.monotonicMs(), grown: held.reduce(sum, counted), shrunk: unchanged };
+  }
+}
+
+/** Counts a view's rows, and with `bytesMax` their bytes. A view far beyond that limit gets an infinite size. */
+async function measure(table: Table, view: View, bytesMax: number | undefined): Promise<Size> {
+  if (bytesMax === undefined) {
+    const { count } = await table.query(view.ask(parseQuery({ count: true })), local);
+    return { rows: count!, bytes: 0 };
+  }
+  const query = parseQuery({ limit: rowsPerPage });
+  const pace = paced(table.clock);
+  const size = { rows: 0, bytes: 0 };
+  let after: Place | undefined;
+  do {
+    const page = await table.query(view.ask({ ...query, after }), local);
+    for (const [, value] of page.entries) {
+      size.rows += 1;
+      size.bytes += Buffer.byteLength(shownJson(table.format.value, value, view.shownFields));
+      if (size.bytes + size.rows * viewKeyBytes > 2 * bytesMax) return { ...size, bytes: Number.POSITIVE_INFINITY };
+      await pace();
+    }
+    after = page.after;
+  } while (after !== undefined);
+  return size;
+}
+
+function sum(a: Size, b: Size): Size {
+  return { rows: a.rows + b.rows, bytes: a.bytes + b.bytes };
 }

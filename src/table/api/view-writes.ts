@@ -18,8 +18,9 @@ import { notInView, RowJudge, type RuleTerms, readingOf, rowTooLarge } from '../
 import { checkSchema } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
 import { encode, type Write } from './encoding.ts';
+import { checkRepetition } from './repeated-insert.ts';
 import { ViewReadApi } from './view-reads.ts';
-import { ViewSizes } from './view-sizes.ts';
+import { type Room, unchanged, ViewSize } from './view-sizes.ts';
 import type { Amendment } from './writes.ts';
 
 /** The outcome of an insert. If `isRepeated`, nothing was written, and the version is that of the key's last record. */
@@ -59,24 +60,24 @@ export class ViewWriteApi extends ApiGroup {
     checkSchema({ key: key.text, value }, { writable: [] }, format);
     await awaitSchema(format.value, stored);
     const bytes = await this.#newKeyOf(key.text);
-    new RowJudge(format, terms).checkAfter(bytes, stored);
-    const { rowsMax = writeLimits.rowsMax } = this.#view.settings;
-    const giveBack = await ViewSizes.of(this.#view).takePlace(table, rights.readable, rowsMax);
-    const args = { value, contentType, headers, hasRoom: giveBack !== undefined };
+    const size = { rows: 1, bytes: new RowJudge(format, terms).checkAfter(bytes, stored) };
+    const room = await ViewSize.of(table, rights.readable).take(size);
+    const args = { value, contentType, headers, hasRoom: room.refusal === undefined };
     const change = { key: bytes, effect: 'put', onlyIf: 'absent' } as const;
-    const executed = await this.#execute(table.writes.viewInsert, change, args).catch((error: unknown) => {
-      giveBack?.();
-      throw error;
-    });
+    const executed = await this.#execute(table.writes.viewInsert, change, args).catch(settleFailure(room));
     const { result, records } = executed;
+    room.settle(records.length > 0 ? size : unchanged);
     if (records.length > 0) return { ...writtenOf(records[0]!, executed), isRepeated: false };
-    giveBack?.();
-    if (typeof result !== 'object') {
-      const detail = `The view "${rights.name}" may have up to ${rowsMax} rows for one user (rowsMax). Nothing was written. Delete some.`;
-      throw new BitacoraError('view_full', detail);
+    if (typeof result !== 'object') throw room.refusal;
+    const reached = await errorAsAnswer(async () => table.reads.reach(sessionAfter([result])));
+    const found = table.view(await this.#newKeyOf(key.text))?.copy();
+    // Only the key's row shows whether this is a retry.
+    if (found === undefined && reached instanceof Error) throw reached;
+    if (found !== undefined) {
+      await awaitSchema(format.value, found);
+      checkRepetition(table, rights.readable, { key: bytes, json: text.toString(), unwritten: stored, found });
     }
-    const applied = !((await errorAsAnswer(async () => table.reads.reach(sessionAfter([result])))) instanceof Error);
-    return { ...result, key: bytes, applied, isRepeated: true };
+    return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true };
   }
 
   /** Changes listed fields of a row. Rejects with `key_not_found` if the view has no such row. */
@@ -92,9 +93,7 @@ export class ViewWriteApi extends ApiGroup {
   async delete({ key, onlyIf, headers, keepsHeaders }: Omit<Write, 'value'>): Promise<Written> {
     const bound = this.#bound('delete');
     if (headers !== undefined || keepsHeaders) throw invalid('A deletion through a view has no headers.');
-    const written = await this.#change(bound, key, onlyIf, { written: [] });
-    ViewSizes.of(this.#view).free(this.rights.readable);
-    return written;
+    return this.#change(bound, key, onlyIf, { written: [] });
   }
 
   get #view(): NamedView {
@@ -182,8 +181,15 @@ export class ViewWriteApi extends ApiGroup {
     if (row.reading.found === undefined) throw notInView();
     const change =
       patches === undefined ? ({ effect: 'delete', onlyIf: 'present' } as const) : ({ effect: 'change' } as const);
-    const args = { onlyIf, terms, reading, patches, written };
-    const executed = await this.#execute(table.writes.viewChange, { key: row.key, ...change }, args);
+    // A row grows by about the length of its patches at most. Only the owner knows the true growth.
+    const bytes = Buffer.byteLength(patches?.join('') ?? '');
+    const room = await ViewSize.of(table, this.rights.readable).take({ rows: 0, bytes });
+    const args = { onlyIf, terms, reading, patches, written, growthBytesMax: room.refusal && room.size.bytes };
+    const executing = this.#execute(table.writes.viewChange, { key: row.key, ...change }, args);
+    const executed = await executing.catch(settleFailure(room));
+    const { result = room.size.bytes } = executed;
+    room.settle(result === 'full' ? unchanged : { rows: patches === undefined ? -1 : 0, bytes: result });
+    if (result === 'full') throw room.refusal;
     return writtenOf(executed.records[0]!, executed);
   }
 
@@ -212,6 +218,15 @@ export class ViewWriteApi extends ApiGroup {
       }),
     );
   }
+}
+
+/** Returns a handler for a write's error, which gives its room back unless the write may have been made. */
+function settleFailure(room: Room): (error: unknown) => never {
+  return (error) => {
+    const mayBeWritten = hasCode(error, 'write_outcome_unknown') || hasCode(error, 'condition_unconfirmed');
+    room.settle(mayBeWritten ? room.size : unchanged);
+    throw error;
+  };
 }
 
 /** Returns the error for a write that the view has no rule for. */

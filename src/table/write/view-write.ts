@@ -38,7 +38,15 @@ export interface ViewChange {
   readonly patches?: readonly string[] | undefined;
   /** Lists the fields that the patches write. */
   readonly written: readonly string[];
+  /** The bytes by which the shown fields may grow. It is set only if the client's view is nearly full. */
+  readonly growthBytesMax?: number | undefined;
 }
+
+/**
+ * The bytes by which a change has grown the shown fields, or `full` if it has written nothing because of
+ * `growthBytesMax`. An owner of release 0.4.0 returns undefined.
+ */
+type Growth = number | 'full' | undefined;
 
 /** An insert through a view. The node that took the request has judged the row, which depends on no stored one. */
 export interface ViewInsert extends Pick<KeyWrite, 'key' | 'contentType' | 'headers'> {
@@ -91,8 +99,11 @@ export class RowJudge {
     }
   }
 
-  /** Throws `rule_failed` or `value_too_large`. `before` is the value that the write replaces. */
-  checkAfter(key: Buffer, value: Bytes, before?: Bytes): void {
+  /**
+   * Returns the bytes by which the shown fields grow. Throws `rule_failed` or `value_too_large`. `before` is the value
+   * that the write replaces.
+   */
+  checkAfter(key: Buffer, value: Bytes, before?: Bytes): number {
     const { single, rowBytesMax } = this.#terms;
     const document = this.#documentOf(value);
     if (document === undefined || !this.#matches(this.#view, key, value, document)) {
@@ -104,10 +115,15 @@ export class RowJudge {
     }
     const listed = single.map(Path.of).find(hasArray);
     if (listed !== undefined) throw failed(`${shown(listed.name)} must have one value, and would have an array.`);
-    // Only the shown fields count, or a client could measure the hidden ones.
-    const bytesOf = (row: Bytes): number => Buffer.byteLength(shownJson(this.#format.value, row, this.#shown));
-    const bytes = bytesOf(value);
-    if (bytes > rowBytesMax && (before === undefined || bytes > bytesOf(before))) throw rowTooLarge(rowBytesMax);
+    const bytes = this.bytesOf(value);
+    const growth = bytes - (before === undefined ? 0 : this.bytesOf(before));
+    if (bytes > rowBytesMax && growth > 0) throw rowTooLarge(rowBytesMax);
+    return growth;
+  }
+
+  /** Only the shown fields count, or a client could measure the hidden ones. */
+  bytesOf(row: Bytes): number {
+    return Buffer.byteLength(shownJson(this.#format.value, row, this.#shown));
   }
 
   #documentOf(value: Bytes): Document | undefined {
@@ -122,7 +138,7 @@ export class RowJudge {
 }
 
 /** Returns the operation that judges a row, and updates or deletes it. */
-export function viewChangeOperation(table: TableFormat): Operation<ViewChange, undefined> {
+export function viewChangeOperation(table: TableFormat): Operation<ViewChange, Growth> {
   const format = table.value;
   const ownReading = readingOf(table);
   const judges = new Map<string, RowJudge>();
@@ -132,7 +148,7 @@ export function viewChangeOperation(table: TableFormat): Operation<ViewChange, u
     keepsHeaders: ({ patches }) => patches !== undefined,
     accepts: isViewChange,
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
-    run(transaction, { key, onlyIf, terms, reading, patches, written }) {
+    run(transaction, { key, onlyIf, terms, reading, patches, written, growthBytesMax }) {
       if (reading !== ownReading) {
         const detail = `The node that writes to this partition has another value format or other "types". Nothing was written. Give all nodes the same settings.`;
         throw new BitacoraError('rule_failed', detail);
@@ -144,7 +160,10 @@ export function viewChangeOperation(table: TableFormat): Operation<ViewChange, u
       judge.checkBefore(key, found);
       // The condition comes second, because its error has the row's version.
       if (onlyIf !== undefined) presentValue(transaction, key, onlyIf);
-      if (patches === undefined) return void transaction.write({ key, value: null });
+      if (patches === undefined) {
+        transaction.write({ key, value: null });
+        return -judge.bytesOf(found);
+      }
       let replacesMore = false;
       const change = (json: string): string => {
         replacesMore = wouldChangeMore(
@@ -158,10 +177,12 @@ export function viewChangeOperation(table: TableFormat): Operation<ViewChange, u
       if (replacesMore) {
         throw failed('On the way to a written field, the row has a repeated name, or a value that is no object.');
       }
-      judge.checkAfter(key, { latin1: value.toString('latin1'), contentType }, found);
+      const growth = judge.checkAfter(key, { latin1: value.toString('latin1'), contentType }, found);
+      if (growth > (growthBytesMax ?? growth)) return 'full';
       const write = { key, value, contentType, expiresAtMs, keepsHeaders: true };
       checkHash(write);
       transaction.write(write);
+      return growth;
     },
   };
 }

@@ -74,6 +74,10 @@ describe('writes through a view', () => {
     node.clock.after = (ms, call) => later(ms > 1_000 && ms <= 2_000 ? 0 : ms, call);
     for (const [key, row] of Object.entries(rows)) await put(key, row);
   }
+  function skip(ms: number): void {
+    const monotonicMs = node.clock.monotonicMs.bind(node.clock);
+    node.clock.monotonicMs = () => monotonicMs() + ms;
+  }
   const root = { ...bearer(tokenOf('root')), 'Content-Type': 'application/json' };
   const put = (key: string, row: unknown) => ask(node, 'PUT', `/rpc?key=${key}`, { headers: root, body: J(row) });
   const stored = async (key: string) =>
@@ -243,6 +247,95 @@ describe('writes through a view', () => {
     expect((await insert('5', {})).outcome).to.equal(200);
     expect((await patch('k', { text: 'x'.repeat(301) })).outcome).to.equal('value_too_large');
     expect((await patch('k', { text: 'x'.repeat(299) })).outcome).to.equal(200);
+  });
+
+  describe('with bytesMax', () => {
+    const limited = { bytesMax: 3_000, fields: ['text', 'status', 'due', 'address.city', 'tags'] };
+    /** Returns the body that makes an open row count with this size. */
+    const sized = (bytes: number) => ({ text: 'x'.repeat(bytes - 100 - J({ text: '', status: 'open' }).length) });
+    const outcomesOf = async (all: ReturnType<typeof send>[]) => (await Promise.all(all)).map(({ outcome }) => outcome);
+
+    it('limit concurrent inserts by the shown bytes of one company', async () => {
+      await start({ k: { ...own, ...sized(1_000), secret: 'x'.repeat(9_000) } }, limited);
+      const outcomes = await outcomesOf(['0', '1', '2', '3'].map((id) => insert(id, sized(1_000))));
+      expect(outcomes).to.have.members([200, 200, 'view_full', 'view_full']);
+      expect((await insert(`${outcomes.indexOf(200)}`, {})).json).to.include({ repeated: true });
+      expect((await insert('4', {}, { sub: 'colleague' })).json.detail).to.include('(bytesMax)');
+      expect((await insert('4', sized(3_000), { company: 'b' })).outcome).to.equal(200);
+      await remove('k');
+      expect((await insert('5', sized(1_001))).outcome).to.equal('view_full');
+      expect((await insert('5', `{"text":"${'\\u0078'.repeat(500)}"}`)).outcome).to.equal('view_full');
+      expect((await insert('5', sized(1_000))).outcome).to.equal(200);
+    });
+
+    it('limit updates that grow rows, and take all others', async () => {
+      const row = { ...own, ...sized(500) };
+      await start({ a: row, b: row, c: row }, limited);
+      const keys = ['a', 'b', 'c'];
+      const outcomes = await outcomesOf(keys.map((key) => patch(key, sized(2_000))));
+      expect(outcomes).to.have.members([200, 'view_full', 'view_full']);
+      const [large, small] = [keys[outcomes.indexOf(200)]!, keys[outcomes.indexOf('view_full')]!];
+      expect(await stored(small)).to.deep.equal(row);
+      expect((await patch(large, sized(2_000))).outcome).to.equal(200);
+      expect((await patch(large, sized(1_900))).outcome).to.equal(200);
+      expect((await patch(small, sized(601))).outcome).to.equal('view_full');
+      expect((await patch(small, sized(600))).outcome).to.equal(200);
+    });
+
+    it('count all pages of a view, and what others have deleted', async () => {
+      const rows = Array.from({ length: 30 }, (_, i) => [i, { ...own, ...sized(45_000) }]);
+      await start(Object.fromEntries(rows), { ...limited, bytesMax: 30 * 45_000 });
+      expect((await insert('1', {})).outcome).to.equal('view_full');
+      await ask(node, 'DELETE', '/rpc?key=0', { headers: root });
+      skip(1_000);
+      expect((await insert('1', {})).outcome).to.equal(200);
+    });
+
+    it('count a write that is under way while the rows are counted anew', async () => {
+      await start({}, limited);
+      const { writes } = node.table;
+      const beginOwners = writes.beginOwners.bind(writes);
+      let second: unknown;
+      writes.beginOwners = async (key) => {
+        writes.beginOwners = beginOwners;
+        skip(10_000);
+        second = (await insert('2', sized(2_000))).outcome;
+        await beginOwners(key);
+      };
+      expect([(await insert('1', sized(2_000))).outcome, second]).to.deep.equal([200, 'view_full']);
+    });
+
+    it('count the keys of deleted rows for as long as tombstones stay, whoever has deleted them', async () => {
+      await start({}, limited);
+      for (const id of ['1', '2', '3']) {
+        await ask(node, 'DELETE', `/rpc?key=${(await insert(id, {})).json.key}`, { headers: root });
+      }
+      skip(20_000);
+      expect((await insert('4', sized(2_701))).json.detail).to.include('keys of deleted rows');
+      skip(1.1 * node.table.store.tombstoneRetentionMs);
+      expect((await insert('4', sized(3_000))).outcome).to.equal(200);
+    });
+  });
+
+  it('refuse an Idempotency-Key whose row belongs to other claims, and take any other for a retry', async () => {
+    const set = J({ company: { $claim: 'company' }, author: { $claim: 'name' }, status: 'open' });
+    const view = { where: J({ company: { $claim: 'company' }, status: 'open' }), insert: { fields: ['text'], set } };
+    await start({}, view, { types: { company: 'number' } });
+    const { key } = (await insert('1', {}, { company: 7, name: 'Ana' })).json;
+    for (const status of ['open', 'done']) {
+      await put(key, { company: 7, author: 'Ana', status });
+      const other = await insert('1', {}, { company: 9, name: 'Ana' });
+      expect([other.status, other.outcome]).to.deep.equal([409, 'idempotency_key_reused']);
+      expect((await insert('1', {}, { company: '7', name: 'Anna' })).json).to.include({ key, repeated: true });
+    }
+    expect(node.table.rowCount).to.equal(1);
+  });
+
+  it('refuse one Idempotency-Key for two companies of a claim with a list', async () => {
+    const where = '{"company":{"$in":{"$claim":"company"}}}';
+    await start({}, { where, fields: ['company', ...notes.fields], insert: { fields: ['company'] }, delete: {} });
+    const add = async (company: string) => (await insert('1', { company }, { company: ['a', 'b'] })).outcome;
+    expect([await add('a'), await add('b'), await add('a')]).to.deep.equal([200, 'idempotency_key_reused', 200]);
   });
 
   it('need the right to write without a prefix, and a rule of their kind', async () => {

@@ -62,11 +62,13 @@ describe('the setting "views"', () => {
         configOf(`v: { table: ${table}, ${mine}, ${rules} }${more}`, {}, before);
 
     it('reads the rules', () => {
-      const rules = 'insert: { fields: [text], set: { firm: { $claim: firm }, n: 1 } }, delete: {}, rowsMax: 5';
+      const rules =
+        'insert: { fields: [text], set: { firm: { $claim: firm }, n: 1 } }, delete: {}, rowsMax: 5, bytesMax: 2KiB';
       expect(check(rules)().tables[1]!.views![0]).to.deep.include({
         insert: { fields: ['text'], set: '{"firm":{"$claim":"firm"},"n":1}' },
         delete: {},
         rowsMax: 5,
+        bytesMax: 2_048,
       });
     });
 
@@ -85,6 +87,8 @@ describe('the setting "views"', () => {
         ['update: { set: { a: { $now: soon } } }', '$now takes'],
         ['update: { set: { n: many } }', 'does not fit its type'],
         ['update: { set: { n: { $now: 0s } } }', 'does not fit its type'],
+        ['bytesMax: 5MiB', 'concerns writes'],
+        ['delete: {}, bytesMax: 5', 'at least 1024 bytes'],
         ['rowsMax: 5', 'concerns writes'],
         ['delete: {}, rowsMax: 0', 'above 0'],
         ['delete: {}, sharedTables: [goods]', 'no table'],
