@@ -67,6 +67,9 @@ export const generators: Readonly<Record<string, Generator>> = {
       'TEST_SEED=',
     ),
   },
+  'whole-reads': {
+    choices: [embedded, ''].flatMap((broker) => each(named('integration', 'kafka/whole-reads'), broker)),
+  },
   spellings: { choices: each(named('integration', 'cluster/spellings'), embedded) },
   'cluster-faults': { choices: titled([clusterFaults], clusterFaultTitles) },
   'redis-faults': {

@@ -49,7 +49,14 @@ const onKafka = named(
 const onThreeBrokers = named('integration', 'cluster-faults', 'cli/no-leader');
 const brokers = named('integration', 'broker/*');
 /** These files also prove that the embedded broker behaves as Kafka does. */
-const onBoth = named('integration', 'kafka/kafka-log-*', 'kafka/take-over', 'kafka/wire-client', 'kafka/writer');
+const onBoth = named(
+  'integration',
+  'kafka/kafka-log-*',
+  'kafka/take-over',
+  'kafka/whole-reads',
+  'kafka/wire-client',
+  'kafka/writer',
+);
 /** Before a release, these files run on Apache Kafka too, because its behaviour decides their results. */
 const dependOnKafka = [
   ...named('integration', 'conditional-writes', 'faults', 'last-epochs', 'log-tail', 'other-consumers', 'replay'),

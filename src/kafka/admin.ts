@@ -27,8 +27,8 @@ import {
   readCommitted,
   readUncommitted,
 } from './read/list-offsets.ts';
-import { readStretch } from './read/partition-reader.ts';
-import { fingerprintAt, headersAt, type IsolationLevel } from './read/single-fetch.ts';
+import { type OffsetRange, readStretch } from './read/partition-reader.ts';
+import { fingerprintAt, hasFinishedWrites, headersAt, type IsolationLevel } from './read/single-fetch.ts';
 import { fetchStretch } from './read/stretch.ts';
 import { transactionHolders } from './transactions.ts';
 
@@ -231,8 +231,8 @@ export class TopicAdmin {
     };
     // The first Fetch asks for only one batch, because that batch usually has a record in the range.
     for (let next = from, bytesMax: number | undefined = 1; next < to && !isFound; bytesMax = undefined) {
-      const after = await readStretch(log, { partition, from: next, to, bytesMax }, onRecords);
-      if (after !== undefined) next = after;
+      const stretch = await readStretch(log, { partition, from: next, to, bytesMax }, onRecords);
+      if (stretch !== undefined) next = stretch.next;
       else {
         // The offset does not exist. If Kafka has deleted it, continue at the partition's start. Otherwise, the topic
         // was truncated, so stop.
@@ -241,6 +241,12 @@ export class TopicAdmin {
       }
     }
     return isFound;
+  }
+
+  /** Whether a range behind an open transaction has records whose writes are finished. */
+  hasFinishedWrites(partition: number, { from, to }: OffsetRange): Promise<boolean> {
+    const { brokers, topic } = this.#options;
+    return this.#retry('read', () => hasFinishedWrites(brokers, { topic, partition, offset: from }, to));
   }
 
   fingerprintAt(partition: number, offset: number): Promise<string | undefined> {

@@ -220,6 +220,19 @@ export class DamagedBatchError extends BitacoraError {
   }
 }
 
+/** Kafka sends nothing for offsets that have records. */
+export class WithheldError extends BitacoraError {
+  static readonly advice =
+    'With tiered storage, the remote store may be slow or away: try again, or raise remote.fetch.max.wait.ms on the brokers';
+  readonly problem: string;
+
+  constructor(topic: string, partition: number, offset: number, end: number) {
+    const problem = `Kafka sends no records from offset ${offset} of partition ${partition} of topic "${topic}", which ends at offset ${end}`;
+    super('log_unavailable', `${problem}. ${WithheldError.advice}.`);
+    this.problem = problem;
+  }
+}
+
 export interface ReadFrom {
   /** The next offset to read. */
   readonly offset: number;
@@ -365,6 +378,11 @@ export interface ReadHandler {
    * records that were aborted or compacted away.
    */
   onGap(partition: number, nextOffset: number, leaderEpoch: number): void;
+  /**
+   * Called before the reader passes offsets whose records Kafka has removed. The records that have replaced them lie
+   * below `end`, which is where the partition ended when Kafka responded.
+   */
+  onHoles?(partition: number, end: number): void;
   /**
    * Called when the partition lacks the requested offset. The topic may have been truncated or recreated. The reader
    * keeps trying.

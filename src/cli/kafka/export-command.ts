@@ -8,6 +8,7 @@ import { ExportEncoder } from './export-format.ts';
 import type { LoggedRecord } from './record-json.ts';
 import { readTopics } from './topic-reader.ts';
 import { exportedTopic } from './topics.ts';
+import type { ReadGap } from './whole-read.ts';
 
 export const exportCommand = kafkaCommand({
   path: ['export'],
@@ -16,16 +17,21 @@ export const exportCommand = kafkaCommand({
   flags: {
     topic: { type: anyText, help: 'Topic to export. Required.' },
     follow: { help: 'Continue with new records until you press Ctrl-C. Then export up to the end, and exit.' },
+    acceptGaps: { help: 'Warn instead of failing if the export may lack records or deletions.' },
   },
   notes: [
     'Writes to standard output if you name no FILE. "bitacora import" reads the export. It has every committed record up to the end of the topic, with key, value, headers, timestamp and partition, and the settings of the topic. min.insync.replicas and message.timestamp.type are left to the other cluster, like the number of replicas.',
+    'Exit code 0 means that the export has every key that existed throughout it, and none that was deleted before it. If Kafka compacts the topic meanwhile, the export reads on beyond the end. It fails if Kafka has deleted or withholds records that it needs. See docs/PRODUCTION.md.',
     'The first line describes the topic. Then each line is a record, as "bitacora consume --format json" prints it. The last line has the number of records, and the SHA-256 of all lines before it.',
   ],
   examples: [
     'bitacora export --topic prices prices.export',
     'bitacora export --topic prices --follow | bitacora import --broker-list kafka-1:9092 --verify',
   ],
-  async run({ flags: { topic, follow }, positionals: [path], connection }, { output: stdout, interrupted, note }) {
+  async run(
+    { flags: { topic, follow, acceptGaps }, positionals: [path], connection },
+    { output: stdout, interrupted, note },
+  ) {
     if (topic === undefined) throw new UsageError('"export" needs --topic');
     const header = await exportedTopic(connection, topic);
     const output = path === undefined ? stdout : new Output(createWriteStream(path), path);
@@ -43,10 +49,16 @@ export const exportCommand = kafkaCommand({
       progress(`${encoder.records} records exported`);
       return output.write(text);
     };
+    const onGap = ({ problem, advice }: ReadGap): void => {
+      if (!acceptGaps) {
+        throw new FatalError(`the export is incomplete: ${problem}. ${advice}. To export the rest, add --accept-gaps`);
+      }
+      note(`bitacora: warning: ${problem}`);
+    };
     const stop = AbortSignal.any([interrupted(), output.closed]);
     // With --follow, Ctrl-C does not end the export at once. The records that were written before it still follow.
     const request = { topics: [topic], start: { kind: 'beginning' }, stopsAtEnd: !follow, finish: stop, note } as const;
-    await readTopics(connection, request, sink, follow ? output.closed : stop);
+    await readTopics(connection, { ...request, onGap }, sink, follow ? output.closed : stop);
     await output.flush();
     if (output.closed.aborted) throw new FatalError('the export is incomplete: its reader has stopped');
     if (stop.aborted && !follow) throw new FatalError('the export is incomplete: it was interrupted');

@@ -1,10 +1,11 @@
 import { TopicAdmin } from '../../kafka/admin.ts';
 import type { Brokers } from '../../kafka/connection/brokers.ts';
 import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
-import { excessiveHeaders, type HeaderList, type Log, type PartitionEnds, type RecordSlices } from '../../kafka/log.ts';
+import { type ClockReading, momentNow } from '../../kafka/follow/lineage.ts';
+import { type Log, type PartitionEnds, type TopicDescription, WithheldError } from '../../kafka/log.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
-import { WireError, WireReader } from '../../kafka/protocol/wire.ts';
+import { WireError } from '../../kafka/protocol/wire.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
 import { batchesAt } from '../../kafka/read/single-fetch.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
@@ -12,8 +13,10 @@ import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import { keepingAlive } from '../keep-alive.ts';
 import { withAdmin } from './kafkajs-admin.ts';
 import { oldStretch } from './old-messages.ts';
-import { headersByName, type LoggedRecord, type RecordSink } from './record-json.ts';
+import { recordAt } from './record-at.ts';
+import type { LoggedRecord, RecordSink } from './record-json.ts';
 import { ledMetadata } from './topics.ts';
+import { type ReadGap, WholeRead } from './whole-read.ts';
 
 /** Where to start reading in each partition. `back` starts the given number of offsets before the end. */
 export type Start =
@@ -23,7 +26,8 @@ export type Start =
 
 /** `end` is where a read ends. Only a read of uncommitted records has another `stableEnd`. */
 type Ends = PartitionEnds & { readonly stableEnd?: number };
-type TopicLog = Pick<Log, 'describe' | 'firstOffsetsSince' | 'fetchStretch'> & { ends(): Promise<readonly Ends[]> };
+type TopicLog = Pick<Log, 'describe' | 'firstOffsetsSince' | 'fetchStretch'> &
+  Pick<TopicAdmin, 'hasFinishedWrites'> & { ends(): Promise<readonly Ends[]> };
 
 export interface ReadRequest {
   readonly topics: readonly string[];
@@ -38,6 +42,11 @@ export interface ReadRequest {
   readonly mayBeginAgain?: boolean;
   /** Returns the part of a topic's offsets that is worth reading. `log.ends` has the offsets that `start` selects. */
   narrow?(topic: string, log: TopicLog): Promise<readonly (readonly [partition: number, from: number, to: number])[]>;
+  /**
+   * If this is set, the reader goes beyond its ends until it has every key (see `WholeRead`). The function gets each
+   * reason why that is impossible. It throws to end the read, or returns to accept the gap.
+   */
+  onGap?(gap: ReadGap): void;
   /** Gets a line about records that Kafka has deleted before they were read. */
   note(line: string): void;
 }
@@ -46,6 +55,8 @@ interface Topic {
   readonly name: string;
   readonly log: TopicLog;
   id: string | undefined;
+  /** The topic's settings at the start. Only a read with `onGap` asks for them. */
+  readonly settings: TopicDescription | undefined;
   readonly lanes: Map<number, Lane>;
 }
 
@@ -53,6 +64,7 @@ interface Topic {
 interface Lane {
   readonly topic: Topic;
   readonly reader: PartitionReader;
+  readonly whole: WholeRead | undefined;
   from: number;
   to: number;
 }
@@ -91,7 +103,8 @@ export function readTopics(
   });
 }
 
-class Reading {
+/** One run of `readTopics`, on the connections and the clock of `brokers`. */
+export class Reading {
   readonly #brokers: Brokers;
   readonly #request: ReadRequest;
   readonly #sink: RecordSink;
@@ -113,10 +126,32 @@ class Reading {
     let isLastRound = this.#request.stopsAtEnd;
     while (!signal.aborted) {
       if (await this.#readLanes()) backoff.reset();
-      if (isLastRound) return unlessAborted(this.#checkSame(), signal);
+      if (isLastRound) break;
       await pause(this.#brokers.clock, backoff.nextMs(), signal);
       isLastRound = this.#isFinite;
       if (!signal.aborted) await unlessAborted(Promise.all(this.#topics.map((topic) => this.#extend(topic))), signal);
+    }
+    for (const topic of this.#topics) await this.#readOn(topic);
+    if (!signal.aborted) await unlessAborted(this.#checkSame(), signal);
+  }
+
+  /** Reads further rounds of the partitions that are not whole yet. */
+  async #readOn(topic: Topic): Promise<void> {
+    const { clock } = this.#brokers;
+    const signal = this.#signal;
+    const unfinished = (): Lane[] => [...topic.lanes.values()].filter(({ whole }) => whole?.isDone === false);
+    const extend = async (): Promise<void> => {
+      const at = momentNow(clock);
+      const ends = await topic.log.ends();
+      for (const lane of unfinished()) {
+        const found = ends[lane.reader.partition];
+        if (found === undefined || found.end < lane.from || this.#isReplaced(topic)) throw replaced(topic.name);
+        lane.to = await lane.whole!.readOn(found, at);
+      }
+    };
+    while (unfinished().length > 0 && !signal.aborted) {
+      await unlessAborted(extend(), signal);
+      if (!(await this.#readLanes()) && unfinished().length > 0) await pause(clock, lookAgainMsMax, signal);
     }
   }
 
@@ -131,7 +166,9 @@ class Reading {
       throw new FatalError(`topic "${name}" has no partition ${only}`);
     }
     const log = this.#logOf(name);
-    const topic: Topic = { name, log, id, lanes: new Map() };
+    const settings = this.#request.onGap && (await log.describe());
+    const topic: Topic = { name, log, id, settings, lanes: new Map() };
+    const at = momentNow(this.#brokers.clock);
     const ends = (await log.ends()).map((each) =>
       (only ?? each.partition) === each.partition
         ? { ...each, earliest: startOf(start, each) }
@@ -143,12 +180,16 @@ class Reading {
       const { from, to } = ranges.get(partition) ?? { from: narrowed ? end : earliest, to: end };
       this.#addLane(topic, partition, from, to);
     }
+    planRound(topic, ends, at);
     this.#topics.push(topic);
   }
 
   #addLane(topic: Topic, partition: number, from: number, to: number): void {
     if ((this.#request.partition ?? partition) !== partition) return;
-    topic.lanes.set(partition, { topic, reader: new PartitionReader(topic.log, partition), from, to });
+    const { name, log } = topic;
+    const { onGap } = this.#request;
+    const whole = onGap && new WholeRead({ topic: name, partition, log, clock: this.#brokers.clock, onGap }, from);
+    topic.lanes.set(partition, { topic, reader: new PartitionReader(log, partition), whole, from, to });
   }
 
   #logOf(topic: string): TopicLog {
@@ -158,6 +199,7 @@ class Reading {
     return {
       describe: () => this.#patiently(() => admin.describe()),
       firstOffsetsSince: (timesMs) => this.#patiently(() => admin.firstOffsetsSince(timesMs)),
+      hasFinishedWrites: (partition, range) => this.#patiently(() => admin.hasFinishedWrites(partition, range)),
       ends: async () =>
         (await this.#patiently(() => admin.ends())).map((each) =>
           readUncommitted ? { ...each, stableEnd: each.end, end: each.highWatermark ?? each.end } : each,
@@ -213,6 +255,7 @@ class Reading {
 
   /** Moves the lanes' ends to those that the partitions have now, and adds lanes for new partitions. */
   async #extend(topic: Topic): Promise<void> {
+    const at = momentNow(this.#brokers.clock);
     const ends = await topic.log.ends();
     const isReplaced = this.#isReplaced(topic);
     if (isReplaced) {
@@ -226,6 +269,7 @@ class Reading {
       else if (lane === undefined || this.#request.mayBeginAgain) this.#addLane(topic, partition, earliest, end);
       else throw replaced(topic.name);
     }
+    planRound(topic, ends, at);
   }
 
   #isReplaced({ name, id }: Topic): boolean {
@@ -257,24 +301,36 @@ class Reading {
     fetchAhead();
     while (ahead.length > 0 && !this.#signal.aborted) {
       const { lane, fetched } = ahead.shift()!;
-      const piece = await unlessAborted(fetched, this.#signal);
+      const piece = await unlessAborted(fetched, this.#signal).catch((error) => this.#skipWithheld(lane, error));
       if (piece === undefined) break;
       lane.from = piece.to;
       if (lane.from < lane.to) waiting.push(lane);
       fetchAhead();
       await this.#deliver(lane, piece);
     }
+    for (const topic of this.#signal.aborted ? [] : this.#topics) await unlessAborted(judgeHoles(topic), this.#signal);
     return true;
   }
 
-  async #deliver({ topic: { name }, reader }: Lane, { from, to, batches, isLost }: Piece): Promise<void> {
-    if (isLost) {
+  /** Rethrows the error, unless it is an accepted gap. The result is then an empty piece for the rest of the lane. */
+  #skipWithheld({ from, to }: Lane, error: unknown): Piece {
+    const { onGap } = this.#request;
+    if (onGap === undefined || !(error instanceof WithheldError)) throw error;
+    onGap({ code: 'withheld', problem: error.problem, advice: WithheldError.advice });
+    return { from, to, batches: [], bytes: 0, hasHoles: false, isLost: false };
+  }
+
+  async #deliver({ topic: { name }, reader, whole }: Lane, piece: Piece): Promise<void> {
+    const { from, to, batches, isLost } = piece;
+    const isReported = whole?.arrived(piece) ?? false;
+    if (isLost && !isReported) {
       const place = `${from} to ${to - 1} of partition ${reader.partition} in topic "${name}"`;
       this.#request.note(`bitacora: warning: Kafka deleted the offsets ${place} before they were read`);
     }
     let records: LoggedRecord[] = [];
     const flush = async (): Promise<void> => {
       if (records.length > 0 && !this.#signal.aborted) await this.#sink(records);
+      whole?.delivered(records.length);
       records = [];
     };
     let bytes = 0;
@@ -294,6 +350,18 @@ class Reading {
     }
     await flush();
   }
+}
+
+function planRound({ lanes }: Topic, ends: readonly Ends[], at: ClockReading): void {
+  for (const each of ends) lanes.get(each.partition)?.whole?.plan(each, at);
+}
+
+async function judgeHoles({ name, log, settings, lanes }: Topic): Promise<void> {
+  const reads = [...lanes.values()].flatMap(({ whole }) => (whole?.hasHoles ? whole : []));
+  if (reads.length === 0) return;
+  const latest = await log.describe();
+  if (latest === undefined) throw replaced(name);
+  for (const read of reads) await read.judgeHoles([settings ?? latest, latest]);
 }
 
 /** A start at the end counts from the stable one, so that an uncommitted read shows an open transaction's records. */
@@ -322,33 +390,4 @@ function mayPass(error: unknown): error is BitacoraError {
 
 function replaced(topic: string): FatalError {
   return new FatalError(`topic "${topic}" was replaced or truncated while it was read. Run the command again`);
-}
-
-function recordAt(topic: string, slices: RecordSlices, i: number): LoggedRecord {
-  const { buffer, partition } = slices;
-  const part = (start: number, length: number) => (length < 0 ? null : buffer.subarray(start, start + length));
-  const parsed = slices.headers?.get(i);
-  const offset = slices.offsets[i]!;
-  return {
-    topic,
-    partition,
-    offset,
-    timestampMs: slices.timestampsMs[i]!,
-    key: part(slices.keyStarts[i]!, slices.keyLengths[i]!),
-    value: part(slices.valueStarts[i]!, slices.valueLengths[i]!),
-    headers: headersByName(parsed === excessiveHeaders ? largeHeadersAt(slices, i) : (parsed?.list ?? parsed ?? [])),
-  };
-}
-
-/** Parses headers that the client has passed over because of their size. They follow the record's value. */
-function* largeHeadersAt(
-  { buffer, valueStarts, valueLengths }: RecordSlices,
-  i: number,
-): Generator<HeaderList[number]> {
-  const reader = new WireReader(buffer, valueStarts[i]! + Math.max(0, valueLengths[i]!));
-  for (let left = reader.varint(); left > 0; left -= 1) {
-    const name = reader.text(reader.varint());
-    const length = reader.varint();
-    yield [name, length < 0 ? null : reader.slice(length)];
-  }
 }

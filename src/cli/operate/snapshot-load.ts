@@ -11,6 +11,7 @@ import type { NewRecord } from '../kafka/record-json.ts';
 import { RecordWriter } from '../kafka/record-writer.ts';
 import { readTopics } from '../kafka/topic-reader.ts';
 import { ensureTopic } from '../kafka/topics.ts';
+import type { ReadGap } from '../kafka/whole-read.ts';
 import { anyText } from '../value-types.ts';
 import { withSnapshot } from './snapshot-commands.ts';
 
@@ -62,7 +63,12 @@ export const snapshotLoadCommand = kafkaCommand({
           if (kept !== undefined && timestampMs >= kept.timestampMs) newer.add(key!.toString('latin1'));
         }
       };
-      const request = { topics: [topic], start: { kind: 'beginning' }, stopsAtEnd: true, note } as const;
+      const onGap = ({ code, problem, advice }: ReadGap): void => {
+        // The load cannot overwrite a record that Kafka has deleted. The other gaps may hide newer values.
+        if (code === 'lost' || code === 'tombstones') note(`bitacora: warning: ${problem}`);
+        else throw new FatalError(`nothing was written, because ${problem}. ${advice}`);
+      };
+      const request = { topics: [topic], start: { kind: 'beginning' }, stopsAtEnd: true, onGap, note } as const;
       await readTopics(connection, request, compare, signal);
 
       const writer = await RecordWriter.open({ connection, topic, partitioner: 'murmur2' });

@@ -1,7 +1,7 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, RecordSlices, TopicDescription } from '../../kafka/log.ts';
-import { readStretch } from '../../kafka/read/partition-reader.ts';
+import { readAllKeys } from '../../kafka/read/partition-reader.ts';
 import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -103,12 +103,7 @@ export class SavedPositions {
         if (String(record.key) === key) last = record.value?.toString();
       }
     };
-    const { earliest, end } = (await this.#log.ends())[0]!;
-    for (let from = earliest; from < end; ) {
-      const next = await readStretch(this.#log, { partition: 0, from, to: end }, onRecords);
-      if (next === undefined) throw new BitacoraError('log_unavailable', `Topic "${this.topic}" has changed.`);
-      from = next;
-    }
+    await readAllKeys(this.#log, onRecords);
     return last;
   }
 

@@ -33,7 +33,7 @@ const yieldRecords = 1_000;
  */
 export function applyingHandler(
   lineage: Lineage,
-  { memory, logger, reads }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads'>,
+  { memory, logger, reads, narrow }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads' | 'narrow'>,
   following: Following,
 ): ReadHandler {
   const { signal, unreadable, isFollowed } = following;
@@ -44,7 +44,7 @@ export function applyingHandler(
     const wasCaughtUp = lineage.hasCaughtUp;
     if (!lineage.advance(partition, position, leaderEpoch)) return;
     if (unreadable.size > 0) unreadable.delete(partition);
-    memory.advanced?.(partition, position);
+    memory.advanced?.(partition, position, lineage.settledPosition(partition));
     if (wasCaughtUp || !lineage.hasCaughtUp) return;
     following.caughtUp();
     following.look();
@@ -92,6 +92,10 @@ export function applyingHandler(
     },
     onGap: (partition, nextOffset, leaderEpoch) => {
       if (isNew(partition, nextOffset, leaderEpoch)) advance(partition, nextOffset, leaderEpoch);
+    },
+    onHoles: (partition, end) => {
+      // In a table of records, no record stands in for another.
+      if (narrow === undefined) lineage.noteHoles(partition, end);
     },
     onUnreadable: (partition, reason) => {
       if (isFollowed()) unreadable.set(partition, reason);

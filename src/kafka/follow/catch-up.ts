@@ -21,7 +21,7 @@ export function progressText(progress: CatchUpProgress): string {
 
 /**
  * Tracks which partitions have caught up. A partition has caught up once it has been read to the end that it had when
- * reading started. It then stays caught up.
+ * reading started, or to a later end that compaction has made necessary. It then stays caught up.
  */
 export class CatchUp {
   readonly #starts: number[];
@@ -45,6 +45,11 @@ export class CatchUp {
     this.#starts.push(start);
     this.#behind.add(partition);
     this.advance(partition, start);
+  }
+
+  /** Moves the partition's target forward, unless the partition has caught up. */
+  extend(partition: number, target: number): void {
+    if (this.#behind.has(partition)) this.#targets[partition] = Math.max(this.#targets[partition]!, target);
   }
 
   get done(): boolean {

@@ -341,6 +341,11 @@ export class Follower implements Service {
   #caughtUp(): void {
     const { memory, logger } = this.#options;
     if (this.#isRereading) logger.info('the topic has been read again');
+    if (this.#lineage?.hasOutlastedTombstones) {
+      logger.warn(
+        "reading the topic took longer than its delete.retention.ms, so memory may have keys that were deleted; raise that setting, and start again without the table's snapshot",
+      );
+    }
     this.#isRereading = false;
     memory.caughtUp?.();
   }
@@ -446,6 +451,7 @@ export class Follower implements Service {
       if (!this.#options.narrow) {
         logger.warn(`Kafka deleted ${offsets} before this node read them; continuing after them`);
       }
+      handler.onHoles?.(partition, ends[partition]!.end);
       handler.onGap(partition, offset, -1);
     }
     this.#reader = log.read(this.#onlyReadPartitions(from), handler);

@@ -70,6 +70,9 @@ export class Lineage {
   /** The highest record timestamp of each partition, or -1 before its first record. */
   readonly #newestMs: number[];
   readonly #catchUp: CatchUp;
+  /** The partitions that have passed holes: the position before the first hole, and the end that makes up for all. */
+  readonly #unsettled = new Map<number, { readonly from: number; readonly to: number }>();
+  #hasOutlastedTombstones = false;
   readonly #lag = new Lag();
   #deleteRetentionMs: number;
   #loss: string | undefined;
@@ -146,6 +149,29 @@ export class Lineage {
   }
 
   /**
+   * Returns the position below which memory reflects every write, by its own record or by a later one of its key. It
+   * lies behind the applied position while the successors of removed records may be unread. Whoever waits for a write
+   * to be visible waits for this position. See docs/adr/0059-whole-reads.md.
+   */
+  settledPosition(partition: number): number {
+    return this.#unsettled.get(partition)?.from ?? this.#positions[partition] ?? 0;
+  }
+
+  /** Notes that Kafka has removed records at the partition's position, whose successors lie below `end`. */
+  noteHoles(partition: number, end: number): void {
+    if (end <= this.#positions[partition]!) return;
+    const to = Math.max(end, this.#unsettled.get(partition)?.to ?? 0);
+    this.#unsettled.set(partition, { from: this.settledPosition(partition), to });
+    this.#catchUp.extend(partition, end);
+    if (this.#caughtUp === undefined) this.#hasOutlastedTombstones ||= this.#outlastsTombstones(this.#openedAt);
+  }
+
+  /** Whether the first read of the topic has met holes so late that they may have been tombstones of keys in memory. */
+  get hasOutlastedTombstones(): boolean {
+    return this.#hasOutlastedTombstones;
+  }
+
+  /**
    * The leader epoch of each partition's last record, or -1 if it is unknown. The array changes as records are applied.
    */
   get leaderEpochs(): readonly number[] {
@@ -162,7 +188,7 @@ export class Lineage {
     return Math.max(this.#lag.end(partition) ?? 0, this.#positions[partition] ?? 0);
   }
 
-  /** Whether everything has been read that the partition held when reading started. */
+  /** Whether everything has been read that the partition held when reading started, or else what has replaced it. */
   isCaughtUp(partition: number): boolean {
     return this.#catchUp.isCaughtUp(partition);
   }
@@ -205,6 +231,8 @@ export class Lineage {
     this.#leaderEpochs[partition] = Math.max(leaderEpoch, this.#leaderEpochs[partition] ?? -1);
     if (position <= (this.#positions[partition] ?? 0)) return false;
     this.#positions[partition] = position;
+    const unsettled = this.#unsettled.get(partition);
+    if (unsettled !== undefined && position >= unsettled.to) this.#unsettled.delete(partition);
     this.#lag.advance(partition, position);
     this.#catchUp.advance(partition, position);
     return true;
@@ -241,11 +269,15 @@ export class Lineage {
    * `ends` has the end of each partition.
    */
   cutOff(ends: readonly number[]): string | undefined {
-    if (this.#caughtUp === undefined || !this.isOutOfTouch) return undefined;
-    const { positions } = this.#caughtUp;
-    const isLate = this.#msSince(this.#caughtUp) > this.#deleteRetentionMs;
-    if (!isLate || ends.every((end, partition) => end <= (positions[partition] ?? 0))) return undefined;
+    // In the first read, only an interruption counts. A read that is merely slow would be as slow the next time.
+    if (!this.#outlastsTombstones(this.#caughtUp ?? this.#sightedAt!)) return undefined;
+    const positions = this.#caughtUp?.positions ?? this.#logStarts;
+    if (ends.every((end, partition) => end <= (positions[partition] ?? 0))) return undefined;
     return `the node was behind Kafka for longer than delete.retention.ms (${this.#deleteRetentionMs})`;
+  }
+
+  #outlastsTombstones(since: ClockReading): boolean {
+    return this.#msSince(since) > Math.max(retentionFloorMs, this.#deleteRetentionMs);
   }
 
   setRetention(deleteRetentionMs: number): void {

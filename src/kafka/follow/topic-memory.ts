@@ -31,8 +31,8 @@ export interface TopicMemory {
    * been applied.
    */
   readonly appliesOwnWrites?: boolean;
-  /** Called when all records of the partition below `position` have been applied. */
-  advanced?(partition: number, position: number): void;
+  /** Called when all records of the partition below `position` have been applied. See `Lineage.settledPosition`. */
+  advanced?(partition: number, position: number, settledPosition: number): void;
   /** Called when all records have been applied that the topic held when reading started. */
   caughtUp?(): void;
   /**

@@ -16,6 +16,8 @@ export interface FetchedPartition {
   readonly cursor: PartitionCursor;
   /** Where the Fetch began. */
   readonly fromOffset: number;
+  /** Where the partition ended when the broker responded. */
+  readonly end: number;
   readonly records: Buffer;
   readonly found: FetchedBatches;
   readonly filter: TransactionFilter;
@@ -70,7 +72,7 @@ export class Delivery {
       upcoming = this.#open(fetched, batches.next().value);
       // Avoid an unhandled rejection. The next iteration, if there is one, awaits the promise and gets the error.
       upcoming.catch(() => {});
-      await this.#inTurn(() => this.#deliverBatch(cursor, opened!));
+      await this.#inTurn(() => this.#deliverBatch(fetched, opened!));
       if (signal.aborted) return;
     }
     if (found.fault !== undefined) {
@@ -128,10 +130,12 @@ export class Delivery {
     }
   }
 
-  async #deliverBatch(cursor: PartitionCursor, { batch: { header }, records }: OpenedBatch): Promise<void> {
+  async #deliverBatch({ cursor, end }: FetchedPartition, { batch: { header }, records }: OpenedBatch): Promise<void> {
     const { handler, signal } = this.#options;
     const columns = this.#columns;
     if (signal.aborted) return;
+    const hasHoles = header.baseOffset > cursor.position || header.count <= header.lastOffset - header.baseOffset;
+    if (hasHoles) handler.onHoles?.(cursor.partition, end);
     if (records !== undefined) {
       columns.start(cursor.partition, records, header, cursor.position);
       for (;;) {

@@ -506,7 +506,7 @@ export class FetchLoop {
     // Stop fetching the partition, because nothing after an unreadable batch can be used.
     if (found.fault !== undefined) cursor.readyAtMs = Number.POSITIVE_INFINITY;
     const filter = new TransactionFilter(isolation === 'read_committed' ? abortedTransactions : null);
-    fetched.push({ cursor, fromOffset, records: bytes, found, filter });
+    fetched.push({ cursor, fromOffset, end, records: bytes, found, filter });
   }
 
   async #deliver(fetched: FetchedPartition): Promise<void> {

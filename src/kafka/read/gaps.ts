@@ -29,13 +29,17 @@ const topicResource = 2;
 const versionsMin = { newest: 7, earliestLocal: 8 } as const;
 /** The topic settings that turn tiered storage on. */
 const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redpanda.remote.read'];
+/** Some brokers send old records only to a Fetch that may wait. Kafka's own consumers allow this time. */
+const confirmWaitMs = 500;
+/** The search for the newest record covers the timestamps below this one, which lies in the year 2248. */
+const timestampMsMax = 2 ** 43;
 
 export interface GapOptions {
   /**
-   * Fetches with the isolation level `read_uncommitted`, starting at the first offset of the suspected gap. Returns the
-   * base offset of the first batch in the response, or undefined if there is no batch.
+   * Fetches from an offset with the isolation level `read_uncommitted`, and lets the broker wait for `waitMs`. Returns
+   * the base offset of the first batch in the response, or undefined if there is no batch.
    */
-  readonly nextBatchOffset: () => Promise<number | undefined>;
+  readonly nextBatchOffset: (offset: number, waitMs: number) => Promise<number | undefined>;
   /**
    * Whether the caller has retried its empty Fetch until its deadline. A topic that is not compacted should have no
    * offsets without records, so an empty Fetch is first taken for a passing fault. But the topic may have been
@@ -47,8 +51,8 @@ export interface GapOptions {
 /**
  * Whether the offsets from `offset` up to `end`, for which a Fetch returned nothing, really hold no records. If so, the
  * reader may skip them. An empty Fetch alone is no proof, because with tiered storage the records may still be in the
- * remote store. So this function checks three signs that records exist: the topic's settings, the first offset on the
- * broker's own disk, and the offset of the newest record.
+ * remote store. So this function checks these signs that records exist: the topic's settings, the first offset on the
+ * broker's own disk, the offset of the newest record, and two more Fetches.
  */
 export async function isGap(
   brokers: Brokers,
@@ -56,31 +60,37 @@ export async function isGap(
   { nextBatchOffset, hasWaited = false }: GapOptions,
 ): Promise<boolean> {
   const version = (await brokers.node(led.leader)).version(apis.listOffsets) ?? 0;
-  const offsetOf = async (place: keyof typeof versionsMin): Promise<number> => {
-    if (version < versionsMin[place]) return -1;
-    const question = { topic, partitions: [led], timestamp: places[place], isolationLevel: readUncommitted };
+  const offsetAt = async (timestamp: number): Promise<number> => {
+    const question = { topic, partitions: [led], timestamp, isolationLevel: readUncommitted };
     return (await listOffsets(brokers, question)).get(led.partition)!;
   };
   const { mayBeCompacted, isTiered } = await storageOf(brokers, topic);
   if (!mayBeCompacted && (isTiered || !hasWaited)) return false;
-  if (offset < (await offsetOf('earliestLocal'))) return false;
-  const newest = await offsetOf('newest');
-  if (newest < end) return newest < offset;
-  // The partition has a record at or after `end`, which has just arrived or is in an open transaction. A Fetch of
-  // uncommitted records from `offset` should therefore return some batch. If that batch begins at or after `end`, the
-  // offsets from `offset` up to `end` hold no records.
-  return ((await nextBatchOffset()) ?? offset) >= end;
+  if (version >= versionsMin.earliestLocal && offset < (await offsetAt(places.earliestLocal))) return false;
+  const newest = await (version >= versionsMin.newest ? offsetAt(places.newest) : searchNewest(offsetAt, offset));
+  if (newest >= offset && newest < end) return false;
+  const next = await nextBatchOffset(offset, confirmWaitMs);
+  if (next !== undefined) return next >= end;
+  // A record at or after `end` has just arrived, or is in an open transaction. The Fetch should have brought it.
+  if (newest >= end) return false;
+  // Timestamps need not ascend, so the newest record need not be the last one.
+  return ((await nextBatchOffset(end - 1, 0)) ?? end) >= end;
 }
 
 /**
- * Returns the message for users when Kafka does not send records that exist. It gives the likely cause and what to do,
- * and has no final period.
+ * Finds the offset of the newest record by bisecting the timestamps, for a broker that cannot be asked for it. The
+ * search ends early at any record from the offset `enough` on. Returns -1 if no record has a timestamp.
  */
-export function withheldText({ topic, led, offset, end }: EmptyRange): string {
-  return (
-    `Kafka sends no records from offset ${offset} of partition ${led.partition} of topic "${topic}", which ends at offset ${end}. ` +
-    'With tiered storage, the remote store may be slow or away: try again, or raise remote.fetch.max.wait.ms on the brokers'
-  );
+async function searchNewest(offsetAt: (timestampMs: number) => Promise<number>, enough: number): Promise<number> {
+  let newest = -1;
+  for (let lowMs = 0, highMs = timestampMsMax; lowMs < highMs && newest < enough; ) {
+    const middleMs = Math.floor((lowMs + highMs) / 2);
+    const found = await offsetAt(middleMs);
+    if (found < 0) highMs = middleMs;
+    else lowMs = middleMs + 1;
+    newest = Math.max(newest, found);
+  }
+  return newest;
 }
 
 async function storageOf(brokers: Brokers, topic: string): Promise<{ mayBeCompacted: boolean; isTiered: boolean }> {

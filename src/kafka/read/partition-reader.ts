@@ -115,14 +115,14 @@ function lostPiece(from: number, to: number): Piece {
 }
 
 /**
- * Fetches one stretch, and passes its records to `onRecords`. Returns the offset at which to go on, or undefined if the
- * partition does not have the offset `from`.
+ * Fetches one stretch, and passes its records to `onRecords`. Returns undefined if the partition does not have the
+ * offset `from`.
  */
 export async function readStretch(
   log: Pick<Log, 'fetchStretch'>,
   request: StretchRequest,
   onRecords: (slices: RecordSlices) => void,
-): Promise<number | undefined> {
+): Promise<Stretch | undefined> {
   const stretch = await log.fetchStretch(request);
   const pace = paced();
   for (const batch of stretch?.batches ?? []) {
@@ -131,5 +131,30 @@ export async function readStretch(
       await pace();
     }
   }
-  return stretch?.next;
+  return stretch;
+}
+
+/**
+ * Passes all records of a compacted topic to `onRecords`, for as long as `goesOn` returns true. A record may be removed
+ * for the sake of one beyond the end, so the function reads on to the new ends until it meets no more holes.
+ */
+export async function readAllKeys(
+  log: ReadableLog,
+  onRecords: (slices: RecordSlices) => void,
+  goesOn: () => boolean = () => true,
+): Promise<void> {
+  const positions: number[] = [];
+  for (let hasHoles = true; hasHoles && goesOn(); ) {
+    hasHoles = false;
+    for (const { partition, earliest, end } of await log.ends()) {
+      let from = Math.max(earliest, positions[partition] ?? 0);
+      while (from < end && goesOn()) {
+        const stretch = await readStretch(log, { partition, from, to: end }, onRecords);
+        if (stretch === undefined) throw new BitacoraError('log_unavailable', 'The topic changed while it was read.');
+        hasHoles ||= stretch.hasHoles;
+        from = stretch.next;
+      }
+      positions[partition] = from;
+    }
+  }
 }

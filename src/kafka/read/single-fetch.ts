@@ -1,8 +1,8 @@
 import { Backoff, pause } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
 import { apis } from '../connection/apis.ts';
 import type { Brokers } from '../connection/brokers.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
+import { WithheldError } from '../log.ts';
 import type { HeaderList } from '../protocol/batch-encoder.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import { fingerprintOf } from '../protocol/fingerprint.ts';
@@ -10,7 +10,7 @@ import { type BatchHeader, headerBytesMax, recordBytes, walkRecords } from '../p
 import { noUuid } from '../protocol/schema.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
 import { type FetchedBatches, fetchedBatches } from './fetched-batches.ts';
-import { isGap, withheldText } from './gaps.ts';
+import { type GapOptions, isGap } from './gaps.ts';
 import { listOffsets, places, readUncommitted } from './list-offsets.ts';
 import type { AbortedTransaction } from './transaction-filter.ts';
 
@@ -120,13 +120,14 @@ export async function batchesAt(
   }
 }
 
-/**
- * Returns the base offset of the first batch that a Fetch of uncommitted records at `place` brings, or undefined if it
- * brings none.
- */
-export async function nextBatchOffset(brokers: Brokers, place: Place): Promise<number | undefined> {
-  const [batch] = (await batchesAt(brokers, place, { bytesMax: 1 })).found.batches;
-  return batch?.header.baseOffset;
+/** Returns the function by which `isGap` fetches from the partition of `place`. */
+export function batchProbe(brokers: Brokers, place: Place): GapOptions['nextBatchOffset'] {
+  return async (offset, waitMs) => {
+    const { bytes, found } = await batchesAt(brokers, { ...place, offset }, { bytesMax: 1, waitMs });
+    const [batch] = found.batches;
+    // Bytes that make no readable batch show records too.
+    return batch?.header.baseOffset ?? (bytes.length > 0 ? offset : undefined);
+  };
 }
 
 /**
@@ -156,11 +157,31 @@ export async function nextBatches(
     if (fault !== undefined) throw new WireError(`offset ${fault.offset} of partition ${partition}: ${fault.detail}`);
     const range = { topic, led, offset, end };
     const hasWaited = clock.monotonicMs() >= deadlineMs;
-    const gapOptions = { nextBatchOffset: () => nextBatchOffset(brokers, place), hasWaited };
+    const gapOptions = { nextBatchOffset: batchProbe(brokers, place), hasWaited };
     if (bytes.length === 0 && (end <= offset || (await isGap(brokers, range, gapOptions)))) return fetched;
-    if (hasWaited) throw new BitacoraError('log_unavailable', `${withheldText(range)}.`);
+    if (hasWaited) throw new WithheldError(topic, partition, offset, end);
     await pause(clock, backoff.nextMs());
   }
+}
+
+/**
+ * Whether the offsets from `place` up to `to` have records outside of any transaction, or of a transaction that ends
+ * among them. Otherwise they have only records of transactions that were still open when the partition ended at `to`.
+ */
+export async function hasFinishedWrites(brokers: Brokers, place: Place, to: number): Promise<boolean> {
+  const writers = new Set<number>();
+  for (let { offset } = place; offset < to; ) {
+    const found = (await nextBatches(brokers, { ...place, offset }))?.found;
+    // Records that cannot be examined may be finished.
+    if (found === undefined || found.count === 0) return true;
+    for (const { header } of found.batches) {
+      if (header.baseOffset >= to) return false;
+      if (header.isControl ? writers.has(header.producerId) : !header.isTransactional) return true;
+      if (!header.isControl) writers.add(header.producerId);
+    }
+    offset = found.nextOffset;
+  }
+  return false;
 }
 
 /**

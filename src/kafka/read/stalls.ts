@@ -2,10 +2,11 @@ import { type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Brokers } from '../connection/brokers.ts';
+import { WithheldError } from '../log.ts';
 import type { Delivery } from './delivery.ts';
-import { isGap, withheldText } from './gaps.ts';
+import { isGap } from './gaps.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
-import { batchesAt, type IsolationLevel, nextBatchOffset } from './single-fetch.ts';
+import { batchesAt, batchProbe, type IsolationLevel } from './single-fetch.ts';
 
 export interface StallsOptions {
   readonly brokers: Brokers;
@@ -95,10 +96,11 @@ export class Stalls {
       return undefined;
     }
     const range = { topic, led, offset, end };
-    if (await isGap(brokers, range, { nextBatchOffset: () => nextBatchOffset(brokers, place) })) return end;
+    if (await isGap(brokers, range, { nextBatchOffset: batchProbe(brokers, place) })) return end;
     if (!this.#hasReported && clock.monotonicMs() - sinceMs >= reportAfterMs) {
       this.#hasReported = true;
-      logger.error(`${withheldText(range)}. Reading continues when Kafka sends them`);
+      const { detail } = new WithheldError(topic, partition, offset, end);
+      logger.error(`${detail} Reading continues when Kafka sends them`);
     }
     return undefined;
   }

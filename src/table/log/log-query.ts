@@ -129,6 +129,7 @@ class LogRun {
     await this.#waitForRoom();
     await this.#open(sources);
     await this.#read();
+    if (this.#request.readsOn) await this.#readOn();
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
     for (const topic of isCancelled ? [] : this.#topics) {
@@ -191,6 +192,16 @@ class LogRun {
         await this.#sendFirst(sender);
       } else if (reader === undefined) return;
       else await this.#guarded(reader.topic, () => this.#readPiece(reader));
+    }
+  }
+
+  /** Reads further rounds until one meets no holes. The limit on bytes ends a read that compaction always outruns. */
+  async #readOn(): Promise<void> {
+    for (const topic of this.#topics) {
+      while (topic.mayLackSuccessors && this.#goesOn) {
+        await this.#guarded(topic, () => this.#waitFor(topic.extend()));
+        await this.#read();
+      }
     }
   }
 

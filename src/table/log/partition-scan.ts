@@ -15,13 +15,15 @@ interface Waiting {
 /** The progress of a query in one partition, which it reads from one end. */
 export class PartitionScan {
   readonly partition: number;
-  readonly planned: OffsetRange;
+  planned: OffsetRange;
   readonly isBackward: boolean;
   /** The offsets that have not been examined. */
   from: number;
   to: number;
   /** The piece that is being fetched, or has been fetched ahead. */
   ahead: Promise<Piece> | undefined;
+  /** Whether a piece has had holes since the planned end was set. */
+  hasHoles = false;
   readonly #reader: PartitionReader;
   /** A timestamp from this one on comes from a wrong clock, and says nothing about the record's place. */
   readonly #futureMs: number;
@@ -90,6 +92,15 @@ export class PartitionScan {
     return Math.min(this.rank, this.#waiting.at(-1)!.rankMs);
   }
 
+  /** Moves the end of a forward scan to a later offset. */
+  extend(to: number): void {
+    this.hasHoles = false;
+    if (to <= this.to) return;
+    this.to = to;
+    this.planned = { from: this.planned.from, to };
+    this.#unseen = { from: this.#unseen.from, to };
+  }
+
   /** Returns whether a batch's range is examined for the first time, and notes that it has been. */
   isNew(range: OffsetRange): boolean {
     const { from, to } = this.#unseen;
@@ -141,6 +152,7 @@ export class PartitionScan {
   begin(piece: Piece): { readonly batch: StretchBatch; readonly earlierMs: number }[] {
     this.ahead = undefined;
     this.#firstAhead = undefined;
+    this.hasHoles ||= piece.hasHoles;
     let latestMs = Number.NEGATIVE_INFINITY;
     const batches = piece.batches.map((batch) => {
       const earlierMs = latestMs;

@@ -28,6 +28,11 @@ export interface LogRequest {
   readonly sinceMs: number | undefined;
   readonly untilMs: number | undefined;
   readonly readsToEnd: boolean;
+  /**
+   * Whether a stream with `isOldestFirst` and `readsToEnd` goes beyond a partition's end after it has met holes. It
+   * then has the records for whose sake compaction has removed others meanwhile.
+   */
+  readonly readsOn?: boolean;
   /** If this is set, the query reads no partition beyond its offset here, and no partition that has none. */
   readonly ends?: readonly number[] | undefined;
   /** Where the previous page of a stream has ended. */

@@ -92,6 +92,17 @@ export class TopicScan {
     this.#seen.offsets += to - from;
   }
 
+  /** Whether compaction may have replaced records of the plan by some beyond its ends. */
+  get mayLackSuccessors(): boolean {
+    return this.error === undefined && this.partitions.some(({ hasHoles }) => hasHoles);
+  }
+
+  /** Moves the end of each partition that has had holes to the end that it has now. */
+  async extend(): Promise<void> {
+    const ends = await this.matcher!.source.log.ends();
+    for (const scan of this.partitions) if (scan.hasHoles) scan.extend(ends[scan.partition]?.end ?? 0);
+  }
+
   /** Rejects if the topic has been replaced since the plan was made. The query may then have read a part of each. */
   async checkSame(): Promise<void> {
     if (this.matcher !== undefined && this.#seen.offsets > 0) await checkTopic(this.matcher.source, this.#plan!);

@@ -74,7 +74,7 @@ export class ConsistentReads {
   }
 
   #missing(targets: readonly Target[]): readonly Target[] {
-    return targets.filter(([partition, position]) => this.#options.replica.position(partition) < position);
+    return targets.filter(([partition, position]) => this.#options.replica.settledPosition(partition) < position);
   }
 
   /**

@@ -229,9 +229,9 @@ export class Replica implements Service {
       prepare: options.prepare ?? this.#upkeep.prepare,
       appliesOwnWrites: options.prepare === undefined,
       apply: (records, lineage) => this.#apply(records, lineage),
-      advanced: (partition, position) => {
+      advanced: (partition, position, settledPosition) => {
         if (share !== undefined) share.positions[partition] = position;
-        this.#waits.advance(partition, position);
+        this.#waits.advance(partition, settledPosition);
       },
       caughtUp: () => {
         // A schema may have changed while the snapshot or the topic was read.
@@ -398,6 +398,11 @@ export class Replica implements Service {
     return this.#follower.lineage?.positions[partition] ?? 0;
   }
 
+  /** The position below which memory reflects every write to the partition. See `Lineage.settledPosition`. */
+  settledPosition(partition: number): number {
+    return this.#follower.lineage?.settledPosition(partition) ?? 0;
+  }
+
   /** Whether everything has been applied that the partition held when the node started to read it. */
   isCaughtUp(partition: number): boolean {
     return this.#follower.lineage?.isCaughtUp(partition) ?? false;
@@ -431,9 +436,9 @@ export class Replica implements Service {
     return this.#follower.blockedBy(partition);
   }
 
-  /** Whether the applied position of `partition` reaches `position` within `timeoutMs`. */
+  /** Whether the settled position of `partition` reaches `position` within `timeoutMs`. */
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
-    if (this.position(partition) >= position) return true;
+    if (this.settledPosition(partition) >= position) return true;
     return this.#waits.wait(partition, position, timeoutMs);
   }
 

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
-import { readStretch } from '../../kafka/read/partition-reader.ts';
+import { readAllKeys } from '../../kafka/read/partition-reader.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import { valuesAmong } from '../../store/copies.ts';
@@ -110,10 +110,7 @@ export class SnapshotGuard {
     if (comparison === 'offsets') return undefined;
     const starts = retention?.isAllowed ? ends.map(({ earliest }) => earliest) : [];
     const rows = await UnconfirmedRows.read(snapshot, { nowMs: clock.nowMs(), starts, signal });
-    const positions: number[] = [];
-    await this.#confirm(rows, positions, signal);
-    // Compaction may have removed a row during the first pass, in favor of a record that was written since it began.
-    await this.#confirm(rows, positions, signal);
+    await this.#confirm(rows, signal);
     if (rows.count === 0) return undefined;
     // Retention may have removed the missing rows since `starts` was taken.
     if ((await log.ends()).some(({ partition, earliest }) => earliest > (starts[partition] ?? earliest))) throw changed;
@@ -122,8 +119,8 @@ export class SnapshotGuard {
     return `${lack}, which were either lost, or deleted so long ago that their tombstones are gone`;
   }
 
-  /** Reads each partition from its offset in `positions` to its end, and updates `positions`. */
-  async #confirm(rows: UnconfirmedRows, positions: number[], signal: AbortSignal): Promise<void> {
+  /** Reads the topic until it has confirmed all rows, or has no more records. */
+  async #confirm(rows: UnconfirmedRows, signal: AbortSignal): Promise<void> {
     const { log } = this.#options;
     const onRecords = ({ partition, count, buffer, keyStarts, keyLengths, offsets }: RecordSlices) => {
       for (let i = 0; i < count; i += 1) {
@@ -131,16 +128,8 @@ export class SnapshotGuard {
         if (keyLengths[i]! >= 0) rows.confirm(buffer, start, start + keyLengths[i]!, partition, offsets[i]!);
       }
     };
-    for (const { partition, earliest, end } of await log.ends()) {
-      let from = Math.max(earliest, positions[partition] ?? 0);
-      while (from < end && rows.count > 0) {
-        signal.throwIfAborted();
-        const next = await readStretch(log, { partition, from, to: end }, onRecords);
-        if (next === undefined) throw changed;
-        from = next;
-      }
-      positions[partition] = from;
-    }
+    await readAllKeys(log, onRecords, () => rows.count > 0 && !signal.aborted);
+    signal.throwIfAborted();
   }
 }
 

@@ -60,7 +60,7 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
     replica.look();
     return inOtherTopic;
   }
-  const isApplied = (holders?.holds(last.partition) ?? true) && replica.position(last.partition) > last.offset;
+  const isApplied = (holders?.holds(last.partition) ?? true) && replica.settledPosition(last.partition) > last.offset;
   const isClean = replica.partitions === 1 || !records.some(({ isDeletion }) => isDeletion);
   return isApplied && isClean ? visible : awaitApplied(parts, records, wait, start);
 }
@@ -75,7 +75,7 @@ async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, sta
   const { partition, offset } = records.at(-1)!;
   const leftMs = Math.max(0, start.deadlineMs - clock.monotonicMs());
   const isHere = holders?.holds(partition) ?? true;
-  let applied = isHere && replica.position(partition) > offset;
+  let applied = isHere && replica.settledPosition(partition) > offset;
   const reason = applied ? undefined : replica.blockedBy(partition);
   if (!isHere) applied = wait === 'applied' && (await holders!.reaches(partition, offset + 1, leftMs));
   else if (!applied && reason === undefined && wait === 'applied' && replica.isCaughtUp(partition)) {

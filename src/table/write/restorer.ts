@@ -241,9 +241,9 @@ async function lacksKey(log: Log, key: Buffer, from: number, { partition, offset
     isFound ||= withBytes(slices, key).some((i) => slices.offsets[i]! >= from && slices.offsets[i]! < to);
   };
   for (let next = from; next < to && !isFound; ) {
-    const after = await readStretch(log, { partition, from: next, to }, onRecords);
-    if (after === undefined) return false;
-    next = after;
+    const stretch = await readStretch(log, { partition, from: next, to }, onRecords);
+    if (stretch === undefined) return false;
+    next = stretch.next;
   }
   return !isFound;
 }

@@ -89,7 +89,7 @@ export class SideTopic {
       const follower = this.#follower;
       if (follower === undefined) return true;
       const end = (await log.latestEnds(0))[0]!;
-      const position = follower.lineage?.positions[0] ?? 0;
+      const position = follower.lineage?.settledPosition(0) ?? 0;
       if (position > end) follower.look();
       return position >= end || this.#waits.wait(0, end, timeoutMs);
     };
@@ -174,7 +174,7 @@ export class SideTopic {
     if (this.#stopping.signal.aborted) return;
     const memory = {
       apply: (records: RecordSlices) => this.#apply(records),
-      advanced: (partition: number, position: number) => this.#waits.advance(partition, position),
+      advanced: (partition: number, _position: number, settled: number) => this.#waits.advance(partition, settled),
       clear: () => {
         if (!this.records.isEmpty) this.former = this.records;
         this.records = new SideRecords();

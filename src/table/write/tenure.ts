@@ -84,7 +84,7 @@ export class Tenure implements BatchSender {
    */
   get isRead(): boolean {
     const { partition, replica } = this.#options;
-    return replica.position(partition) >= this.end && replica.hasCaughtUp;
+    return replica.settledPosition(partition) >= this.end && replica.hasCaughtUp;
   }
 
   /**

@@ -115,24 +115,32 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     expect(await contents(target)).to.deep.equal(await contents(source));
   });
 
-  it('go on, and say so, if Kafka deletes records before they are exported', async () => {
-    await createTopic(kafka, target);
-    for (let batch = 0; batch < 12; batch += 1) {
-      await produceRaw(kafka, target, [{ key: `${batch}`, value: 'x'.repeat(900_000) }]);
-    }
-    const reader = new CliProcess(kafka, ['export', '--topic', target]);
-    await reader.shows('"key":"0"');
-    reader.child.stdout!.pause();
-    await withAdmin(kafka, async (admin) => {
-      // kafkajs needs the topic's metadata first.
-      await admin.fetchTopicOffsets(target);
-      await admin.deleteTopicRecords({ topic: target, partitions: [{ partition: 0, offset: '11' }] });
+  for (const flags of [[], ['--accept-gaps']]) {
+    const goesOn = flags.length > 0;
+    it(`${goesOn ? 'warn with --accept-gaps' : 'fail'} if Kafka deletes records before they are exported`, async () => {
+      await createTopic(kafka, target);
+      for (let batch = 0; batch < 12; batch += 1) {
+        await produceRaw(kafka, target, [{ key: `${batch}`, value: 'x'.repeat(900_000) }]);
+      }
+      const reader = new CliProcess(kafka, ['export', '--topic', target, ...flags]);
+      await reader.shows('"key":"0"');
+      reader.child.stdout!.pause();
+      await withAdmin(kafka, async (admin) => {
+        // kafkajs needs the topic's metadata first.
+        await admin.fetchTopicOffsets(target);
+        await admin.deleteTopicRecords({ topic: target, partitions: [{ partition: 0, offset: '11' }] });
+      });
+      reader.child.stdout!.resume();
+      const { code, stdout, stderr } = await reader.result();
+      expect(code).to.equal(goesOn ? 0 : 1);
+      expect(['"key":"10"', '"key":"11"', '"sha256"'].map((text) => stdout.includes(text))).to.deep.equal([
+        false,
+        goesOn,
+        goesOn,
+      ]);
+      expect(stderr).to.match(/Kafka deleted the offsets \d+ to 10 of partition 0/);
     });
-    reader.child.stdout!.resume();
-    const { code, stdout, stderr } = await reader.result();
-    expect([code, stdout.includes('"key":"10"'), stdout.includes('"key":"11"')]).to.deep.equal([0, false, true]);
-    expect(stderr).to.match(/Kafka deleted the offsets \d+ to 10 of partition 0/);
-  });
+  }
 
   for (const [change, complaint] of [
     ['gets more partitions', 'got more partitions'],

@@ -217,6 +217,7 @@ describe(`the commands that read the log on ${kafkaName}`, function () {
       [['--count', '--limit', '1'], '--limit does not work with --count'],
       [['--replay', '--fields', 'id'], '--fields does not work with --replay'],
       [['--drop-header', 'a'], '--replay'],
+      [['--accept-gaps'], '--replay'],
       [['--read-to-end'], '--until'],
       [['--since', 'soon'], 'Write a date'],
       [['--value-format', 'other:json'], '"other"'],
@@ -260,6 +261,37 @@ describe(`the commands that read the log on ${kafkaName}`, function () {
       const produced = await runCli(kafka, ['produce', await fresh(), '--format', 'json'], lines.join('\n'));
       expect(produced.code).to.equal(1);
       expect(produced.stderr).to.include('the search that printed the input did not finish');
+    });
+
+    async function expectGap(reason: string, topic: string, ...argv: string[]): Promise<void> {
+      const failed = await search(topic, '--replay', ...argv);
+      expect([failed.code, Object.keys(JSON.parse(failed.lines.at(-1)!))]).to.deep.equal([1, ['incomplete']]);
+      expect(failed.stderr).to.include(reason).and.include('--accept-gaps');
+      const accepted = await search(topic, '--replay', '--accept-gaps', ...argv);
+      expect([accepted.code, accepted.lines.length]).to.deep.equal([0, 1]);
+      expect(accepted.stderr).to.include(reason);
+    }
+
+    it('fails if a record that may match cannot be decoded, unless that is accepted', async () => {
+      const topic = await fresh();
+      await produceRaw(kafka, topic, [{ value: '{"id":1}' }, { value: '{"id":1' }]);
+      await expectGap('could not be decoded', topic, '--value-format', 'json', '--filter', 'id=1');
+    });
+
+    it('fails if an open transaction hides records, unless that is accepted', async () => {
+      const topic = await fresh();
+      await produceRaw(kafka, topic, [{ value: '1' }]);
+      const transaction = await openTransaction(kafka, topic, [{ value: '2' }]);
+      await produceRaw(kafka, topic, [{ value: '3' }]);
+      await expectGap('open transaction hides', topic).finally(transaction.abort);
+    });
+
+    it('has a record from before --until that was written long after it', async () => {
+      const topic = await fresh();
+      const aged = (hours: number) => ({ value: '1', timestamp: String(Date.now() - hours * 3_600_000) });
+      await produceRaw(kafka, topic, [aged(9), ...Array.from({ length: 2_000 }, () => aged(1)), aged(8)]);
+      const { code, lines } = await search(topic, '--replay', '--until', '5h');
+      expect([code, lines.length]).to.deep.equal([0, 2]);
     });
 
     it('refuses a record whose headers it cannot reproduce', async () => {

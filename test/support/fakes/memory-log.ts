@@ -52,6 +52,8 @@ export class MemoryQueues {
 interface MemoryPartition {
   records: StoredRecord[];
   end: number;
+  /** Compaction may have removed records below this offset. */
+  compactedTo?: number;
 }
 
 const nothing = Buffer.alloc(0);
@@ -250,6 +252,7 @@ export class MemoryLog implements Log {
       const kept = [...last.values()].filter(
         ({ value, timestampMs }) => value !== null || timestampMs >= tombstonesSinceMs,
       );
+      log.compactedTo = Math.max(log.compactedTo ?? 0, Math.min(log.end, ends[partition]!));
       log.records = [...kept.sort((a, b) => a.offset - b.offset), ...log.records.slice(cleaned.length)];
     }
   }
@@ -270,6 +273,7 @@ export class MemoryLog implements Log {
     const readOnce = async (partition: number, log: MemoryPartition): Promise<void> => {
       const position = next[partition] ?? 0;
       const fresh = log.records.filter((record) => record.offset >= position);
+      if (position < (log.compactedTo ?? 0)) handler.onHoles?.(partition, log.end);
       while (fresh.length > 0) {
         const batch = fresh.splice(0, this.batchRecords);
         const copies = Buffer.concat(batch.flatMap(({ key, value }) => [key ?? nothing, value ?? nothing]));

@@ -218,6 +218,7 @@ export class SteeredLog implements Log {
           positions[partition] = nextOffset;
           handler.onGap(partition, nextOffset, leaderEpoch);
         },
+        onHoles: (partition, end) => handler.onHoles?.(partition, end),
         onDisturbance: (reason) => handler.onDisturbance(reason),
         onLineageLost: (reason) => handler.onLineageLost(reason),
       },

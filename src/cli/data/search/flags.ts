@@ -59,6 +59,7 @@ export const searchFlags = {
   replay: {
     help: 'Print the records as "bitacora produce --format json" reads them: in the order of each partition, with the same bytes and headers, and without partition and timestamp.',
   },
+  acceptGaps: { help: 'With --replay, warn instead of failing if records that may match cannot be read or decoded.' },
   dropHeader: { type: headerPatterns, many: true, help: 'With --replay, headers to leave out. * stands for any text.' },
   ...readingFlags,
 } as const;

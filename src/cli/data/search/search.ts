@@ -13,11 +13,14 @@ import type { SearchFlags } from './flags.ts';
 import { fatalGaps, type LogReading, withLog } from './log-reading.ts';
 import { replayLine } from './replay.ts';
 
-/** A replay is usually the last use of its records, so it also fails if it has lost some that it set out to read. */
+const orAccept = 'To replay the other records, add --accept-gaps';
+/** A replay is usually the last use of its records, so it also fails if it leaves out any that may match. */
 const fatalInReplay = {
   ...fatalGaps,
-  damaged: 'some batches are damaged',
-  lost: 'Kafka deleted records meanwhile',
+  damaged: `some batches are damaged. ${orAccept}`,
+  lost: `Kafka deleted records meanwhile. ${orAccept}`,
+  undecoded: `some records could not be decoded. ${orAccept}`,
+  hidden: `an open transaction hides records. ${orAccept}`,
 };
 
 /** Runs `bitacora search`, whose flags have been checked. */
@@ -42,7 +45,9 @@ async function printMatches(
   const searches = [...words, ...flags.search].map(($search) => JSON.stringify({ $search }));
   const where = await filterInZone(zone, filterOf([...flags.where, ...searches], flags.filter), () => log.timeFields());
   const named = flags.fields.length > 0 ? flags.fields.flat() : undefined;
-  const request = { ...log.request({ where, count, fields: named, oldestFirst: replay }), matchesMax: limit };
+  const isWhole = replay && !flags.acceptGaps;
+  const asked = log.request({ where, count, fields: named, oldestFirst: replay });
+  const request = { ...asked, matchesMax: limit, ...(isWhole && { readsToEnd: true, readsOn: true }) };
   const { fields } = request.query;
   const dropped = flags.dropHeader.flat();
   const print = async (match: LogMatch): Promise<void> => {
@@ -55,7 +60,7 @@ async function printMatches(
   else if (matches >= limit && tables.some(({ offsetsLeft }) => offsetsLeft > 0) && !output.closed.aborted) {
     log.note(`Stopped after ${withCommas(limit)}; more records may match. Raise --limit, or write --limit all.`);
   }
-  log.conclude([result], { isEmpty: matches === 0 && !count, fatal: replay ? fatalInReplay : fatalGaps });
+  log.conclude([result], { isEmpty: matches === 0 && !count, fatal: isWhole ? fatalInReplay : fatalGaps });
 }
 
 async function lineOf(match: LogMatch, fields: Projection | undefined, zone: Zone | undefined): Promise<string> {

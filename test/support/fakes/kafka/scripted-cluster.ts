@@ -29,6 +29,8 @@ export class ScriptedPartition {
   localStartOffset = 0;
   /** The offsets after the last batch and before this one are a gap that compaction has left. */
   gapEnd = 0;
+  /** The first offset of an open transaction, which ListOffsets gives as the end of committed records. */
+  stableOffset: number | undefined;
   /** By node id, the offset at which a follower has stopped replicating. */
   readonly stuckAt = new Map<number, number>();
   /** By node id, the error code that a follower answers all fetches with. */
@@ -161,7 +163,8 @@ export class ScriptedCluster {
         partitions: partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => {
           const log = this.partitions[partitionIndex]!;
           const errorCode = this.#leaderError(log, currentLeaderEpoch, nodeId) || (log.offsetErrors.shift() ?? 0);
-          const offset = log.offsetOf(timestamp);
+          const isStableEnd = timestamp === -1 && body.isolationLevel === 1;
+          const offset = (isStableEnd ? log.stableOffset : undefined) ?? log.offsetOf(timestamp);
           return { partitionIndex, errorCode, offset: errorCode === 0 ? offset : -1, leaderEpoch: log.leaderEpoch };
         }),
       })),

@@ -27,4 +27,19 @@ describe('lineage', () => {
     lineage.applied(records(25));
     expect(lineage.witnessTimesMs).to.deep.equal([31, undefined]);
   });
+
+  it('begins a first read again after an interruption that outlasts tombstones, but not because it is slow', async () => {
+    const clock = new FakeClock();
+    const ends = [0, 1].map((partition) => ({ partition, earliest: 0, end: 9 }));
+    const lineage = new Lineage({ topic, ends, at: momentNow(clock) }, undefined, clock);
+    lineage.advance(0, 1, -1);
+    for (const isLate of [false, true]) {
+      await clock.pass(topic.deleteRetentionMs);
+      lineage.noteHoles(0, 9);
+      expect([lineage.cutOff([9, 9]), lineage.hasOutlastedTombstones]).to.deep.equal([undefined, isLate]);
+      lineage.sight(ends, momentNow(clock));
+    }
+    await clock.pass(topic.deleteRetentionMs + 1);
+    expect(lineage.cutOff([9, 9])).to.include('delete.retention.ms');
+  });
 });

@@ -53,7 +53,14 @@ async function deliver(records: Buffer, position: number) {
   const found = fetchedBatches(records, position);
   let error: unknown;
   try {
-    await delivery.deliver({ cursor, fromOffset: position, records, found, filter: new TransactionFilter(null) });
+    await delivery.deliver({
+      cursor,
+      end: found.nextOffset,
+      fromOffset: position,
+      records,
+      found,
+      filter: new TransactionFilter(null),
+    });
   } catch (caught) {
     error = caught;
   }

@@ -84,6 +84,10 @@ describe('a Fetch that is empty below the end of a partition', () => {
       partition.offsetOf = (timestampMs) => (timestampMs === -4 ? 2 : -1);
     },
     'Kafka knows a later record': () => serveListOffsetsUpTo(7),
+    'an old broker finds a later record by its time': () => serveListOffsetsUpTo(4),
+    'only a Fetch of the last offset shows a record': () => {
+      partition.offsetOf = () => -1;
+    },
     'a record has arrived since the Fetch': () => {
       partition.offsetOf = (timestampMs) => (timestampMs === -3 ? 2 : -1);
     },
@@ -124,6 +128,12 @@ describe('a Fetch that is empty below the end of a partition', () => {
       return { topics: [{ name: body.topics[0]!.name, partitions }] };
     });
     expect(await log.headersAt(0, 1)).to.deep.equal([]);
+  });
+
+  it('ends in that error too on a broker that cannot be asked for its newest record', async () => {
+    serveListOffsetsUpTo(4);
+    partition.withheldFetches = Number.POSITIVE_INFINITY;
+    expect(await stretch(0, 2).catch(({ detail }: BitacoraError) => detail)).to.match(advice);
   });
 
   it('makes a reader log an error, and go on when the records come', async () => {
@@ -177,10 +187,11 @@ describe('a Fetch that is empty below the end of a partition', () => {
       partition.gapEnd = 9;
     });
 
-    it('counts as a gap at once', async () => {
+    it('counts as a gap once two more Fetches have confirmed it, also on an old broker', async () => {
+      serveListOffsetsUpTo(4);
       expect(await stretch(2, 9)).to.deep.equal({ records: 0, next: 9, hasHoles: true });
       expect(await log.headersAt(0, 5)).to.equal(undefined);
-      expect(cluster.brokers[0]!.asked(apis.fetch)).to.have.length(2);
+      expect(cluster.brokers[0]!.asked(apis.fetch)).to.have.length(6);
     });
 
     it('lets a reader reach the end, and read what follows', async () => {
