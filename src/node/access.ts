@@ -80,7 +80,7 @@ export class Access implements Service {
             troubles: [],
           };
     this.#limits = new UserLimits(options);
-    this.logins = new Logins({ ...options, list });
+    this.logins = new Logins({ ...options, list, memory: options.tables.memory });
   }
 
   run(): Promise<void> {
@@ -173,6 +173,11 @@ export class Access implements Service {
 
   limitsRequests(credentials: Credentials | undefined): boolean {
     return limitOf(this.#entryOf(credentials) ?? nobody, 'requests') !== undefined;
+  }
+
+  /** Returns the name of the user, or undefined if the credentials are not valid. It logs nothing. */
+  userOf(credentials: Credentials | undefined): string | undefined {
+    return this.#entryOf(credentials)?.name;
   }
 
   /** Returns whether the credentials are valid. It logs nothing. */

@@ -41,7 +41,7 @@ export async function queryLog(
   });
   const release = login.client?.hold?.('queries');
   try {
-    return await runLogQuery(logLimits, sources, request, listener);
+    return await runLogQuery(logLimits, sources, request, { ...listener, user: login.client?.entry.name });
   } finally {
     release?.();
   }

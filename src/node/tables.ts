@@ -1,5 +1,6 @@
 import { knowsOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import { WorkingMemory } from '../runtime/working-memory.ts';
 import type { ExploredTopics } from '../sql/service.ts';
 import { type Client, TableApi, type TableSample } from '../table/api/table-api.ts';
 import type { LogLimits, LogSource } from '../table/log/log-query.ts';
@@ -71,6 +72,8 @@ export class Tables implements ClientTables {
   unopened: Unopened | undefined;
   /** The limits that all queries over the log share. Without them, there are no such queries. */
   logLimits: LogLimits | undefined;
+  /** The account in which the doors count what they hold for clients. Set it before a door is created. */
+  memory = new WorkingMemory();
   /** The additional tables that are open during a swap, besides those in `all`. Only a look-up by topic finds them. */
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();

@@ -8,8 +8,19 @@ import type { Clock } from './clock.ts';
  */
 const delayMs = 1_000;
 
+/** A tight heap grows by this much between two collections. */
+const tightGrowthPercent = 20;
+
 let collect: (() => void) | undefined;
 let isDue = false;
+
+/**
+ * Makes V8 collect garbage sooner, or as usual again. By itself, it lets the heap grow to four times what is in use.
+ * This concerns the whole process, so the library never calls it.
+ */
+export function keepHeapTight(isTight: boolean): void {
+  setFlagsFromString(`--heap-growing-percent=${isTight ? tightGrowthPercent : 0}`);
+}
 
 /**
  * Makes this thread return unused buffers to the system soon. V8 alone would keep them for as long as its own heap has

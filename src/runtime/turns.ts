@@ -1,7 +1,9 @@
 import { type Clock, systemClock, workMs } from './clock.ts';
+import { getOrAdd } from './maps.ts';
 
 const waiting: (() => void)[] = [];
-const waitingQueries: (() => void)[] = [];
+/** The waiting queries of each user. The user who comes next is the first. */
+const waitingQueries = new Map<string | undefined, (() => void)[]>();
 let isScheduled = false;
 
 /**
@@ -14,11 +16,13 @@ export function nextTurn(): Promise<void> {
 
 /**
  * Lets a query yield, like `nextTurn`. All waiting queries together take only one place in the queue of `nextTurn`. So
- * another task in that queue waits for at most one step of one query, however many queries are running.
+ * another task in that queue waits for at most one step of one query, however many queries are running. Users
+ * take that place in rotation, so one user's many queries slow another's down no more than a single one.
  */
-export function nextQueryTurn(): Promise<void> {
+export function nextQueryTurn(user?: string): Promise<void> {
   return new Promise((resolve) => {
-    if (waitingQueries.push(resolve) === 1) enqueue(giveQueryTurn);
+    if (waitingQueries.size === 0) enqueue(giveQueryTurn);
+    getOrAdd(waitingQueries, user, () => []).push(resolve);
   });
 }
 
@@ -44,8 +48,11 @@ function giveTurn(): void {
 }
 
 function giveQueryTurn(): void {
-  waitingQueries.shift()!();
-  if (waitingQueries.length > 0) enqueue(giveQueryTurn);
+  const [user, queries] = waitingQueries.entries().next().value!;
+  queries.shift()!();
+  waitingQueries.delete(user);
+  if (queries.length > 0) waitingQueries.set(user, queries);
+  if (waitingQueries.size > 0) enqueue(giveQueryTurn);
 }
 
 /** How long one task may keep the event loop from others. */
@@ -81,13 +88,14 @@ export class WorkBudget {
 /**
  * Returns a function to await in each iteration of a long loop, such as one over a client's input. It yields to other
  * tasks after each `turnMs` of work. By default, it measures real time. Pass the node's clock if a yield can change the
- * outcome, for example by letting a write in, so that tests can control when it happens.
+ * outcome, for example by letting a write in, so that tests can control when it happens. With a `user`, the loop
+ * waits among that user's queries.
  */
-export function paced(clock = systemClock): () => Promise<void> | undefined {
+export function paced(clock = systemClock, user?: string): () => Promise<void> | undefined {
   let budget = new WorkBudget(clock);
   return () => {
     if (budget.spend(stepUnits)) return undefined;
-    return nextTurn().then(() => {
+    return (user === undefined ? nextTurn() : nextQueryTurn(user)).then(() => {
       budget = new WorkBudget(clock);
     });
   };

@@ -1,11 +1,11 @@
 import { totalmem } from 'node:os';
 import type { Logger } from '../runtime/logger.ts';
-import { liveResultBytesMax, loginCacheBytesMax, nodeBytes, queryPoolBytes } from '../runtime/memory-limits.ts';
+import { nodeBytes, workingBytes } from '../runtime/memory-limits.ts';
 import type { SqlDemand } from '../sql/service.ts';
 import type { Config } from './config/config.ts';
 
 export interface MemoryPlanOptions {
-  readonly config: Pick<Config, 'readThreads' | 'issuers'>;
+  readonly config: Pick<Config, 'readThreads'>;
   /** The setting MEMORY_MAX, or its default. */
   readonly tablesBytesMax: number;
   readonly hasBroker: () => boolean;
@@ -40,9 +40,7 @@ export class MemoryPlan {
     const parts = Object.entries({
       'tables (MEMORY_MAX)': tablesBytesMax,
       'the process': nodeBytes,
-      queries: queryPoolBytes(tablesBytesMax),
-      'live results': liveResultBytesMax,
-      'verified JWTs': config.issuers?.length ? loginCacheBytesMax : 0,
+      'working memory': workingBytes(tablesBytesMax),
       'reader threads': config.readThreads * readerThreadBytes,
       'the embedded broker': hasBroker() ? brokerBytes : 0,
       SQL: sqlBytes,

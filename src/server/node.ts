@@ -21,6 +21,7 @@ import { trustWarnings } from '../node/write-warnings.ts';
 import type { JwtLine } from '../runtime/access.ts';
 import { type Clock, pause, systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
+import { keepHeapTight } from '../runtime/garbage.ts';
 import { type Service, Services, type StopLimits, together } from '../runtime/lifecycle.ts';
 import { standardOutput } from '../runtime/log-output.ts';
 import { createLogger, type Logger } from '../runtime/logger.ts';
@@ -124,6 +125,7 @@ export function createNode(
   const registry = schemaRegistry(config, clock, logger);
   const memory = new MemoryBudget(config.memoryMax ?? defaultMemoryMax());
   memory.register(metrics);
+  if (isProgram) memory.working.account.onBusy = keepHeapTight;
   const keeper = new TableKeeper({
     list: config.tables,
     source: config.tableSource,
@@ -148,6 +150,7 @@ export function createNode(
     onFatal,
   });
   const { tables } = keeper;
+  tables.memory = memory.working.account;
   tables.logLimits = logLimitsOf(config, tables, memory, clock);
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
   const names = (): string[] => namesIn(keeper.list);

@@ -40,7 +40,7 @@ export function logLimitsOf(config: Config, tables: Tables, memory: MemoryBudget
   return new LogLimits({
     bytesMax: config.logBytesMax,
     bytesPerSecond: config.logBytesPerSecond,
-    allowance: memory.queries.local,
+    allowance: memory.working.log,
     isLagging: () => isLagging(tables),
     clock,
   });

@@ -15,6 +15,7 @@ import type { PinnedRows } from './execute/pinned-rows.ts';
 import { pageBytesMax, type QueryEntry, type QueryResult } from './execute/result.ts';
 import { typeHints } from './execute/typed-fields.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
+import type { PageMemory } from './memory/page-memory.ts';
 import { ShownValue } from './shown-value.ts';
 import type { Steps } from './steps.ts';
 import type { Table } from './table.ts';
@@ -78,6 +79,8 @@ export interface PageOptions {
    * fields, so that their length does not reveal how large the hidden fields are.
    */
   readonly pinned?: PinnedRows | undefined;
+  /** Counts the page as it grows. Live results have none, because the node makes few of them at a time. */
+  readonly memory?: PageMemory;
 }
 
 /** Turns a result into a page: decodes the values, and adds the included rows. */
@@ -89,8 +92,8 @@ export function* cutPage(
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
   const { format, kind } = table;
-  const { lengthMax, showsKeys, isLive, isKept = false, deadline, pinned } = options;
-  const pace = paced(table.clock);
+  const { lengthMax, showsKeys, isLive, isKept = false, deadline, pinned, memory } = options;
+  const pace = paced(table.clock, query.user);
   const entries: Match[] = [];
   const { hidesFields } = query.view;
   let length = 0;
@@ -117,6 +120,8 @@ export function* cutPage(
       const json = shownJson(format.value, stored, query.fields);
       let included: Included | undefined;
       try {
+        const room = memory?.add(json.length);
+        if (room !== undefined) yield room;
         included = inclusion && (yield* inclusion.of(stored));
       } catch (error) {
         if (mayEnd && hasCode(error, 'query_too_slow')) break;

@@ -130,6 +130,11 @@ export class Rights {
     return { view: View.ofRecords(this.#prefixes('history')), checkRights };
   }
 
+  /** The name of the client's user, or undefined without access control. */
+  get user(): string | undefined {
+    return this.client?.entry.name;
+  }
+
   /** Throws `parameter_invalid` for a named view. */
   checkIsTable(): void {
     if (this.named === undefined) return;

@@ -28,7 +28,7 @@ import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
 import type { TableKind } from './kind.ts';
 import type { TableLog } from './log/source.ts';
-import { Allowance } from './memory/allowance.ts';
+import { type Allowances, allowancesOf } from './memory/allowance.ts';
 import type { Basics } from './parts.ts';
 import type { HolderAnswer, HolderQuestion, Peeked, Reading } from './peers.ts';
 import { isOwnHeader } from './protocol/records.ts';
@@ -128,6 +128,7 @@ export class Table implements Service {
   readonly viewChecks: ViewChecks;
   readonly readTimeoutMs: number;
   readonly memory: TableParts['memory'];
+  readonly working: Allowances;
   relations = new Relations();
   #views: ReadonlyMap<string, NamedView> = new Map();
   readonly #queryParts: QueryParts;
@@ -143,6 +144,7 @@ export class Table implements Service {
     this.valueBytesMax = parts.valueBytesMax;
     this.readTimeoutMs = parts.readTimeoutMs;
     this.memory = parts.memory;
+    this.working = parts.memory?.working ?? allowancesOf();
     this.store = store;
     this.replica = replica;
     this.shard = parts.shard;
@@ -185,7 +187,7 @@ export class Table implements Service {
       keyFormat: format,
       paging: indexes && new PagingIndex({ ...parts, ...rowParts, indexes }),
       keys: keys?.values.areUnique ? undefined : keys,
-      allowance: parts.memory?.queries.local ?? new Allowance(),
+      allowance: this.working.local,
     };
     this.history = new History({ ...parts, reads, finder: keys, hasGzip: format.names.value === 'gzip' });
     this.log = log;

@@ -27,6 +27,8 @@ export interface ViewedQuery extends Query {
   readonly pinned: PinnedMatches | undefined;
   /** This is set if the result will be updated from later changes. */
   readonly keeper?: Keeper;
+  /** The user whose share of working memory the query takes. */
+  readonly user?: string | undefined;
 }
 
 export interface Keeper {

@@ -16,10 +16,8 @@ const aroundValueBytes = 256 * 1024;
 const callsMax = 1_024;
 const waitsMax = 10_000;
 const responseBytesMax = 4 * 1024 * 1024;
-/** Limits the total bytes of partly received messages, across all connections. */
-const heldBytesMax = 512 * 1024 * 1024;
-/** Limits the total bytes of requests in progress, across all connections. */
-const heldCallBytesMax = 512 * 1024 * 1024;
+/** Requests in progress cannot give way, so they get only this share of working memory. */
+const callsShare = 1 / 2;
 const handshakeTimeoutMs = 60_000;
 const messageTimeoutMs = 60_000;
 /**
@@ -48,18 +46,14 @@ export class AvroServer extends SocketServer<Connection> {
         callsMax,
         waitsMax,
         callBytesMax: 2 * messageBytesMax,
+        allCallBytesMax: callsShare * tables.memory.bytesMax,
         responseBytesMax,
         handshakeTimeoutMs,
         messageTimeoutMs,
         idleTimeoutMs,
       },
-      held: {
-        bytes: 0,
-        bytesMax: heldBytesMax,
-        callBytes: 0,
-        callBytesMax: heldCallBytesMax,
-        connections: this.connections,
-      },
+      memory: tables.memory,
+      calls: tables.memory.open('connections'),
       slab: new Slab(),
       http,
       clock,

@@ -12,6 +12,8 @@ import type { Logger } from '../../runtime/logger.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
+import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
+import { connectionHolding } from '../connection-holding.ts';
 import { certificateOf } from '../tls.ts';
 import { namedTopic } from '../topic-in-positions.ts';
 import { httpRefusal } from '../wrong-port.ts';
@@ -36,20 +38,11 @@ export interface ConnectionLimits {
   readonly responseBytesMax: number;
   /** Limits the time from the opening of the connection to the end of its handshake. */
   readonly handshakeTimeoutMs: number;
+  /** Once the requests in progress of all connections have this many bytes, no connection starts another. */
+  readonly allCallBytesMax: number;
   /** Limits how long a message may take to arrive, and how long a client may leave waiting responses unread. */
   readonly messageTimeoutMs: number;
   readonly idleTimeoutMs: number;
-}
-
-/** Accounts for the memory of requests across all connections of the Avro port. */
-export interface HeldMemory {
-  /** The bytes of incomplete messages. Above `bytesMax`, the connection that holds the most is closed. */
-  bytes: number;
-  readonly bytesMax: number;
-  /** The bytes of requests in progress. Once they reach `callBytesMax`, no connection starts another call. */
-  callBytes: number;
-  readonly callBytesMax: number;
-  readonly connections: ReadonlySet<Connection>;
 }
 
 export interface ConnectionOptions {
@@ -59,7 +52,9 @@ export interface ConnectionOptions {
   readonly access: Access | undefined;
   readonly handshakes: Handshakes;
   readonly limits: ConnectionLimits;
-  readonly held: HeldMemory;
+  readonly memory: WorkingMemory;
+  /** Counts the requests in progress of all connections. */
+  readonly calls: Holding;
   readonly slab: Slab;
   /** The node's HTTP server. A client that sends HTTP to the Avro port gets an error that names the HTTP port. */
   readonly http: { readonly port: number };
@@ -126,7 +121,7 @@ export class Connection {
    * never have one.
    */
   #waitsEnd: AbortController | undefined;
-  #heldBytes = 0;
+  readonly #held: Holding;
   #isPumpDue = false;
   #isTurnDue = false;
   /**
@@ -167,6 +162,12 @@ export class Connection {
     this.#reader = new FrameReader(limits.messageBytesMax);
     this.#outbox = new Outbox(socket, slab);
     this.#credentials = certificateOf(socket);
+    this.#held = connectionHolding(options.memory, options.logger, {
+      port: 'Avro',
+      user: () => options.access?.userOf(this.#credentials),
+      address: () => socket.remoteAddress,
+      close: () => this.#destroy('overloaded'),
+    });
     this.#openedMs = clock.monotonicMs();
     this.#activeMs = this.#openedMs;
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
@@ -309,14 +310,14 @@ export class Connection {
   }
 
   #isBusy(): boolean {
-    const { limits, held } = this.#options;
+    const { limits, calls } = this.#options;
     return (
       this.#isStarting ||
       this.#unverified !== undefined ||
       this.#openCalls >= limits.callsMax ||
       this.#waits >= limits.waitsMax ||
       this.#callBytes >= limits.callBytesMax ||
-      held.callBytes >= held.callBytesMax
+      calls.bytes >= limits.allCallBytesMax
     );
   }
 
@@ -395,7 +396,7 @@ export class Connection {
     const requestBytes = body.length + overheadBytesPerValue * walk.values + (mayWait || keepsPage ? pageBytes : 0);
     this.#openCalls += 1;
     this.#callBytes += requestBytes;
-    this.#options.held.callBytes += requestBytes;
+    this.#options.calls.add(requestBytes);
     if (mayWait) value = this.#awaitLongPoll(value, requestBytes, tables);
     const sent = handshake;
     const known = method;
@@ -459,7 +460,7 @@ export class Connection {
       this.#waits -= calls;
       this.#openCalls += calls;
       this.#callBytes += calls * requestBytes;
-      this.#options.held.callBytes += calls * requestBytes;
+      this.#options.calls.add(calls * requestBytes);
     };
     count(-1);
     this.#pumpSoon();
@@ -481,7 +482,7 @@ export class Connection {
   #finishCall(requestBytes: number, respond: () => void): void {
     // Return the request's bytes to the memory budget that all connections share. Do it now and not when the response
     // is sent, so that a client that reads slowly does not block other clients.
-    this.#options.held.callBytes -= requestBytes;
+    this.#options.calls.add(-requestBytes);
     this.#pendingResponses.push(() => {
       this.#openCalls -= 1;
       this.#callBytes -= requestBytes;
@@ -586,37 +587,17 @@ export class Connection {
     this.#isLingering = true;
     this.#unverified = undefined;
     this.#waitsEnd?.abort();
-    this.#options.held.bytes -= this.#heldBytes;
-    this.#heldBytes = 0;
+    this.#held.release();
   }
 
-  /** Updates the memory held for messages that have arrived in part. */
+  /** Updates the memory held for messages that have arrived in part, and for unsent responses. */
   #accountForMemory(): void {
-    const { held, clock } = this.#options;
+    const { socket, clock } = this.#options;
     const { isWithinFrame } = this.#reader;
     const heldBytes = this.#reader.heldBytes + (this.#unverified?.[2].bytes.length ?? 0);
-    held.bytes += heldBytes - this.#heldBytes;
-    this.#heldBytes = heldBytes;
+    this.#held.resize(socket.destroyed ? 0 : heldBytes + socket.writableLength);
     if (!isWithinFrame) this.#frameBeganMs = undefined;
     else this.#frameBeganMs ??= clock.monotonicMs();
-    if (held.bytes > held.bytesMax) this.#closeLargest();
-  }
-
-  /**
-   * Closes the connection that holds the most memory. It need not be this connection, which only happened to cross the
-   * limit.
-   */
-  #closeLargest(): void {
-    const { held, logger } = this.#options;
-    let largest: Connection = this;
-    for (const connection of held.connections) {
-      if (connection.#heldBytes > largest.#heldBytes) largest = connection;
-    }
-    logger.warn(
-      { heldBytes: held.bytes, client: largest.#options.socket.remoteAddress },
-      'incomplete messages on the Avro port take too much memory; closing the connection that holds most',
-    );
-    largest.#destroy('overloaded');
   }
 }
 

@@ -50,9 +50,13 @@ export function announcesTooMuch(request: IncomingMessage, { bytesMax }: BodyLim
 /**
  * Reads the whole body, or resolves with undefined if the request has none. Fails with `BodyTooLargeError` as soon as
  * the limit is passed, with `content_encoding_unsupported`, or with `request_malformed` if the client closes the
- * connection too early.
+ * connection too early. `onGrowth` gets the number of bytes that have arrived.
  */
-export function readBody(request: IncomingMessage, limit: BodyLimit): Promise<Buffer | undefined> {
+export function readBody(
+  request: IncomingMessage,
+  limit: BodyLimit,
+  onGrowth?: (bytes: number) => void,
+): Promise<Buffer | undefined> {
   const { 'content-length': length, 'transfer-encoding': transfer, 'content-encoding': encoding } = request.headers;
   if (length === undefined && transfer === undefined) return Promise.resolve(undefined);
   if (encoding !== undefined && encoding.toLowerCase() !== 'identity') {
@@ -71,13 +75,16 @@ export function readBody(request: IncomingMessage, limit: BodyLimit): Promise<Bu
       if (bytes > limit.bytesMax) {
         request.pause();
         reject(new BodyTooLargeError(limit));
-      } else if (chunks.push(chunk) - joined === chunksPerTurn) {
+        return;
+      }
+      onGrowth?.(bytes);
+      if (chunks.push(chunk) - joined === chunksPerTurn) {
         joined = chunks.push(Buffer.concat(chunks.splice(joined)));
         request.pause();
         void nextTurn().then(() => request.resume());
       }
     });
-    request.on('end', () => resolve(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));
+    request.on('end', () => resolve(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks.splice(0))));
     // Detect an aborted request by "close", because node:http emits no "error" without a listener. "close" also follows
     // a normal "end".
     request.on('close', () => {

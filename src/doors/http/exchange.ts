@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Holding, User } from '../../runtime/working-memory.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Operation, Route } from './operation.ts';
 import { asksForWebSocket, type LiveSocket } from './transport/live-socket.ts';
@@ -21,6 +22,10 @@ export class Exchange {
   webSocket: LiveSocket | undefined;
   /** The request's table, once it is found. After a swap, a new look-up by name could find another table. */
   table: TableApi | undefined;
+  /** The client's user, once it has logged in. */
+  user: User;
+  /** Counts a large body in working memory until the request is over. */
+  heldBody: Holding | undefined;
 
   constructor(request: IncomingMessage, response: ServerResponse, routes: ReadonlyMap<string, Route>) {
     this.request = request;

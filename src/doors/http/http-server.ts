@@ -13,6 +13,7 @@ import { plainAnswers } from './plain-answers.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
 import { RequestSteps } from './request-steps.ts';
 import { bodyLimitsFor, routes as nodeRoutes } from './routes.ts';
+import { ConnectionMemory } from './transport/connection-memory.ts';
 import { Connections, type ListenOptions } from './transport/connections.ts';
 import { PlainReads } from './transport/plain-reads.ts';
 import { keepAliveTimeoutMs, ResponseWriter } from './transport/response-writer.ts';
@@ -78,8 +79,9 @@ export class HttpServer implements Service {
       logger,
       metrics,
       responses,
+      memory: new ConnectionMemory(tables.memory, logger),
       watchers: this.#watchers,
-      liveResults: new LiveResults({ clock, logger, metrics }),
+      liveResults: new LiveResults({ clock, logger, metrics, memory: tables.memory }),
       sql: options.sql,
       openApi: onDemand(() => openApi(facts.version, valueBytesMax)),
       issuers: () => access?.logins.issuers ?? [],
@@ -96,9 +98,7 @@ export class HttpServer implements Service {
       access,
       requestMetrics,
     });
-    const plainReads = hasPlainReads
-      ? new PlainReads({ guard, responses, ...plainAnswers(tables, access) })
-      : undefined;
+    const plainReads = hasPlainReads ? new PlainReads({ guard, responses, ...plainAnswers(api, access) }) : undefined;
     this.#connections = new Connections({ ...options, idleTimeoutMs, handler, plainReads, requestMetrics });
   }
 

@@ -1,11 +1,13 @@
-import type { ServerResponse } from 'node:http';
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { PageMemory } from '../../table/api/table-api.ts';
 import { LongList } from './json.ts';
 import type { Call } from './operation.ts';
 import type { FieldText } from './transport/response-writer.ts';
 
 /** A response up to this size is sent whole, with its length. */
 const wholeBytesMax = 8 * 1024 * 1024;
+/** The stored values from which a response is made take at most about this much. */
+const sourceBytes = 4 * 1024 * 1024;
 
 /**
  * A response with a JSON array. Decoded values may be far larger than the stored ones, so a long response is sent in
@@ -14,11 +16,14 @@ const wholeBytesMax = 8 * 1024 * 1024;
 export class LongResponse extends LongList {
   readonly #call: Call;
   readonly #fields: FieldText;
+  readonly #memory: PageMemory | undefined;
   #bytes = 0;
 
-  constructor(call: Call, fields: FieldText, opening: string) {
+  /** `memory` is released once the response has to wait for its client, and the connection counts it instead. */
+  constructor(call: Call, fields: FieldText, opening: string, memory?: PageMemory) {
     super(opening, ',');
     this.#call = call;
+    this.#memory = memory;
     this.#fields = `Content-Type: application/json; charset=utf-8\r\n${fields}`;
   }
 
@@ -40,13 +45,17 @@ export class LongResponse extends LongList {
     // Throw to stop building the response. The client has left, so nobody will read this error.
     if (request.socket.destroyed) throw new BitacoraError('request_timeout', 'The client has left.');
     if (!response.headersSent) api.responses.open(response, 200, this.#fields);
+    this.#memory?.release();
     let hasRoom = true;
     for (const piece of pieces.splice(0)) hasRoom = response.write(piece);
-    if (!hasRoom) await drainedOrClosed(response);
+    if (!hasRoom) await drainedOrClosed(this.#call, sourceBytes);
   }
 }
 
-export function drainedOrClosed(response: ServerResponse): Promise<void> {
+/** Waits for the client. Meanwhile, the unsent output and the caller's `keptBytes` count in working memory. */
+export function drainedOrClosed({ api, tables, request, response }: Call, keptBytes = 0): Promise<void> {
+  // node:http holds a chunk back until the next tick.
+  process.nextTick(() => api.memory.countUnsent(request.socket, tables.client?.entry.name, keptBytes));
   return new Promise((resolve) => {
     const end = (): void => {
       response.off('drain', end).off('close', end);

@@ -13,6 +13,7 @@ import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Watchers } from './handlers/watchers.ts';
 import type { Parameter, Parameters, Query, ValuesOf } from './parameters.ts';
+import type { ConnectionMemory } from './transport/connection-memory.ts';
 import type { LiveSocket } from './transport/live-socket.ts';
 import type { ResponseWriter } from './transport/response-writer.ts';
 
@@ -47,6 +48,7 @@ export interface ApiContext {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly responses: ResponseWriter;
+  readonly memory: ConnectionMemory;
   readonly watchers: Watchers;
   readonly liveResults: LiveResults;
   readonly sql?: SqlService | undefined;

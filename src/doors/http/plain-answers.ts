@@ -1,19 +1,19 @@
 import type { Access } from '../../node/access.ts';
-import type { Tables } from '../../node/tables.ts';
 import { isTracing } from '../../runtime/tracing.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import { namedTopic } from '../topic-in-positions.ts';
 import { type QueryValues, queryPath, responseAtOnce } from './handlers/query.ts';
 import { moreOf } from './handlers/read.ts';
+import type { ApiContext } from './operation.ts';
 import { routes } from './routes.ts';
 import { viewField } from './session-position.ts';
 import type { PlainRead, PlainReadsOptions } from './transport/plain-reads.ts';
 
 /** Returns the functions with which `PlainReads` answers from the tables of the main thread. */
 export function plainAnswers(
-  tables: Tables,
+  { tables, memory }: ApiContext,
   access: Access | undefined,
-): Pick<PlainReadsOptions, 'recall' | 'query' | 'count'> {
+): Pick<PlainReadsOptions, 'recall' | 'query' | 'count' | 'onUnsent'> {
   /** Returns undefined if node:http must handle the request. */
   const tableOf = (name: string | undefined, credentials: PlainRead['credentials']): TableApi | undefined =>
     isTracing() ? undefined : (access?.enterQuietly(credentials) ?? tables).named(name, 'login');
@@ -41,5 +41,6 @@ export function plainAnswers(
       return table && responseAtOnce(table, values, body);
     },
     count: (credentials) => access?.count(credentials),
+    onUnsent: (socket, credentials) => memory.countUnsent(socket, access?.userOf(credentials)),
   };
 }

@@ -11,6 +11,7 @@ import { Exchange } from './exchange.ts';
 import type { ApiContext, BodyKind, Operation, Route } from './operation.ts';
 import { originOf } from './protected-resource.ts';
 import type { RequestMetrics } from './request-metrics.ts';
+import { countedBytesMin } from './transport/connection-memory.ts';
 import type { RequestHandler } from './transport/connections.ts';
 import { LiveSocket } from './transport/live-socket.ts';
 import { checkFraming, checkTarget } from './transport/malformed.ts';
@@ -46,6 +47,7 @@ export class RequestSteps implements RequestHandler {
     if (this.#guard(exchange) === 'preflight') return api.responses.send(request, response, 204, '', undefined);
     return andThen(this.#logIn(exchange), (tables) => {
       if (tables === 'client left') return;
+      exchange.user = tables.client?.entry.name;
       const operation = this.#route(exchange);
       const values = operation.query.read(exchange.url, exchange.path.length);
       const table = this.#findTable(exchange, operation, tables, values);
@@ -147,15 +149,31 @@ export class RequestSteps implements RequestHandler {
   }
 
   /** Returns the body. An operation that takes none refuses one, except for a page, which ignores it. */
-  #readBody({ request, webSocket }: Exchange, operation: Operation): Buffer | undefined | Promise<Buffer | undefined> {
-    if (webSocket !== undefined) return webSocket.body;
-    if (operation.body !== undefined) return readBody(request, this.#options.bodyLimits[operation.body]);
+  #readBody(exchange: Exchange, operation: Operation): Buffer | undefined | Promise<Buffer | undefined> {
+    const { request, webSocket } = exchange;
+    if (webSocket !== undefined) {
+      this.#holdBody(exchange, webSocket.body?.length ?? 0);
+      return webSocket.body;
+    }
+    if (operation.body !== undefined) {
+      return readBody(request, this.#options.bodyLimits[operation.body], (bytes) => this.#holdBody(exchange, bytes));
+    }
     const isPage = typeof operation.returns !== 'string';
     return isPage || !mayHaveBody(request) ? undefined : readBody(request, noBody(request.method));
   }
 
-  #count({ route, path, methodLabel, response }: Exchange, startedMs: number): void {
+  #holdBody(exchange: Exchange, bytes: number): void {
+    const { request, user } = exchange;
+    if (bytes < countedBytesMin || request.socket.destroyed) return;
+    exchange.heldBody ??= this.#options.api.memory.open(request.socket, user);
+    exchange.heldBody.resize(bytes);
+  }
+
+  /** Counts a request whose handler has ended. From now on, only its unsent response takes memory. */
+  #count({ route, path, methodLabel, request, response, user, heldBody }: Exchange, startedMs: number): void {
     const { api, requestMetrics } = this.#options;
+    heldBody?.release();
+    api.memory.countUnsent(request.socket, user);
     const label = route === undefined ? 'other' : path;
     requestMetrics.count(label, methodLabel, response.statusCode, api.clock.monotonicMs() - startedMs);
   }

@@ -9,8 +9,10 @@ import { tokenOf } from '../../runtime/logins/logins.ts';
 import { jwtBytesMax } from '../../runtime/logins/verify.ts';
 import { paced } from '../../runtime/turns.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
+import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import { statementBytesMax } from '../../sql/service.ts';
 import { SqlError, type SqlFault } from '../../sql/sql-error.ts';
+import { connectionHolding } from '../connection-holding.ts';
 import type { ServedConnection, SocketServerOptions } from '../socket-server.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
@@ -20,15 +22,14 @@ import { Fields, failure, message, report, violation } from './messages.ts';
 import type { Sql } from './session.ts';
 import { millisecondsOf, startSettings } from './settings.ts';
 
+/** Limits the statements, cursors and buffers of one connection, even if nobody else needs the memory. */
+const heldBytesMax = 256 * 1024 * 1024;
+
 export interface ConnectionOptions extends SocketServerOptions {
   readonly socket: Socket;
   readonly sql: Sql;
   readonly connections: ReadonlySet<Connection>;
-  /**
-   * The buffered bytes of all connections together. If `bytes` exceeds `bytesMax`, the connection that holds the most
-   * is closed.
-   */
-  readonly held: { bytes: number; readonly bytesMax: number };
+  readonly memory: WorkingMemory;
   /**
    * Upgrades the socket to TLS. The encrypted socket then gets a new `Connection`. This callback is undefined if the
    * node has no TLS.
@@ -88,7 +89,7 @@ export class Connection implements ServedConnection {
   #isIdle = true;
   #isDraining = false;
   #endedMs: number | undefined;
-  #heldBytes = 0;
+  readonly #held: Holding;
   #lastCounted = '';
 
   constructor(options: ConnectionOptions) {
@@ -96,6 +97,12 @@ export class Connection implements ServedConnection {
     this.#options = options;
     this.#openedMs = clock.monotonicMs();
     this.#key[0]! &= 0x7f;
+    this.#held = connectionHolding(options.memory, options.logger, {
+      port: 'SQL',
+      user: () => options.access?.userOf(this.#credentials),
+      address: () => socket.remoteAddress,
+      close: () => this.#endForMemory(),
+    });
     this.#channel = new Channel(socket, clock, () => this.#updateHeldBytes());
     socket.on('close', () => this.#conversation?.cancel(failure('08006', 'The client has left.')));
     void this.#serve()
@@ -339,20 +346,16 @@ export class Connection implements ServedConnection {
   }
 
   #updateHeldBytes(): void {
-    const { held, connections, logger } = this.#options;
     const bytes = this.#channel.heldBytes + (this.#conversation?.session.heldBytes ?? 0);
-    const hasGrown = bytes > this.#heldBytes;
-    held.bytes += bytes - this.#heldBytes;
-    this.#heldBytes = bytes;
-    if (!hasGrown || held.bytes <= held.bytesMax) return;
-    const largest = [...connections].reduce((a, b) => (b.#heldBytes > a.#heldBytes ? b : a), this as Connection);
-    if (largest.#endedMs !== undefined) return;
-    logger.warn(
-      { heldBytes: held.bytes, client: largest.#options.socket.remoteAddress },
-      'statements and cursors on the SQL port take too much memory; closing the connection that holds most',
-    );
+    // A connection that has ended is closed soon, so no other has to give way to it.
+    this.#held.resize(this.#endedMs === undefined ? bytes : 0);
+    if (bytes > heldBytesMax) this.#endForMemory();
+  }
+
+  #endForMemory(): void {
+    if (this.#endedMs !== undefined) return;
     const error = failure('53200', 'Statements and cursors take too much memory.', 'Keep fewer of them open.');
-    largest.#conversation?.cancel(error);
-    largest.#end(error);
+    this.#conversation?.cancel(error);
+    this.#end(error);
   }
 }

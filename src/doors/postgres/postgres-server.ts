@@ -4,8 +4,6 @@ import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import type { Sql } from './session.ts';
 
-/** Limits the messages, unsent rows, prepared statements and cursors of all connections together. */
-const heldBytesMax = 256 * 1024 * 1024;
 /** The protocols that TLS offers. HTTP is among them so that an HTTPS client on the wrong port gets a helpful error. */
 const ALPNProtocols = ['postgresql', 'http/1.1'];
 
@@ -23,7 +21,7 @@ export class PostgresServer extends SocketServer<Connection> {
       connections.delete(connection);
       tls!.emit('connection', socket);
     };
-    this.#shared = { ...options, connections, held: { bytes: 0, bytesMax: heldBytesMax }, secure: tls && secure };
+    this.#shared = { ...options, connections, memory: options.tables.memory, secure: tls && secure };
     options.metrics.gauge('bitacora_sql_connections', 'Open connections of the SQL port.', () => connections.size);
   }
 

@@ -7,8 +7,10 @@ import type { Logger } from '../../runtime/logger.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
 import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { nextTurn } from '../../runtime/turns.ts';
+import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
 import type { ValueView } from '../../table/table.ts';
+import { connectionHolding } from '../connection-holding.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
@@ -32,8 +34,7 @@ export interface ConnectionOptions {
   /** The access rules. If they are undefined, everybody who can reach the node may read and write. */
   readonly access: Access | undefined;
   readonly limits: RequestLimits;
-  /** The memory that requests of all connections take. Above `bytesMax`, the connection that holds most is closed. */
-  readonly held: { bytes: number; readonly bytesMax: number; readonly connections: ReadonlySet<Connection> };
+  readonly memory: WorkingMemory;
   readonly shared: Shared;
   /** The node's HTTP port. An HTTP client that connects to the Redis port gets an error that names this port. */
   readonly http: { readonly port: number };
@@ -113,7 +114,7 @@ export class Connection implements Session {
   #endedMs: number | undefined;
   #activeMs: number;
   #requestBeganMs: number | undefined;
-  #heldBytes = 0;
+  readonly #held: Holding;
   /**
    * The time at which this connection must yield to others, by `performance.now()`.
    * Awaiting a reply does not reset it, because a promise may resolve without the event loop running anything else.
@@ -130,6 +131,12 @@ export class Connection implements Session {
     this.#replies = new ReplyWriter(socket);
     this.#credentials = certificateOf(socket);
     this.#tunnel = Tunnel.of(socket);
+    this.#held = connectionHolding(options.memory, options.logger, {
+      port: 'Redis',
+      user: () => options.access?.userOf(this.#credentials),
+      address: () => socket.remoteAddress,
+      close: () => this.destroy(),
+    });
     this.#activeMs = clock.monotonicMs();
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
     socket.on('drain', () => {
@@ -146,7 +153,7 @@ export class Connection implements Session {
     socket.on('close', () => {
       this.tracking?.end();
       this.tracking = undefined;
-      this.#hold(0);
+      this.#held.release();
     });
     socket.on('timeout', () => {
       if (socket.writableLength > 0) socket.destroy();
@@ -158,6 +165,7 @@ export class Connection implements Session {
    * second.
    */
   check(nowMs: number): void {
+    this.#countMemory();
     const isOver = (sinceMs: number | undefined, msMax: number) => sinceMs !== undefined && nowMs - sinceMs > msMax;
     const { socket, access } = this.#options;
     // If the client's login is no longer valid, it must get no more invalidations. Close the connection, which also
@@ -324,7 +332,7 @@ export class Connection implements Session {
     // thread may answer the client's next reads itself, and those answers would overtake delayed replies.
     if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
     else this.notify();
-    this.#hold(this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes);
+    this.#countMemory();
     if (this.#isBusy || isFull || this.#next !== undefined) socket.pause();
     else if (this.#isEnding && this.#changes.length === 0) this.#finish();
     else {
@@ -533,24 +541,14 @@ export class Connection implements Session {
   #finish(): void {
     const { socket, clock } = this.#options;
     this.#endedMs = clock.monotonicMs();
-    this.#hold(0);
+    this.#countMemory();
     socket.resume();
     socket.end();
   }
 
-  #hold(bytes: number): void {
-    const { held, logger } = this.#options;
-    held.bytes += bytes - this.#heldBytes;
-    this.#heldBytes = bytes;
-    if (held.bytes <= held.bytesMax) return;
-    // Close the connection that holds the most memory. That may be another one than this connection, which merely
-    // crossed the limit.
-    const largest = [...held.connections].reduce((a, b) => (b.#heldBytes > a.#heldBytes ? b : a), this as Connection);
-    const client = largest.#options.socket.remoteAddress;
-    logger.warn(
-      { heldBytes: held.bytes, client },
-      'requests on the Redis port take too much memory; closing the connection that holds most',
-    );
-    largest.destroy();
+  #countMemory(): void {
+    const { socket } = this.#options;
+    const requestBytes = this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes;
+    this.#held.resize(socket.destroyed ? 0 : requestBytes + socket.writableLength);
   }
 }

@@ -14,8 +14,6 @@ const argumentsMax = 10_001;
  */
 const requestBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
-/** Limits the memory for the requests of all connections together. */
-const heldBytesMax = 512 * 1024 * 1024;
 
 export type RedisServerOptions = SocketServerOptions & Omit<SharedOptions, 'use'>;
 
@@ -42,7 +40,7 @@ export class RedisServer extends SocketServer<Connection> {
         argumentBytesMax: Math.max(valueBytesMax, keyBytesMax),
         requestBytesMax: Math.max(requestBytes, valueBytesMax + aroundValueBytes),
       },
-      held: { bytes: 0, bytesMax: heldBytesMax, connections: this.connections },
+      memory: tables.memory,
       shared: new Shared(
         clock,
         {
@@ -51,6 +49,7 @@ export class RedisServer extends SocketServer<Connection> {
           valueBytesMax,
         },
         { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax, logger, use },
+        tables.memory,
       ),
       counts: new Float64Array(served.length),
     };

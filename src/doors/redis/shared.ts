@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import type { WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Table } from '../../table/table.ts';
 import { defaultTransactionMsMax } from './data/keyspace.ts';
 import { runOperationOf } from './operations.ts';
@@ -35,12 +36,17 @@ export class Shared {
   readonly runOperation: ReturnType<typeof runOperationOf>;
   #hasWarnedOfMset = false;
 
-  constructor(clock: Clock, table: TrackedTable & Pick<Table, 'valueBytesMax'>, options: SharedOptions) {
+  constructor(
+    clock: Clock,
+    table: TrackedTable & Pick<Table, 'valueBytesMax'>,
+    options: SharedOptions,
+    memory: WorkingMemory,
+  ) {
     this.options = options;
     this.transactionMsMax = options.transactionMsMax ?? defaultTransactionMsMax;
     this.runOperation = runOperationOf({ msMax: this.transactionMsMax, valueBytesMax: table.valueBytesMax });
     this.clock = clock;
-    this.tracker = new Tracker(table);
+    this.tracker = new Tracker(table, undefined, memory);
   }
 
   /** Logs that an MSET is not atomic, unless the node has done so before. */

@@ -1,4 +1,5 @@
 import { getOrAdd } from '../../runtime/maps.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { KeyListener, Table, Written } from '../../table/table.ts';
 import { Push } from './resp.ts';
 
@@ -55,9 +56,11 @@ export class Tracker implements KeyListener {
   readonly #spellings = new Map<string | null, Set<string>>();
   #woken = new Set<Tracking>();
   #bytes = 0;
+  readonly #held: Holding;
   #stopListening: (() => void) | undefined;
 
-  constructor(table: TrackedTable, bytesMax = trackedBytesMax) {
+  constructor(table: TrackedTable, bytesMax = trackedBytesMax, account = new WorkingMemory()) {
+    this.#held = account.open('caches', { giveWay: () => this.cleared() });
     this.#table = table;
     this.#bytesMax = bytesMax;
   }
@@ -121,6 +124,7 @@ export class Tracker implements KeyListener {
     const spellings = this.#spellings.get(rowName)!;
     if (spellings.delete(key) && spellings.size === 0) this.#spellings.delete(rowName);
     this.#bytes -= costOf(rowName ?? '');
+    this.#held.resize(this.#bytes);
   }
 
   /**
@@ -129,6 +133,7 @@ export class Tracker implements KeyListener {
    */
   hold(bytes: number): void {
     this.#bytes += bytes;
+    this.#held.resize(this.#bytes);
     if (this.#bytes <= this.#bytesMax) return;
     const [first, ...others] = this.#clients;
     others.reduce((a, b) => (b.bytes > a.bytes ? b : a), first!).cleared();

@@ -3,8 +3,8 @@ import type { Clock } from '../clock.ts';
 import { BitacoraError } from '../errors.ts';
 import type { Logger } from '../logger.ts';
 import { getOrAdd } from '../maps.ts';
-import { loginCacheBytesMax } from '../memory-limits.ts';
 import { type Trouble, troublesOf } from '../troubles.ts';
+import { type Holding, WorkingMemory } from '../working-memory.ts';
 import { entryOfLogin, warningsOf } from './entry.ts';
 import { IssuerKeys } from './keys.ts';
 import type { IssuerSettings } from './settings.ts';
@@ -42,6 +42,8 @@ export interface LoginsOptions {
   /** Returns further warnings about the lines for JWTs, which depend on the node's tables. */
   readonly warningsAbout?: (lines: AccessList['jwtLines']) => readonly string[];
   readonly cacheBytesMax?: number;
+  /** The account in which the cache of verified JWTs counts. */
+  readonly memory?: WorkingMemory;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -55,6 +57,8 @@ interface Verified extends Signed {
   made?: { readonly lines: readonly JwtLine[]; readonly entry: Entry };
 }
 
+/** The size of the cache of verified JWTs. About 18,000 tokens of 1 KiB fit. */
+const loginCacheBytesMax = 64 * 1024 * 1024;
 const bytesBesideClaims = 1_500;
 const checkEveryMs = 1_000;
 /**
@@ -79,7 +83,7 @@ export class Logins {
   #issuers: readonly Issuer[];
   /** Holds verified JWTs by their hashes, the oldest first. */
   readonly #cache = new Map<string, Verified>();
-  #cacheBytes = 0;
+  readonly #cached: Holding;
   readonly #verifying = new Map<string, Promise<Verified | BitacoraError>>();
   /** Counts the requests that await a verification. */
   #waiting = 0;
@@ -87,6 +91,7 @@ export class Logins {
   /** Throws a `FatalError` if a file of keys cannot be used. */
   constructor(options: LoginsOptions) {
     this.#options = options;
+    this.#cached = (options.memory ?? new WorkingMemory()).open('caches', { giveWay: () => this.#cache.clear() });
     this.#issuers = (options.issuers ?? []).map((each) => ({ ...each, keys: new IssuerKeys(each, options) }));
   }
 
@@ -219,11 +224,11 @@ export class Logins {
 
   #remember(key: string, verified: Verified): Verified {
     const { cacheBytesMax = loginCacheBytesMax } = this.#options;
-    this.#cacheBytes += verified.bytes - (this.#cache.get(key)?.bytes ?? 0);
+    this.#cached.add(verified.bytes - (this.#cache.get(key)?.bytes ?? 0));
     this.#cache.set(key, verified);
     for (const [oldKey, old] of this.#cache) {
-      if (this.#cacheBytes <= cacheBytesMax && this.#isValid(old)) break;
-      this.#cacheBytes -= old.bytes;
+      if (this.#cached.bytes <= cacheBytesMax && this.#isValid(old)) break;
+      this.#cached.add(-old.bytes);
       this.#cache.delete(oldKey);
     }
     return verified;

@@ -54,6 +54,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });
+  open.tables.memory = memory.working.account;
   open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock);
   /**
    * Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an

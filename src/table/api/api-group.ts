@@ -1,4 +1,6 @@
+import { type Consistency, timed } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
+import { PageMemory } from '../memory/page-memory.ts';
 import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 
@@ -16,6 +18,16 @@ export class ApiGroup {
 
   protected running<T>(work: () => Promise<T>): Promise<T> {
     return asRunningQuery(this.rights, work);
+  }
+
+  /** Makes a response that may be large, within the memory for such responses. */
+  async making<T>(consistency: Consistency, make: (memory: PageMemory) => Promise<T>): Promise<T> {
+    const memory = new PageMemory(this.table.working.pages, this.rights.user, timed(consistency, this.table).deadline);
+    try {
+      return await make(memory);
+    } finally {
+      memory.release();
+    }
   }
 }
 

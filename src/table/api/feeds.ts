@@ -15,6 +15,7 @@ import { type Consistency, local, timed } from '../consistency.ts';
 import { rowOf } from '../execute/search.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { LogLimits } from '../log/log-query.ts';
+import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
@@ -97,13 +98,6 @@ const batchIdsMax = 8_192;
 const batchSlicesMax = 64;
 /** A view's filter has to read a row's value, so `first` tries only this many rows of a view. */
 const filteredIdsMax = 1_000;
-/**
- * Limits the memory for saved old values. A feed sends a table to the SQL process as of one point in time, so it saves
- * the old value of each row that changes before it is sent. Beyond this limit, the feed drops the saved values. It then
- * makes up for that by sending the changed rows again.
- */
-const savedBytesMax = 16 * 1024 * 1024;
-const savedRowBytes = 256;
 
 /**
  * Opens feeds, which send the rows that the client may read to a reader that keeps its own copy, such as the SQL
@@ -246,8 +240,7 @@ export class RowFeed {
    * sent.
    */
   #sent = new IdSet();
-  #saved: Saved[] = [];
-  #savedBytes = 0;
+  readonly #saved: SavedRows<Saved>;
   /**
    * The positions and the time at which the current pass began. The pass sends the rows as they were then, by saving
    * the old values of rows that change. If those values take too much memory, they are dropped, this field becomes
@@ -265,6 +258,7 @@ export class RowFeed {
     const close = (): void => this.close();
     this.#table = table;
     this.#view = view;
+    this.#saved = new SavedRows(table.working.account, () => this.#giveUpMoment());
     this.#hadMixedKeys = finder?.values.isMixed;
     this.#stopListening = table.store.listeners.add({
       rowChanging: (id) => void (this.#due.delete(id) && this.#save(id, this.#rowOf(id))),
@@ -472,13 +466,12 @@ export class RowFeed {
    */
   #giveUpMoment(): void {
     this.#moment = undefined;
-    this.#saved = [];
-    this.#savedBytes = 0;
+    this.#saved.clear();
   }
 
   #isDone(): boolean {
     if (Number.isFinite(this.#next)) this.#next = this.#due.firstFrom(this.#next);
-    return this.#saved.length === 0 && !Number.isFinite(this.#next);
+    return this.#saved.last === undefined && !Number.isFinite(this.#next);
   }
 
   #rowOf(id: number): EntryCursor | undefined {
@@ -487,19 +480,13 @@ export class RowFeed {
 
   #save(id: number, entry: EntryCursor | undefined): void {
     if (this.#moment === undefined) return;
-    if (entry === undefined) this.#keep([id]);
+    if (entry === undefined) this.#saved.push([id], 0);
     else {
       const { keyText, valueStart, valueEnd, partition, offset, timestampMs, droppableAtMs } = entry;
       const bytes = Buffer.from(entry.chunk.bytes.subarray(valueStart, valueEnd));
       const row = { keyText, valueStart: 0, valueEnd: bytes.length, partition, offset, timestampMs, droppableAtMs };
-      this.#keep([id, { ...row, chunk: { bytes } }, typeOf(entry)]);
+      this.#saved.push([id, { ...row, chunk: { bytes } }, typeOf(entry)], keyText.length + bytes.length);
     }
-  }
-
-  #keep(saved: Saved): void {
-    this.#saved.push(saved);
-    this.#savedBytes += bytesOf(saved);
-    if (this.#savedBytes > savedBytesMax && this.#saved.length > 1) this.#giveUpMoment();
   }
 
   /**
@@ -508,7 +495,7 @@ export class RowFeed {
    * they do not pile up in memory.
    */
   #step(writer: BatchWriter, removedIds: number[]): Lacking | undefined {
-    const saved = this.#saved.at(-1);
+    const saved = this.#saved.last;
     const id = saved?.[0] ?? this.#next;
     const entry = saved === undefined ? this.#rowOf(id) : undefined;
     const row = entry ?? saved?.[1];
@@ -518,17 +505,13 @@ export class RowFeed {
     // `#table`.
     if (this.#table === undefined) return undefined;
     if (saved === undefined) this.#due.delete(id);
-    else this.#savedBytes -= bytesOf(this.#saved.pop()!);
+    else this.#saved.take();
     if (added) this.#sent.add(id);
     else if (this.#sent.delete(id)) removedIds.push(id);
     else return undefined;
     this.#last.ids.push(id);
     return undefined;
   }
-}
-
-function bytesOf([, row]: Saved): number {
-  return savedRowBytes + (row === undefined ? 0 : row.keyText.length + row.valueEnd);
 }
 
 function typeOf({ chunk, hasContentType, contentTypeStart, contentTypeEnd }: EntryCursor): string | undefined {

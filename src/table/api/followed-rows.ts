@@ -3,6 +3,7 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
 import { stretchesOf } from '../execute/paths/stretches.ts';
 import { pageBytesMax, type QueryResult } from '../execute/result.ts';
 import { rowOf } from '../execute/search.ts';
+import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
@@ -27,10 +28,12 @@ export interface RowChanges {
 
 export const noRowId = -1;
 
-/** `FollowedRows` closes itself if more changes than this wait, or if the replaced values take more memory. */
+/**
+ * `FollowedRows` closes itself if more changes or more bytes of replaced values than this wait, because its reader
+ * would take too long to catch up.
+ */
 const changesMax = 10_000;
 const replacedBytesMax = 1024 * 1024;
-const replacedRowBytes = 128;
 /** One call of `takeChanges` ends at the first of these limits. */
 const takenRowsMax = 256;
 const takenBytesMax = 128 * 1024;
@@ -62,13 +65,13 @@ export class FollowedRows {
   readonly #stopListening: () => void;
   readonly #changed = new Set<number>();
   /** The values that were written and replaced again before `takeChanges` came to them. */
-  #replaced: (readonly [row: StoredRow, contentType: string | undefined])[] = [];
-  #replacedBytes = 0;
+  readonly #replaced: SavedRows<readonly [row: StoredRow, contentType: string | undefined]>;
 
   constructor(table: Table, view: View) {
     const close = (): void => this.close();
     this.#table = table;
     this.#view = view;
+    this.#replaced = new SavedRows(table.working.account, close);
     this.#feed = new RowFeed(table, view);
     this.#stopListening = table.store.listeners.add({
       rowChanging: (id) => void (this.#changed.has(id) && this.#keepReplaced(id)),
@@ -88,7 +91,7 @@ export class FollowedRows {
   }
 
   get hasChanges(): boolean {
-    return this.#changed.size > 0 || this.#replaced.length > 0;
+    return this.#changed.size > 0 || this.#replaced.last !== undefined;
   }
 
   close(): void {
@@ -97,7 +100,7 @@ export class FollowedRows {
     this.#stopListening();
     this.#feed.close();
     this.#changed.clear();
-    this.#replaced = [];
+    this.#replaced.clear();
   }
 
   /** Returns the next few changes. Returns undefined if a row is very large, or if its schema has yet to be fetched. */
@@ -106,9 +109,8 @@ export class FollowedRows {
     const writer = new BatchWriter(this.#table.format, this.#view);
     const ids: number[] = [];
     for (let count = 0; count < takenRowsMax && writer.byteLength < takenBytesMax && this.hasChanges; count += 1) {
-      const replaced = this.#replaced.pop();
+      const replaced = this.#replaced.take();
       if (replaced !== undefined) {
-        this.#replacedBytes -= replacedRowBytes + replaced[0].valueEnd;
         if (!add(writer, noRowId, ...replaced)) return undefined;
         continue;
       }
@@ -169,12 +171,11 @@ export class FollowedRows {
     const entry = this.#rowOf(id);
     if (entry === undefined) return;
     const { keyText, valueStart, valueEnd, partition, offset, timestampMs, droppableAtMs } = entry;
-    this.#replacedBytes += replacedRowBytes + valueEnd - valueStart;
-    if (this.#replacedBytes > replacedBytesMax) return void this.close();
+    if (this.#replaced.bytes + valueEnd - valueStart > replacedBytesMax) return void this.close();
     const chunk = { bytes: Buffer.from(entry.chunk.bytes.subarray(valueStart, valueEnd)) };
     const place = { partition, offset, timestampMs, droppableAtMs };
     const row = { keyText, chunk, valueStart: 0, valueEnd: chunk.bytes.length, ...place };
-    this.#replaced.push([row, contentTypeOf(entry)]);
+    this.#replaced.push([row, contentTypeOf(entry)], keyText.length + row.valueEnd);
   }
 }
 

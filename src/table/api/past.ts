@@ -12,7 +12,7 @@ import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { local } from '../consistency.ts';
 import { isWithin } from '../keys/row.ts';
-import type { LogLimits } from '../log/limits.ts';
+import type { LogClient, LogLimits } from '../log/limits.ts';
 import { Changes } from '../past/changes.ts';
 import type { Moment } from '../past/cut.ts';
 import { Past, type PastParts, type Selection } from '../past/read-past.ts';
@@ -47,7 +47,7 @@ export interface UndoRequest extends DiffRequest {
 
 export type ChangedRow = Pick<Step, 'change'> & Partial<Step>;
 
-export interface PastListener extends ReadListener {
+export interface PastListener extends ReadListener, LogClient {
   /** Is called once, before the whole log is read. */
   onWrites(writes: WritesOverTime): Promise<void>;
   onRow(row: ChangedRow): Promise<void>;
@@ -139,7 +139,8 @@ export class PastApi extends ApiGroup {
       actions[step.action] += 1;
       return list(`${step.action} ${step.change.kind}`, step);
     };
-    return this.#run(listener, async (parts) => {
+    // An undo that writes does not give way, because it would be left half done.
+    return this.#run(writes ? { ...listener, cancel: undefined } : listener, async (parts) => {
       const { past, states } = await this.#trace(parts, request, listener);
       checkPlannable(past, request);
       const undo = new Undo(rights, past, deletesAdded);
@@ -186,24 +187,22 @@ export class PastApi extends ApiGroup {
     return { past, states: await past.trace() };
   }
 
-  #run<T>(listener: ReadListener, work: (parts: PastParts) => Promise<T>): Promise<T> {
+  #run<T>(listener: ReadListener & LogClient, work: (parts: PastParts) => Promise<T>): Promise<T> {
     const { rights, table } = this;
     const limits = this.#limits;
     const { checkRights = () => {} } = rights.log;
     const view = rights.view('history');
-    const run = async (): Promise<T> => {
+    const run = async (memory: PastParts['memory']): Promise<T> => {
       const ended = new AbortController();
-      const memory = limits.options.allowance.reserve();
       const signal = AbortSignal.any([listener.signal, ended.signal]);
       try {
         return await work({ table, limits, memory, view, checkRights, listener: { ...listener, signal } });
       } finally {
         // A piece that was to be fetched ahead may still wait for its turn.
         ended.abort();
-        memory.release();
       }
     };
-    return this.running(() => limits.run(run));
+    return this.running(() => limits.run({ user: rights.user, cancel: listener.cancel }, run));
   }
 }
 

@@ -55,12 +55,14 @@ export class QueryApi extends ApiGroup {
     const run = async (): Promise<QueryPage> => {
       const consistency = timed(asked, table);
       const { deadline } = consistency;
-      const pinned = within.view.hidesFields ? new PinnedRows() : undefined;
+      const pinned = within.view.hidesFields ? new PinnedRows(table.working.account, within.user) : undefined;
       try {
         const matching = table.query(pinned ? { ...within, pinned } : within, consistency);
         const [result] = await Promise.all([matching, includes?.reach(consistency)]);
-        const inclusion = includes && new Inclusion(includes, deadline);
-        return await inSteps(cutPage(table, within, result, { ...options, deadline, pinned }, inclusion));
+        return await this.making(consistency, (memory) => {
+          const inclusion = includes && new Inclusion(includes, deadline, { memory });
+          return inSteps(cutPage(table, within, result, { ...options, deadline, pinned, memory }, inclusion));
+        });
       } finally {
         pinned?.release();
       }
@@ -193,7 +195,8 @@ export class QueryApi extends ApiGroup {
     if (query.texts.prefix?.length) kind.refuse?.('prefix', name);
     const within = this.#viewed(query);
     if (within.view.isEmpty) throw this.rights.refusal('read');
-    return within;
+    const { user } = this.rights;
+    return user === undefined ? within : { ...within, user };
   }
 
   /** Restricts the query to the client's view, and resolves its relative times against the current time. */

@@ -7,6 +7,7 @@ import type { HistoryPage, HistoryRequest } from '../history/history.ts';
 import { Includes } from '../include/includes.ts';
 import { type Included, type IncludedTables, Inclusion } from '../include/inclusion.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
+import type { PageMemory } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { inSlices } from '../slices.ts';
@@ -66,8 +67,13 @@ export class ReadApi extends ApiGroup {
     const read = found.reading.found;
     const latest = this.recall(text)?.reading.found;
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
-    const inclusion = new Inclusion(includes, consistency.deadline);
-    return this.running(async () => inSteps(including(found, inclusion, isLatest ? [...replica.positions] : before)));
+    const positions = isLatest ? [...replica.positions] : before;
+    const { deadline } = consistency;
+    return this.running(() =>
+      this.making(consistency, (memory) =>
+        inSteps(including(found, new Inclusion(includes, deadline, { memory }), positions)),
+      ),
+    );
   }
 
   /**
@@ -90,7 +96,12 @@ export class ReadApi extends ApiGroup {
    * Reads many rows by key text or bytes. Each key gets its own result or error. Rejects if a text is not a valid key
    * for the table.
    */
-  async getMany(keys: readonly Key[], consistency: Consistency, valueBytesMax: number): Promise<EachFound[]> {
+  async getMany(
+    keys: readonly Key[],
+    consistency: Consistency,
+    valueBytesMax: number,
+    memory?: PageMemory,
+  ): Promise<EachFound[]> {
     const { table } = this;
     const view = this.rights.view('read');
     if (view.isScattered && view.isEmpty && keys.length > 0) throw this.rights.refusal('read');
@@ -98,6 +109,7 @@ export class ReadApi extends ApiGroup {
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
+    if (memory !== undefined) await memory.add(Math.min(this.storedBytesOf(asked), valueBytesMax));
     const readings = await (view.isScattered
       ? this.#ownRecords(asked, left, valueBytesMax)
       : table.readMany(asked, left, valueBytesMax));
@@ -109,6 +121,11 @@ export class ReadApi extends ApiGroup {
       at += 1;
       return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
     });
+  }
+
+  /** Returns the size of the values that memory has for these keys, without copying them. */
+  protected storedBytesOf(keys: readonly Buffer[]): number {
+    return keys.reduce((bytes, key) => bytes + (this.table.view(key)?.valueBytes ?? 0), 0);
   }
 
   /** Rejects if a key text is not valid in the table's key format. */

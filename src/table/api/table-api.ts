@@ -25,6 +25,7 @@ export type { Included, IncludedTables } from '../include/inclusion.ts';
 export type { Key } from '../keys/row.ts';
 export { LiveResults } from '../live/live-results.ts';
 export type { LiveOutcome, Subscription } from '../live/shared-query.ts';
+export type { PageMemory } from '../memory/page-memory.ts';
 export type { QueryPage } from '../query-page.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';

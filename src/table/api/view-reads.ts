@@ -7,6 +7,7 @@ import { Includes } from '../include/includes.ts';
 import { Inclusion } from '../include/inclusion.ts';
 import { checkKey } from '../key-limits.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
+import type { PageMemory } from '../memory/page-memory.ts';
 import { notCaughtUp, readingOf } from '../read/lookup.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { ShownValue } from '../shown-value.ts';
@@ -46,10 +47,16 @@ export class ViewReadApi extends ReadApi {
     return atOnce(this.#shown(key!, stored, includes && new Inclusion(includes)));
   }
 
-  override async getMany(keys: readonly Key[], asked: Consistency, valueBytesMax: number): Promise<EachFound[]> {
+  override async getMany(
+    keys: readonly Key[],
+    asked: Consistency,
+    valueBytesMax: number,
+    memory?: PageMemory,
+  ): Promise<EachFound[]> {
     const rows = await this.#keysOf(keys, timed(asked, this.table));
+    await memory?.add(Math.min(this.storedBytesOf(rows.filter((key) => Buffer.isBuffer(key))), valueBytesMax));
     const room = new ValueRoom(valueBytesMax);
-    const pace = paced(this.table.clock);
+    const pace = paced(this.table.clock, this.rights.user);
     const copies: (StoredValue | undefined)[] = [];
     const all: EachFound[] = [];
     for (const [i, key] of rows.entries()) {
@@ -73,8 +80,10 @@ export class ViewReadApi extends ReadApi {
     const [[row]] = await Promise.all([this.#keysOf([{ text }], consistency), includes?.reach(consistency)]);
     const key = orThrow(row);
     const stored = this.#stored(key);
-    const inclusion = includes && new Inclusion(includes, consistency.deadline);
-    return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
+    return this.making(consistency, async (memory) => {
+      const inclusion = includes && new Inclusion(includes, consistency.deadline, { memory });
+      return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
+    });
   }
 
   /**

@@ -4,13 +4,14 @@ import { IdSet } from '../../store/id-set.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { pageBits } from '../columns/column.ts';
 import type { Block } from '../columns/row-pages.ts';
+import type { SavedRows } from '../memory/saved-rows.ts';
 
 /**
  * Keeps a query's result consistent with one point in time, although rows change while the query yields to other
  * requests.
  */
 export interface Moment {
-  /** Estimates the memory that this object holds. */
+  /** Estimates the memory that this object holds, without saved rows. */
   readonly bytes: number;
   /**
    * Returns whether the query should examine a row that it has reached. If this method is absent, every row is
@@ -35,6 +36,8 @@ export interface Moment {
    * Returns false if the query has to pause before all are done.
    */
   catchUp(isWalkDone: boolean): boolean;
+  /** Frees the saved rows. */
+  release?(): void;
 }
 
 /**
@@ -75,8 +78,7 @@ export class End implements Moment {
   }
 }
 
-/** Limits the bytes of the old values that a query saves when rows change before it has reached them. */
-const savedBytesMax = 64 * 1024 * 1024;
+type Saved = SavedRows<readonly [key: string, value: StoredValue]>;
 
 /**
  * Makes a result reflect the table as it was when the query began, by saving the old value of each row that is about to
@@ -89,21 +91,25 @@ export class Beginning implements Moment {
    * would reject the same value again.
    */
   readonly #done = new IdSet();
-  readonly #saved: [key: string, value: StoredValue][] = [];
+  readonly #saved: Saved;
   readonly #rowOf: (id: number) => EntryCursor | undefined;
   readonly #examineSaved: (key: string, value: StoredValue) => boolean;
-  #savedBytes = 0;
+  #hasLostRows = false;
 
   constructor(
+    openSaved: (onLost: () => void) => Saved,
     rowOf: (id: number) => EntryCursor | undefined,
     examineSaved: (key: string, value: StoredValue) => boolean,
   ) {
+    this.#saved = openSaved(() => {
+      this.#hasLostRows = true;
+    });
     this.#rowOf = rowOf;
     this.#examineSaved = examineSaved;
   }
 
   get bytes(): number {
-    return this.#savedBytes + this.#done.bits.length;
+    return this.#done.bits.length;
   }
 
   enters(id: number): boolean {
@@ -132,8 +138,11 @@ export class Beginning implements Moment {
   }
 
   putOff(_id: number, key: string, value: StoredValue): void {
-    this.#savedBytes += key.length + value.latin1.length;
-    if (this.#savedBytes <= savedBytesMax) this.#saved.push([key, value]);
+    if (!this.#hasLostRows) this.#saved.push([key, value], key.length + value.latin1.length);
+  }
+
+  release(): void {
+    this.#saved.clear();
   }
 
   /**
@@ -142,16 +151,14 @@ export class Beginning implements Moment {
    * query has to pause before all are done.
    */
   catchUp(): boolean {
-    if (this.#savedBytes > savedBytesMax) {
+    if (this.#hasLostRows) {
       throw new BitacoraError(
         'query_too_slow',
         'Rows change faster than the query can add them to its groups. Try again later.',
       );
     }
-    while (this.#saved.length > 0) {
-      const [key, value] = this.#saved.pop()!;
-      this.#savedBytes -= key.length + value.latin1.length;
-      if (!this.#examineSaved(key, value)) return false;
+    while (this.#saved.last !== undefined) {
+      if (!this.#examineSaved(...this.#saved.take()!)) return false;
     }
     return true;
   }

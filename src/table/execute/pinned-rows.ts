@@ -1,12 +1,11 @@
 import type { Place } from '../../query/order.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { User, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Rows } from '../../store/rows.ts';
+import { SavedRows } from '../memory/saved-rows.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { PinnedMatches } from '../view.ts';
 import type { QueryEntry } from './result.ts';
-
-/** Limits the bytes of the old values that are saved for one page. docs/reference/QUERIES.md quotes this number. */
-const savedBytesMax = 16 * 1024 * 1024;
 
 /**
  * Holds the matches of a page that are too large to be copied at once, as they were when the query ended. A row stays
@@ -14,15 +13,23 @@ const savedBytesMax = 16 * 1024 * 1024;
  * object before the query, and must call `release`.
  */
 export class PinnedRows implements PinnedMatches {
+  readonly #account: WorkingMemory;
+  readonly #user: User;
   #rows: Rows | undefined;
   /** The matches that have not been taken, last first. */
   #matches: (readonly [id: number, place: Place])[] = [];
   /** The places of the matches that have neither been taken nor changed, by row id. */
   #unchanged: Map<number, Place> | undefined;
-  #saved: Map<number, QueryEntry> | undefined;
-  #savedBytes = 0;
+  /** The indexes in `#saved` of the matches that have changed, by row id. */
+  #changed: Map<number, number> | undefined;
+  #saved: SavedRows<QueryEntry> | undefined;
   #isReleased = false;
   #stopListening: (() => void) | undefined;
+
+  constructor(account: WorkingMemory, user: User) {
+    this.#account = account;
+    this.#user = user;
+  }
 
   /** The number of matches that have not been taken. */
   get size(): number {
@@ -34,7 +41,8 @@ export class PinnedRows implements PinnedMatches {
     this.#rows = rows;
     this.#matches = matches.toReversed();
     this.#unchanged = new Map(matches);
-    this.#saved = new Map();
+    this.#changed = new Map();
+    this.#saved = new SavedRows(this.#account, () => this.#changed!.clear(), this.#user);
     this.#stopListening = rows.listeners.add({ rowChanging: (id) => this.#save(id), emptied: () => this.release() });
   }
 
@@ -45,23 +53,20 @@ export class PinnedRows implements PinnedMatches {
   take(): QueryEntry {
     if (this.#isReleased) throw notCaughtUp('The page would leave rows out.');
     const [id, place] = this.#matches.at(-1)!;
-    const saved = this.#saved!.get(id);
-    if (saved === undefined && !this.#unchanged!.delete(id)) {
+    const index = this.#changed!.get(id);
+    if (index === undefined && !this.#unchanged!.delete(id)) {
       throw new BitacoraError(
         'query_too_slow',
         'Large rows change faster than the query can read them. Try again, or give it a lower "limit".',
       );
     }
     this.#matches.pop();
-    if (saved === undefined) return this.#copy(id, place);
-    this.#saved!.delete(id);
-    this.#savedBytes -= saved[1].latin1.length;
-    return saved;
+    return index === undefined ? this.#copy(id, place) : this.#saved!.take(index)!;
   }
 
   release(): void {
     this.#isReleased = true;
-    this.#saved = undefined;
+    this.#saved?.clear();
     this.#stopListening?.();
   }
 
@@ -69,10 +74,8 @@ export class PinnedRows implements PinnedMatches {
     const place = this.#unchanged!.get(id);
     if (place === undefined) return;
     this.#unchanged!.delete(id);
-    if (this.#savedBytes >= savedBytesMax) return;
     const saved = this.#copy(id, place);
-    this.#saved?.set(id, saved);
-    this.#savedBytes += saved[1].latin1.length;
+    if (!this.#isReleased) this.#changed!.set(id, this.#saved!.push(saved, saved[0].length + saved[1].latin1.length));
   }
 
   #copy(id: number, place: Place): QueryEntry {

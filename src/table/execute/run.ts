@@ -10,6 +10,7 @@ import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Deadline } from '../consistency.ts';
 import type { Walk } from '../index/walk.ts';
 import type { Fits } from '../memory/allowance.ts';
+import { SavedRows } from '../memory/saved-rows.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { ViewedQuery } from '../view.ts';
 import { indexAdvice, wantedIndexes } from './index-advice.ts';
@@ -49,19 +50,23 @@ export function runQuery(
   const { emptyings } = indexes;
   let path = cheapest;
   let attempts = 0;
-  return allowance.run(deadline, async (fits) => {
-    if (indexes.backlog.size > 0 && attempts === 0) {
-      await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
-    }
-    while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
-    if (indexes.emptyings !== emptyings) throw notCaughtUp('The query would leave keys out.');
-    const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
-    const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
-    if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
-    const result = await run.inSlices(path, deadline, fits);
-    if (run.hasLostPlan) path = throughAllRows;
-    return result;
-  });
+  return allowance.run(
+    deadline,
+    async (fits) => {
+      if (indexes.backlog.size > 0 && attempts === 0) {
+        await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
+      }
+      while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
+      if (indexes.emptyings !== emptyings) throw notCaughtUp('The query would leave keys out.');
+      const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
+      const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
+      if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
+      const result = await run.inSlices(path, deadline, fits);
+      if (run.hasLostPlan) path = throughAllRows;
+      return result;
+    },
+    query.user,
+  );
 }
 
 /**
@@ -128,6 +133,7 @@ class Run<Result> implements Search {
     this.#moment =
       sink.remove === undefined
         ? new Beginning(
+            (onLost) => new SavedRows(parts.allowance.account, onLost, query.user),
             (id) => rowOf(parts.rows, query.view, id, this.#nowMs),
             (key, value) => this.#examineSaved(key, value),
           )
@@ -149,7 +155,9 @@ class Run<Result> implements Search {
     const pause = async (): Promise<void> => {
       if (deadline.signal?.aborted) throw new BitacoraError('request_timeout', 'The client has left.');
       if (deadline.leftMs < 0) throw this.tooSlow(deadline);
-      await (this.#lacking === undefined ? nextQueryTurn() : awaitSchema(this.parts.format, this.#lacking));
+      await (this.#lacking === undefined
+        ? nextQueryTurn(this.query.user)
+        : awaitSchema(this.parts.format, this.#lacking));
       this.#lacking = undefined;
       this.#beginSlice();
     };
@@ -170,6 +178,7 @@ class Run<Result> implements Search {
       result = this.#result();
     } finally {
       stopListening?.();
+      this.#moment.release?.();
       const unbuilt = this.#columns.unbuiltAfter(this.examined);
       if (unbuilt !== undefined) this.parts.columns!.build(unbuilt);
     }
@@ -180,7 +189,11 @@ class Run<Result> implements Search {
     const offer = throughIndexes(this, Number.POSITIVE_INFINITY);
     if (offer === undefined) return undefined;
     this.#begin(offer);
-    return this.#slice() ? this.#result() : undefined;
+    try {
+      return this.#slice() ? this.#result() : undefined;
+    } finally {
+      this.#moment.release?.();
+    }
   }
 
   get keyCount(): number {

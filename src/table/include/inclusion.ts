@@ -12,6 +12,7 @@ import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { Deadline } from '../consistency.ts';
 import { PinnedRows } from '../execute/pinned-rows.ts';
+import type { PageMemory } from '../memory/page-memory.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import { foreignValues, keyTextOf } from './foreign-keys.ts';
@@ -75,6 +76,7 @@ const nestedMember = '$included';
 export class Inclusion {
   readonly #includes: Includes;
   readonly #onRead: ReadListener | undefined;
+  readonly #memory: PageMemory | undefined;
   readonly #pace: ReturnType<typeof paced>;
   readonly #deadline: Deadline;
   /**
@@ -94,12 +96,17 @@ export class Inclusion {
   /** The paths of the lists of related rows that were cut off at their limit, in the result row that is being built. */
   #cut: string[] = [];
 
-  constructor(includes: Includes, given?: Deadline, onRead?: ReadListener) {
+  constructor(
+    includes: Includes,
+    given?: Deadline,
+    { onRead, memory }: { onRead?: ReadListener; memory?: PageMemory } = {},
+  ) {
     const { clock, readTimeoutMs } = includes.own.table;
     const deadline = given ?? new Deadline(clock, readTimeoutMs);
     this.#includes = includes;
     this.#onRead = onRead;
-    this.#pace = paced(clock);
+    this.#memory = memory;
+    this.#pace = paced(clock, includes.own.rights.user);
     this.#deadline = deadline;
     this.#reserveMs = Math.max(0, deadline.leftMs - deadline.timeoutMs / 2);
     this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
@@ -190,7 +197,7 @@ export class Inclusion {
     const [key, stored] = entry;
     const document = yield* documentOf(source, stored);
     if (document === undefined) {
-      return this.#counted(withoutJson(include, stored, this.#includes.own.view.hidesFields));
+      return yield* this.#counted(withoutJson(include, stored, this.#includes.own.view.hidesFields));
     }
     const matches = where?.matchesInTurns(document, where.rowOf(format, key, stored)) ?? true;
     if (!(matches instanceof Promise ? yield* awaited(() => matches) : matches)) return 'null';
@@ -208,7 +215,7 @@ export class Inclusion {
     // The whole list comes from one run of the query, so that it shows one moment. A run drops the rows that stop
     // matching meanwhile, and may end with too few. The next run then asks for spare rows.
     for (let asked = limit; ; asked *= 2) {
-      const pinned = new PinnedRows();
+      const pinned = new PinnedRows(source.table.working.account, this.#includes.own.rights.user);
       try {
         const query = { ...plainQuery, filter, order, limit: asked, index: index!.join() };
         const { entries, after } = yield* source.resultOf(query, this.#deadline, pinned);
@@ -234,13 +241,15 @@ export class Inclusion {
 
   *#row(include: Planned, stored: StoredValue, document: Document | undefined, place: string): Steps<string> {
     const { source, fields, include: inner } = include;
-    const json = this.#counted(shownJson(source.table.format.value, stored, fields).trim());
+    const json = yield* this.#counted(shownJson(source.table.format.value, stored, fields).trim());
     if (inner.length === 0 || !json.startsWith('{')) return json;
     const own = itemsOf(json).filter((member) => new JsonReader(member).name() !== nestedMember);
     return `{${[...own, `"${nestedMember}":${yield* this.#members(inner, source, document, `${place}.`)}`].join()}}`;
   }
 
-  #counted(json: string): string {
+  *#counted(json: string): Steps<string> {
+    const room = this.#memory?.add(json.length);
+    if (room !== undefined) yield room;
     this.#rows += 1;
     this.#length += json.length;
     if (this.#rows <= entryLimits.rows && this.#length <= entryLimits.length) return json;

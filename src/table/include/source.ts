@@ -93,7 +93,8 @@ export class Source implements Includable {
       this.checkWhole();
     }
     const within = this.view.ask(query, pinned);
-    return table.queryAtOnce(within) ?? (yield* awaited(() => table.query(within, { level: 'local', deadline })));
+    const inSlices = () => table.query({ ...within, user: this.rights.user }, { level: 'local', deadline });
+    return table.queryAtOnce(within) ?? (yield* awaited(inSlices));
   }
 
   #isBuilt(name: string): boolean {

@@ -1,6 +1,6 @@
 import type { Deadline } from '../consistency.ts';
 import type { Includes } from '../include/includes.ts';
-import { Inclusion } from '../include/inclusion.ts';
+import { Inclusion, type ReadListener } from '../include/inclusion.ts';
 import type { Table } from '../table.ts';
 import { type IncludedReads, Reader } from './included-reads.ts';
 
@@ -58,9 +58,10 @@ export class LiveIncludes {
       source.checkWhole();
       await source.reach({ level: 'local', deadline });
     }
-    return new Inclusion(this.#includes, deadline, {
+    const onRead: ReadListener = {
       key: ({ table, view }, text) => this.#readsOf(table).noteRow(this.#readers.get(table)!, text, view),
       children: ({ table }, equal) => this.#readsOf(table).noteChildren(this.#readers.get(table)!, equal.conditions),
-    });
+    };
+    return new Inclusion(this.#includes, deadline, { onRead });
   }
 }

@@ -4,6 +4,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { liveResultBytesMax } from '../../runtime/memory-limits.ts';
 import { paced } from '../../runtime/turns.ts';
 import { limitOf } from '../../runtime/user-limits.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import { local, timed } from '../consistency.ts';
 import type { Includes } from '../include/includes.ts';
 import type { Basics } from '../parts.ts';
@@ -23,6 +24,7 @@ const defaultLimits = { queries: 10_000, textBytes: 4 * mebibyte, resultBytes: l
 
 export interface LiveResultsOptions extends Pick<Basics, 'clock'>, Partial<Pick<Basics, 'metrics'>> {
   readonly logger: Pick<Logger, 'error'>;
+  readonly memory?: WorkingMemory;
   readonly limits?: Partial<typeof defaultLimits>;
 }
 
@@ -51,15 +53,17 @@ export class LiveResults {
   /** The shared queries, by the names that `nameOf` gives them. */
   readonly #queries = new Map<string, { readonly shared: SharedQuery; readonly charge: Charge }>();
   readonly #shares: UserShares;
+  readonly #holding: Holding;
   #tableIds = 0;
   readonly #used = { queries: 0, textBytes: 0, resultBytes: 0 };
   /** The tables of a node share one budget, but those of a library may each have their own. */
   readonly #states = new WeakMap<object, KeptStates>();
 
-  constructor({ clock, logger, metrics, limits }: LiveResultsOptions) {
+  constructor({ clock, logger, metrics, limits, memory = new WorkingMemory() }: LiveResultsOptions) {
     const scheduler = new Scheduler(clock);
     this.#scheduler = scheduler;
     this.#logger = logger;
+    this.#holding = memory.open('live');
     this.#limits = { ...defaultLimits, ...limits };
     this.#shares = new UserShares(this.#limits);
     metrics?.gauge('bitacora_live_queries', 'Different queries whose results are kept live.', () => this.#used.queries);
@@ -140,6 +144,7 @@ export class LiveResults {
     }
     used.queries += 1;
     used.textBytes += name.length;
+    this.#holding.add(name.length);
   }
 
   #resize(charge: Charge, moreBytes: number): void {
@@ -149,6 +154,7 @@ export class LiveResults {
     }
     this.#shares.resize(charge, moreBytes);
     this.#used.resultBytes += moreBytes;
+    this.#holding.add(moreBytes);
   }
 
   #statesOf({ memory, clock }: Table): KeptStates {
@@ -196,6 +202,7 @@ export class LiveResults {
     this.#queries.delete(name);
     this.#used.queries -= 1;
     this.#used.textBytes -= name.length;
+    this.#holding.add(-name.length);
     for (const live of lives) {
       live.queries.delete(shared);
       this.#closeIfIdle(live);

@@ -225,7 +225,7 @@ export class SharedQuery implements Kept {
       concerns.arm(this);
       includes?.arm(() => this.outdate());
     }
-    const pinned = this.query.view.hidesFields ? new PinnedRows() : undefined;
+    const pinned = this.query.view.hidesFields ? new PinnedRows(table.working.account, this.#parts.user) : undefined;
     let outcome: LiveOutcome | undefined;
     try {
       outcome = await this.#compute(isLight, hasNewcomers, pinned);

@@ -2,7 +2,8 @@ import type { Stretch, StretchRequest } from '../../kafka/log.ts';
 import type { ReadableLog } from '../../kafka/read/partition-reader.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
-import type { Allowance } from '../memory/allowance.ts';
+import type { User } from '../../runtime/working-memory.ts';
+import type { Allowance, Reservation } from '../memory/allowance.ts';
 import type { LogSource } from './source.ts';
 
 export interface LogLimitsOptions {
@@ -16,7 +17,16 @@ export interface LogLimitsOptions {
   readonly clock: Clock;
 }
 
+/** The client of a read of the log. */
+export interface LogClient {
+  readonly user?: User;
+  /** Ends the read with this error, even while it waits for its client. Without it, the read never gives way. */
+  readonly cancel?: ((error: BitacoraError) => void) | undefined;
+}
+
 const queriesMax = 4;
+/** A user who runs no query yet may start one up to this number, so that one user cannot take all places. */
+const firstQueriesMax = 2 * queriesMax;
 const pieceBytesMin = 16 * 1024;
 const pieceBytesMax = 4 * 1024 * 1024;
 const lookEveryMs = 250;
@@ -28,25 +38,35 @@ export class LogLimits {
   readonly options: LogLimitsOptions;
   /** The time before which the limit on the rate allows no fetch. */
   restUntilMs = 0;
-  #queries = 0;
+  /** The user of each running query. */
+  readonly #users: User[] = [];
 
   constructor(options: LogLimitsOptions) {
     this.options = options;
   }
 
-  /** Runs one query. Rejects with `too_many_log_queries`. */
-  async run<Result>(work: () => Promise<Result>): Promise<Result> {
-    if (this.#queries >= queriesMax) {
-      const detail = `The node runs ${queriesMax} queries over the log already. Try again when one has ended.`;
+  /** Runs one query with a reservation of memory. Rejects with `too_many_log_queries`. */
+  async run<Result>({ user, cancel }: LogClient, work: (memory: Reservation) => Promise<Result>): Promise<Result> {
+    const users = this.#users;
+    if (users.length >= (user === undefined || users.includes(user) ? queriesMax : firstQueriesMax)) {
+      const detail = `The node runs ${users.length} queries over the log already. Try again when one has ended.`;
       throw new BitacoraError('too_many_log_queries', detail);
     }
-    this.#queries += 1;
+    const memory = this.options.allowance.reserve(user, { giveWay: cancel && (() => cancel(outOfMemory())) });
+    users.push(user);
     try {
-      return await work();
+      return await work(memory);
     } finally {
-      this.#queries -= 1;
+      memory.release();
+      users.splice(users.indexOf(user), 1);
     }
   }
+}
+
+function outOfMemory(): BitacoraError {
+  const detail =
+    "The node's working memory is full, and this request held much of it. Try again later, or ask for fewer rows or groups.";
+  return new BitacoraError('too_many_log_queries', detail);
 }
 
 /** Counts the bytes that one query fetches, and delays its fetches as the limits demand. */
@@ -64,7 +84,7 @@ export class Meter {
     const { allowance, bytesPerSecond = Number.POSITIVE_INFINITY } = limits.options;
     this.#limits = limits;
     this.#signal = signal;
-    this.roomBytes = allowance.poolBytes / (2 * queriesMax);
+    this.roomBytes = allowance.poolBytes / firstQueriesMax;
     this.#pieceBytes = Math.min(pieceBytesMax, this.roomBytes / 8, bytesPerSecond / 4);
   }
 

@@ -8,7 +8,7 @@ import { BatchMatches } from './batch-matches.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
 import { olderSchemaHints, sampleHints } from './hints.ts';
-import { type LogLimits, Meter } from './limits.ts';
+import { type LogClient, type LogLimits, Meter } from './limits.ts';
 import type { LogMatch } from './match.ts';
 import type { PartitionScan } from './partition-scan.ts';
 import { gapsOf, type LogProgress, type LogReport } from './report.ts';
@@ -29,7 +29,7 @@ export type { Examined } from './topic-matcher.ts';
 export type Interim = Pick<Collected, 'count' | 'groups'>;
 
 /** The query waits for the promises of these callbacks, so a slow client slows it down. */
-export interface LogListener {
+export interface LogListener extends LogClient {
   /** Gets each entry of the result. A stream's entries come as they are found, and sorted ones at the end. */
   onMatch(match: LogMatch): Promise<void> | undefined;
   /**
@@ -78,16 +78,14 @@ export function runLogQuery(
   request: LogRequest,
   listener: LogListener,
 ): Promise<LogResult> {
-  return limits.run(async () => {
+  return limits.run(listener, async (memory) => {
     const ended = new AbortController();
-    const memory = limits.options.allowance.reserve();
     try {
       const signal = AbortSignal.any([listener.signal, ended.signal]);
       return await new LogRun(limits, memory, request, listener, signal).run(sources);
     } finally {
       // Pieces that were to be fetched ahead may still wait for their turn.
       ended.abort();
-      memory.release();
     }
   });
 }

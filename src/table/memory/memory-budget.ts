@@ -3,7 +3,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { Allowance } from './allowance.ts';
+import { type Allowances, allowancesOf } from './allowance.ts';
 import { bytesOf, type Counted, StoreSizes } from './store-sizes.ts';
 
 export { bytesOf };
@@ -96,12 +96,8 @@ export interface Forgettable {
  */
 export class MemoryBudget {
   readonly bytesMax: number;
-  /**
-   * Limits the memory of running queries, which is not part of `bytesMax`. `local` is for queries on this node's rows,
-   * and `merging` for queries that merge the results of several nodes. A merging query waits for local queries. With
-   * one shared limit, those could in turn wait for its memory, and deadlock.
-   */
-  readonly queries: { readonly local: Allowance; readonly merging: Allowance };
+  /** The working memory of the node, which is not part of `bytesMax`. */
+  readonly working: Allowances;
   /**
    * The registered caches. They use only memory that keys and values leave free, and are evicted when keys and values
    * need it.
@@ -137,7 +133,7 @@ export class MemoryBudget {
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
-    this.queries = { local: new Allowance(bytesMax), merging: new Allowance(bytesMax) };
+    this.working = allowancesOf(bytesMax);
   }
 
   /** Adds a store to the budget. Only a table of records passes `trim`. */
@@ -172,7 +168,9 @@ export class MemoryBudget {
     else this.#guests.delete(store);
   }
 
-  register({ gauge }: Metrics): void {
+  register(metrics: Metrics): void {
+    const { gauge } = metrics;
+    this.working.account.register(metrics);
     gauge('bitacora_memory_used_bytes', 'Memory that keys, values and indexes take.', () => this.usedBytes);
     gauge(
       'bitacora_columns_bytes',

@@ -1,7 +1,6 @@
 import { BitacoraError, knownError, orThrow } from '../../runtime/errors.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
-import { Allowance } from '../memory/allowance.ts';
 import type { HolderAnswer, HolderQuestion, Peeked, Reading } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Scan } from '../read/scan.ts';
@@ -31,7 +30,6 @@ const meetingMs = 10_000;
 export class ShardedTable extends Table {
   readonly #own: TableParts & ShardParts;
   readonly #startedMs: number;
-  readonly #allowance: Allowance;
   #hasMet = false;
 
   constructor(parts: TableParts & ShardParts) {
@@ -41,7 +39,6 @@ export class ShardedTable extends Table {
     this.#own = parts;
     const { shard, holders, clock } = parts;
     this.#startedMs = clock.monotonicMs();
-    this.#allowance = parts.memory?.queries.merging ?? new Allowance();
     const hold = (question: HolderQuestion) => this.hold(question).catch(knownError);
     holders.self = { shard, areHomesKept: true, isLeftAlone: false, hold };
     const { finder } = this.keys;
@@ -101,7 +98,9 @@ export class ShardedTable extends Table {
     const finder = keys.finder?.haveSpellings ? keys.finder : undefined;
     const first = timed(consistency, this);
     const attempt = () => new ShardedQuery(this.#own, format, finder, query, first);
-    if (query.grouping !== undefined) return this.#allowance.run(first.deadline, (fits) => attempt().groups(fits));
+    if (query.grouping !== undefined) {
+      return this.working.merging.run(first.deadline, (fits) => attempt().groups(fits), query.user);
+    }
     return query.isCount ? attempt().count() : attempt().page();
   }
 

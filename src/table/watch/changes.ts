@@ -1,7 +1,9 @@
 import type { Lineage } from '../../kafka/follow/lineage.ts';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { KeyState, StoredValue } from '../../store/store.ts';
+import type { MemoryBudget } from '../memory/memory-budget.ts';
 import type { Version } from '../protocol/operation.ts';
 import { type ChangePage, matcher, namesOf } from './change.ts';
 import { Decoded, type Transition } from './decoded.ts';
@@ -17,6 +19,7 @@ import { type WatchPosition, withinPartitions, withStarts } from './watch-positi
 export interface ChangesOptions extends PositionsOptions {
   /** How many bytes of recent changes to keep, for all watchers together. */
   readonly recentBytesMax?: number | undefined;
+  readonly memory?: Pick<MemoryBudget, 'working'> | undefined;
 }
 
 interface SharedPage {
@@ -55,10 +58,11 @@ export class Changes {
   readonly positions: Positions;
   readonly #options: ChangesOptions;
   readonly #recent = new RecentChanges();
+  readonly #heldRecent: Holding;
   #lastBase: WatchPosition | undefined;
   #isKept = false;
   #usedAtMs = 0;
-  readonly #removals = new Removals();
+  readonly #removals: Removals;
   readonly #waits = new WaitingWatchers();
   /**
    * The waiting watchers whose filter requires a field to equal a constant, such as `status = "open"`. Such a watcher
@@ -76,6 +80,13 @@ export class Changes {
   constructor(options: ChangesOptions) {
     this.#options = options;
     this.positions = new Positions(options);
+    const account = options.memory?.working.account ?? new WorkingMemory();
+    this.#removals = new Removals(undefined, account);
+    const giveWay = (): void => {
+      while (this.#recent.bytes > 0) this.#recent.trim();
+      this.#dropped();
+    };
+    this.#heldRecent = account.open('caches', { giveWay });
   }
 
   /**
@@ -137,6 +148,7 @@ export class Changes {
       this.#interests.add(this.#recent.next, transition);
     }
     this.#recent.push(new Recorded(name, state, { partition, offset }, base, transition));
+    this.#heldRecent.resize(this.#recent.bytes);
     if (this.#recent.bytes <= recentBytesMax) return;
     this.#recent.trim();
     this.#dropped();
@@ -312,6 +324,7 @@ export class Changes {
    * queries too, and clears the cache of pages that watchers share.
    */
   #dropped(): void {
+    this.#heldRecent.resize(this.#recent.bytes);
     this.#interests.dropBefore(this.#recent.first);
     this.#sharedPages.length = 0;
   }

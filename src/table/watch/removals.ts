@@ -1,4 +1,5 @@
 import { firstWhere } from '../../runtime/first-where.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { StoredValue } from '../../store/store.ts';
 
 /** A record that this node has dropped from its store, because Kafka's retention deleted it. */
@@ -54,9 +55,10 @@ export class Removals {
    * partition. A list is discarded if it outgrows the memory limit.
    */
   readonly #open = new Map<number, Run>();
-  #bytes = 0;
+  readonly #held: Holding;
 
-  constructor(bytesMax = defaultBytesMax) {
+  constructor(bytesMax = defaultBytesMax, account = new WorkingMemory()) {
+    this.#held = account.open('caches', { giveWay: () => this.clear() });
     this.#bytesMax = bytesMax;
   }
 
@@ -73,9 +75,9 @@ export class Removals {
     if (run === undefined) return;
     run.removals.push(removal);
     this.#count(run, removalBytes + removal.name.length);
-    while (this.#bytes > this.#bytesMax && this.#runs.length > 0) this.#bytes -= this.#runs.shift()!.bytes;
-    if (this.#bytes <= this.#bytesMax) return;
-    this.#bytes -= run.bytes;
+    while (this.#held.bytes > this.#bytesMax && this.#runs.length > 0) this.#held.add(-this.#runs.shift()!.bytes);
+    if (this.#held.bytes <= this.#bytesMax) return;
+    this.#held.add(-run.bytes);
     this.#open.delete(run.partition);
   }
 
@@ -94,7 +96,7 @@ export class Removals {
       this.#runs.push(run);
     }
     this.#open.clear();
-    while (this.#bytes > this.#bytesMax) this.#bytes -= this.#runs.shift()!.bytes;
+    while (this.#held.bytes > this.#bytesMax) this.#held.add(-this.#runs.shift()!.bytes);
   }
 
   /**
@@ -141,11 +143,11 @@ export class Removals {
   clear(): void {
     this.#runs = [];
     this.#open.clear();
-    this.#bytes = 0;
+    this.#held.release();
   }
 
   #count(run: Run, bytes: number): void {
     run.bytes += bytes;
-    this.#bytes += bytes;
+    this.#held.add(bytes);
   }
 }

@@ -2,13 +2,14 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { Slab } from '../../../src/client/wire/outbox.ts';
 import { ownProtocol } from '../../../src/client/wire/protocol.ts';
-import { Connection, type ConnectionLimits, type HeldMemory } from '../../../src/doors/avro/connection.ts';
+import { Connection, type ConnectionLimits } from '../../../src/doors/avro/connection.ts';
 import { CallMetrics } from '../../../src/doors/avro/metrics.ts';
 import type { Handler, ServedProtocol } from '../../../src/doors/avro/protocols.ts';
 import { Handshakes } from '../../../src/doors/avro/protocols.ts';
 import type { Access } from '../../../src/node/access.ts';
 import type { ClientTables } from '../../../src/node/tables.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
+import { type Holding, WorkingMemory } from '../../../src/runtime/working-memory.ts';
 import type { TableApi } from '../../../src/table/api/table-api.ts';
 import { FakeClock, settled } from '../fakes/fake-clock.ts';
 import { keepingLogger } from '../rigs/replica-rig.ts';
@@ -80,7 +81,7 @@ export class ScriptedSocket extends Duplex {
   }
 }
 
-const smallLimits: ConnectionLimits = {
+const smallLimits: Omit<ConnectionLimits, 'allCallBytesMax'> = {
   messageBytesMax: 10_000,
   callsMax: 4,
   waitsMax: 6,
@@ -109,7 +110,8 @@ export class ConnectionRig {
   readonly clock = new FakeClock();
   readonly lines: string[] = [];
   readonly limits: ConnectionLimits;
-  readonly held: HeldMemory;
+  readonly memory: WorkingMemory;
+  readonly calls: Holding;
   readonly handshakes: Handshakes;
   readonly #slab = new Slab();
   readonly #metrics = new Metrics({ process: false });
@@ -125,14 +127,9 @@ export class ConnectionRig {
     served,
     tables = noTables,
   }: ConnectionRigOptions = {}) {
-    this.limits = { ...smallLimits, ...limits };
-    this.held = {
-      bytes: 0,
-      bytesMax: heldBytesMax ?? 1_000_000,
-      callBytes: 0,
-      callBytesMax: heldCallBytesMax ?? 1_000_000,
-      connections: this.#open,
-    };
+    this.limits = { ...smallLimits, ...limits, allCallBytesMax: heldCallBytesMax ?? 1_000_000 };
+    this.memory = new WorkingMemory(heldBytesMax, this.clock);
+    this.calls = this.memory.open('connections');
     const protocol = ownProtocol('rpc.avpr');
     const named = Object.entries(handlers).map(([name, run]) => [name, { needs: 'read', run }] as const);
     this.handshakes = new Handshakes(
@@ -140,6 +137,11 @@ export class ConnectionRig {
     );
     this.#tables = tables;
     this.#callMetrics = new CallMetrics(this.#metrics, () => this.#open.size);
+  }
+
+  /** The bytes of incomplete messages and unsent responses. */
+  get heldBytes(): number {
+    return this.memory.bytesOf('connections') - this.calls.bytes;
   }
 
   open(handshakes = this.handshakes, access?: Access): { socket: ScriptedSocket; connection: Connection } {
@@ -150,7 +152,8 @@ export class ConnectionRig {
       access,
       handshakes,
       limits: this.limits,
-      held: this.held,
+      memory: this.memory,
+      calls: this.calls,
       slab: this.#slab,
       http: { port: 8082 },
       clock: this.clock,

@@ -19,6 +19,7 @@ import { Services } from '../../../src/runtime/lifecycle.ts';
 import type { Logger } from '../../../src/runtime/logger.ts';
 import type { IssuerSettings } from '../../../src/runtime/logins/settings.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
+import type { WorkingMemory } from '../../../src/runtime/working-memory.ts';
 import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { openTable } from '../../../src/table/open-table.ts';
 import type { MissLookupPolicy } from '../../../src/table/read/lookup.ts';
@@ -118,6 +119,8 @@ export interface NodeOptions {
   format?: TableFormat;
   indexes?: readonly (readonly string[])[];
   memory?: MemoryBudget;
+  /** The account of the HTTP door. */
+  workingMemory?: WorkingMemory;
   snapshots?: { readonly path: string; readonly intervalMs: number };
   host?: string;
   /** true by default. */
@@ -185,6 +188,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const { host = '127.0.0.1', port = 0, anyHost = true, allowedOrigins = [], clusterSecret } = options;
   if (options.views !== undefined) table.views = new Map(options.views.map((view) => [view.name, view]));
   const tables = new Tables([table, ...(options.otherTables ?? [])]);
+  if (options.workingMemory !== undefined) tables.memory = options.workingMemory;
   const { memory = new MemoryBudget(2 ** 30) } = options;
   const facts = { version, settings: { PARTITIONER: 'murmur2' }, maxMessageBytes: valueBytesMax, memory };
   const parts = { tables, cluster, identity: self, facts, clock, logger, metrics };

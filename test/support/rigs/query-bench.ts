@@ -91,7 +91,7 @@ export class QueryBench {
       indexes,
       columns,
       paging,
-      allowance: this.memory.queries.local,
+      allowance: this.memory.working.local,
       positions: () => [],
     };
   }

@@ -22,9 +22,9 @@ describe('the memory plan of a node', () => {
     const { plan, warnings } = planFor(1024, 768, { config: { readThreads: 2 }, hasBroker: () => true });
     plan.check(undefined);
     expect(warnings).to.deep.equal([
-      'this node may take 1272 MiB of memory, but its container or machine has 1024 MiB, so the system may kill it when the tables grow. ' +
-        'In MiB, the total consists of 768 for tables (MEMORY_MAX), 192 for the process, 48 for queries, 128 for live results, 48 for reader threads, ' +
-        '88 for the embedded broker. Give it more memory, or set MEMORY_MAX=520MiB.',
+      'this node may take 1368 MiB of memory, but its container or machine has 1024 MiB, so the system may kill it when the tables grow. ' +
+        'In MiB, the total consists of 768 for tables (MEMORY_MAX), 192 for the process, 272 for working memory, 48 for reader threads, ' +
+        '88 for the embedded broker. Give it more memory, or set MEMORY_MAX=424MiB.',
     ]);
   });
 

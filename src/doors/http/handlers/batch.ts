@@ -2,7 +2,7 @@ import { bytesMember, type TableFormat } from '../../../formats/format.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
-import type { EachFound, Failed, Key, TableApi, Write } from '../../../table/api/table-api.ts';
+import type { EachFound, Failed, Key, PageMemory, TableApi, Write } from '../../../table/api/table-api.ts';
 import { type Consistency, type Reading, ValueRoom, type Wait, type Written } from '../../../table/table.ts';
 import { explainVersion, foreignVersion, namedTopic } from '../../topic-in-positions.ts';
 import { refuseCondition } from '../conditions.ts';
@@ -28,6 +28,14 @@ interface BatchValues {
   readonly atomic: boolean;
 }
 
+/** A batch whose writes are done. */
+interface WrittenBatch {
+  readonly keys: readonly Key[];
+  readonly writes: readonly Write[];
+  readonly written: readonly (Written | Failed)[];
+  readonly consistency: Consistency;
+}
+
 /**
  * Serves `POST /rpc/batch`. It performs the writes, and then reads the keys. Each write and each read succeeds or fails
  * by itself, unless the writes are atomic.
@@ -37,14 +45,25 @@ export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
   const consistency = consistencyOf(values.consistency, request, table);
   checkType(request.headers['content-type']);
   refuseCondition(request);
-  const { format } = table;
-  const topic = namedTopic(table);
   const { keys, writes, dryRun } = parseBatch(body, table);
   if (dryRun) await table.writes.checkValues(writes);
   // Check the keys first, so that an invalid key fails the request before anything is written.
   else if (writes.length > 0 && keys.length > 0) await table.reads.checkKeys(keys);
   const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
-  const found = await table.reads.getMany(keys, consistency, batchValueBytesMax).catch((error: unknown) => {
+  await table.reads.making(consistency, (memory) =>
+    readAndRespond(call, { keys, writes, written, consistency }, memory),
+  );
+}
+
+async function readAndRespond(
+  call: TableCall,
+  { keys, writes, written, consistency }: WrittenBatch,
+  memory: PageMemory,
+): Promise<void> {
+  const { table, request } = call;
+  const { format } = table;
+  const topic = namedTopic(table);
+  const found = await table.reads.getMany(keys, consistency, batchValueBytesMax, memory).catch((error: unknown) => {
     // The whole read has failed. If the batch has already performed writes, return the error as the result of every key
     // to be read, instead of throwing it. An error for the whole request would tell the client that nothing was
     // written.
@@ -76,7 +95,7 @@ export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
   });
   const position = formatPositions(positions, topic);
   const opening = `{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`;
-  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), opening);
+  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), opening, memory);
   const room = new ValueRoom(inflates(format) ? batchValueBytesMax : 0);
   let noRoom: BitacoraError | undefined;
   const resultJson = ({ key, reading }: EachFound, given: Key): string => {

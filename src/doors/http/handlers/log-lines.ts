@@ -7,6 +7,12 @@ import { abortWhenClientLeaves } from '../transport/streams.ts';
 
 export type SendLine = (line: string) => Promise<void>;
 
+/** The signal that ends a read of the log, and the means to abort it with an error. */
+export interface Ending {
+  readonly signal: AbortSignal;
+  cancel(error: BitacoraError): void;
+}
+
 /** Few reads of the log run at a time, so one whose client reads nothing for this long is cancelled. */
 const stalledMsMax = 60_000;
 /** A long line is written in slices, so that a slow client does not count as stalled. */
@@ -31,7 +37,7 @@ export async function whileWanted<T>(call: Call, work: (ending: AbortController)
  * Streams the lines of a read of the log. `work` returns the JSON of the result, which makes the last line. An error
  * after the first line takes its place.
  */
-export function streamLines(call: Call, work: (send: SendLine, signal: AbortSignal) => Promise<string>): Promise<void> {
+export function streamLines(call: Call, work: (send: SendLine, ending: Ending) => Promise<string>): Promise<void> {
   const { api, response } = call;
   return whileWanted(call, async (ending) => {
     const { signal } = ending;
@@ -42,11 +48,11 @@ export function streamLines(call: Call, work: (send: SendLine, signal: AbortSign
       for (let at = 0; at < bytes.length && !response.destroyed; at += sliceBytes) {
         if (response.write(bytes.subarray(at, at + sliceBytes))) continue;
         const cancel = api.clock.after(stalledMsMax, () => ending.abort());
-        await unlessAborted(drainedOrClosed(response), signal).finally(cancel);
+        await unlessAborted(drainedOrClosed(call, line.length + bytes.length), signal).finally(cancel);
       }
     };
     try {
-      await send(`{"result":${await work(send, signal)}}`);
+      await send(`{"result":${await work(send, { signal, cancel: (error) => ending.abort(error) })}}`);
     } catch (thrown) {
       const error = errorOf(thrown, signal);
       if (!response.headersSent || !(error instanceof BitacoraError)) throw error;

@@ -29,10 +29,11 @@ export async function streamLog(call: Call<{ readonly table: string | undefined 
   }
   const question = logQuestionOf(given, () => values.table ?? api.tables.first.name, api.clock.nowMs());
   const sendsInterim = isSet(given, 'interim');
-  await streamLines(call, async (send, signal) => {
+  await streamLines(call, async (send, { signal, cancel }) => {
     let entriesBytes = 0;
     const listener: LogListener = {
       signal,
+      cancel,
       async onMatch(match) {
         const json = await match.json(question.request.query.fields);
         entriesBytes += Buffer.byteLength(json);

@@ -18,7 +18,7 @@ import type { TableCall } from '../operation.ts';
 import { formatAllPositions, parsePositions } from '../session-position.ts';
 import { membersOf } from './history.ts';
 import { isSet } from './log.ts';
-import { errorOf, type SendLine, streamLines, whileWanted } from './log-lines.ts';
+import { type Ending, errorOf, type SendLine, streamLines, whileWanted } from './log-lines.ts';
 import { objectInBody } from './query.ts';
 
 type Members = ReadonlyMap<string, string>;
@@ -49,8 +49,8 @@ export async function showPast(
 export function streamDiff(call: TableCall): Promise<void> {
   const request = requestOf(call, membersIn(call, diffMembers));
   const past = call.table.past(limitsOfLog(call.api.tables));
-  return streamLines(call, async (send, signal) =>
-    JSON.stringify(await past.diff(request, listenerOf(call, send, signal))),
+  return streamLines(call, async (send, ending) =>
+    JSON.stringify(await past.diff(request, listenerOf(call, send, ending))),
   );
 }
 
@@ -64,8 +64,8 @@ export function streamUndo(call: TableCall): Promise<void> {
     ifRecords: countIn(given, 'ifRecords', 0, Number.MAX_SAFE_INTEGER),
   };
   const past = call.table.past(limitsOfLog(call.api.tables));
-  return streamLines(call, async (send, signal) =>
-    JSON.stringify(await past.undo(request, listenerOf(call, send, signal))),
+  return streamLines(call, async (send, ending) =>
+    JSON.stringify(await past.undo(request, listenerOf(call, send, ending))),
   );
 }
 
@@ -130,9 +130,9 @@ function countIn(given: Members, name: string, min: number, max: number): number
   throw invalid(`"${name}" must be a whole number from ${min} to ${max}.`);
 }
 
-function listenerOf({ table }: TableCall, send: SendLine, signal: AbortSignal): PastListener {
+function listenerOf({ table }: TableCall, send: SendLine, ending: Ending): PastListener {
   return {
-    signal,
+    ...ending,
     onProgress: (progress) => send(JSON.stringify({ progress })),
     onWrites: (writes) => send(JSON.stringify({ writes })),
     onRow: async (row) => send(`{"row":${await rowJson(table.format, row)}}`),

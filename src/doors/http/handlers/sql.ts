@@ -75,7 +75,7 @@ export function runSql(call: Call<SqlValues>): Promise<void> {
       for await (const piece of isCsv ? resultCsv(result) : resultJson(result)) {
         if (signal.aborted) return void response.destroy();
         if (!response.headersSent) api.responses.open(response, 200, fieldsOf(result, isCsv));
-        if (!response.write(piece)) await drainedOrClosed(response);
+        if (!response.write(piece)) await drainedOrClosed(call);
       }
       response.end();
     } finally {

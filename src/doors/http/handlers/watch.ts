@@ -160,7 +160,7 @@ export async function watchKeys(call: TableCall<WatchValues>): Promise<void> {
  * one before.
  */
 async function sendChanges(
-  { api, table, response }: TableCall,
+  { api, table, tables, request, response }: TableCall,
   format: EventFormat,
   fields: Projection | undefined,
   first: ChangePage,
@@ -187,6 +187,7 @@ async function sendChanges(
       const { chunk, count } = await events;
       if (signal.aborted) return;
       send(response, chunk);
+      api.memory.countChunk(request.socket, tables.client?.entry.name, chunk);
       sent += count;
     }
     if (isCurrent && (!isSynced || changes.length === 0)) {

@@ -63,6 +63,8 @@ export interface PlainReadsOptions {
   query?(query: PlainQuery): QueryResponse | undefined;
   /** Counts the request toward its user's limit. It is called just before the response is sent. */
   count?(credentials: Credentials | undefined): void;
+  /** Is called if the socket could not send a response at once. */
+  onUnsent?(socket: Socket, credentials: Credentials | undefined): void;
 }
 
 /**
@@ -157,6 +159,7 @@ export class PlainReads {
     this.#options.count?.(fields!.credentials);
     if (!isTurnDue()) holdUntilTurnEnds(socket);
     responses.sendTo(socket, 200, response.fields, response.body);
+    if (socket.writableNeedDrain) this.#options.onUnsent?.(socket, fields!.credentials);
     return body === undefined ? answeredGet : answeredPost;
   }
 
@@ -181,6 +184,7 @@ export class PlainReads {
     );
     this.#options.count?.(credentials);
     responses.sendTo(socket, 200, fields + (recalled.fields ?? ''), body);
+    if (socket.writableNeedDrain) this.#options.onUnsent?.(socket, credentials);
     return true;
   }
 

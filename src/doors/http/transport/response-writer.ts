@@ -86,7 +86,9 @@ export class ResponseWriter {
     const socket = freeSocket(request, response);
     if (socket === undefined || length > lengthMax) {
       response.writeHead(status, pairsOf(all));
-      response.end(isHead ? undefined : body);
+      // A text would stay in memory beside its bytes until the client has read them.
+      const bytes = typeof body === 'string' && length > lengthMax ? Buffer.from(body) : body;
+      response.end(isHead ? undefined : bytes);
       return;
     }
     response.statusCode = status;

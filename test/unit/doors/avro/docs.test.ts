@@ -89,7 +89,6 @@ describe('docs/reference/AVRO.md', () => {
     expect(limit('calls of a connection in progress')).to.include(number(server('callsMax')));
     expect(limit('waiting watches of a connection')).to.equal(number(server('waitsMax')));
     expect(limit('responses that a client has not taken')).to.equal(mebibytes(server('responseBytesMax')));
-    expect(limit('incomplete messages of all connections')).to.equal(mebibytes(server('heldBytesMax')));
     const [parts, named, depth, characters] = ['nodesMax', 'namedTypesMax', 'depthMax', 'nameCharactersMax'].map(
       (name) => constant('client/wire/protocol.ts', name),
     );

@@ -166,7 +166,7 @@ class FuzzedNode {
     await settled();
     const faults = this.#rig.lines.filter((line) => line.startsWith('error'));
     if (faults.length > 0) throw new Error(faults.join());
-    if (this.#rig.held.bytes > heldBytesMax) throw new Error(`${this.#rig.held.bytes} bytes are held`);
+    if (this.#rig.heldBytes > heldBytesMax) throw new Error(`${this.#rig.heldBytes} bytes are held`);
     // A changed frame may begin like an HTTP request, which gets a response in HTTP.
     const http = socket.received.indexOf('HTTP/1.1 400 ');
     framesIn(http < 0 ? socket.received : socket.received.subarray(0, http));
@@ -181,7 +181,7 @@ class FuzzedNode {
     await settled();
     this.#expectAnswers(this.#healthy, this.#asked + 1);
     if (this.#rig.connections !== 1) throw new Error(`${this.#rig.connections} connections are open`);
-    if (this.#rig.held.bytes !== 0) throw new Error(`${this.#rig.held.bytes} bytes are held by nobody`);
+    if (this.#rig.heldBytes !== 0) throw new Error(`${this.#rig.heldBytes} bytes are held by nobody`);
   }
 
   async stop(): Promise<void> {

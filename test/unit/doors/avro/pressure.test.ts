@@ -106,7 +106,7 @@ describe('a busy connection of the Avro socket', () => {
     const { socket } = await shaken(rig);
     void socket.send(Buffer.concat(Array.from({ length: waitsMax - 1 }, (_, i) => get(i + 1))));
     await settled();
-    expect([waiting.length, rig.held.callBytes]).to.deep.equal([waitsMax - 1, 0]);
+    expect([waiting.length, rig.calls.bytes]).to.deep.equal([waitsMax - 1, 0]);
     void socket.send(set(100, 'v'));
     await settled();
     expect(held.begun).to.deep.equal(['v']);
@@ -124,7 +124,7 @@ describe('a busy connection of the Avro socket', () => {
     await settled();
     expect(serials(socket).length, 'all are answered').to.equal(waitsMax + 3);
     expect(socket.hasEnded).to.equal(true);
-    expect(rig.held.callBytes).to.equal(0);
+    expect(rig.calls.bytes).to.equal(0);
   });
 
   it('limits the values of its calls in progress, which take more memory than their bytes', async () => {
@@ -200,15 +200,15 @@ describe('a busy connection of the Avro socket', () => {
     const part = (bytes: number) => Buffer.concat([int32(1), int32(1), int32(9_900), Buffer.alloc(bytes)]);
     for (const [i, bytes] of [6_000, 9_500, 6_000].entries()) await opened[i]!.socket.send(part(bytes));
     await settled();
-    expect(rig.held.bytes).to.be.within(21_000, 25_000);
+    expect(rig.heldBytes).to.be.within(21_000, 25_000);
     await opened[3]!.socket.send(part(5_000));
     await settled();
     expect(await rig.closings()).to.deep.equal({ overloaded: 1 });
     expect(opened.map(({ socket }) => socket.destroyed)).to.deep.equal([false, true, false, false]);
-    expect(rig.held.bytes).to.be.within(16_000, 25_000);
+    expect(rig.heldBytes).to.be.within(16_000, 25_000);
     for (const { socket } of opened) socket.destroy();
     await settled();
-    expect(rig.held.bytes).to.equal(0);
+    expect(rig.heldBytes).to.equal(0);
   });
 
   it('counts a message among that memory while its token is verified', async () => {
@@ -219,7 +219,7 @@ describe('a busy connection of the Avro socket', () => {
       await settled();
     }
     expect(await rig.closings()).to.deep.equal({ overloaded: 1 });
-    expect(rig.held.bytes).to.be.within(18_000, 25_000);
+    expect(rig.heldBytes).to.be.within(18_000, 25_000);
   });
 
   it('takes no call while those of all connections take too much memory', async () => {
@@ -244,7 +244,7 @@ describe('a busy connection of the Avro socket', () => {
     expect([serials(opened[3]!.socket), opened[3]!.socket.isPaused()]).to.deep.equal([[0, 1], false]);
     held.finish(2);
     await settled();
-    expect(rig.held.callBytes).to.equal(0);
+    expect(rig.calls.bytes).to.equal(0);
   });
 
   it('does not block others while its responses wait', async () => {
@@ -263,7 +263,7 @@ describe('a busy connection of the Avro socket', () => {
     await settled();
     answers[1]!(null);
     await settled();
-    expect(rig.held.callBytes).to.equal(0);
+    expect(rig.calls.bytes).to.equal(0);
     await other.socket.send(framed(1, client.call('delete', { key: 'k' })));
     await settled();
     expect(serials(other.socket)).to.deep.equal([0, 1]);

@@ -7,6 +7,7 @@ import { Access } from '../../../../src/node/access.ts';
 import { Tables } from '../../../../src/node/tables.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
+import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import type { RunOptions } from '../../../../src/sql/service.ts';
 import type { Statement } from '../../../../src/sql/statement.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -106,6 +107,7 @@ describe('a connection to the SQL port', () => {
       logger: keepingLogger(lines),
       issuers: issuer && [issuer.settings()],
     };
+    parts.tables.memory = new WorkingMemory(256 * 2 ** 20, clock);
     const access = file && new Access({ ...parts, path: file.path, clusterSecret: undefined, nodeId: 'node:8082' });
     const [certFile = '', keyFile = '', clientCaFile] = ['node.pem', 'node.key', 'ca.pem'].map((name) =>
       certificates?.path(name),
@@ -399,7 +401,7 @@ describe('a connection to the SQL port', () => {
       expect(lines).to.deep.equal([]);
       const { socket } = await started();
       socket.pause().write(Buffer.concat(messages));
-      await until(() => lines.join().includes('take too much memory'));
+      await until(() => lines.join().includes('working memory is full'));
       socket.destroy();
     });
   }

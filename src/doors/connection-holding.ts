@@ -1,0 +1,23 @@
+import type { Logger } from '../runtime/logger.ts';
+import type { Holding, User, WorkingMemory } from '../runtime/working-memory.ts';
+
+interface HeldConnection {
+  readonly port: 'HTTP' | 'Avro' | 'Redis' | 'SQL';
+  user(): User;
+  address(): string | undefined;
+  close(): void;
+}
+
+/** Returns the holding for a connection's requests and unsent responses. The connection gives way by closing. */
+export function connectionHolding(account: WorkingMemory, logger: Logger, connection: HeldConnection): Holding {
+  const { port, user, address, close } = connection;
+  const giveWay = (): void => {
+    logger.warn(
+      { name: user(), client: address() },
+      `working memory is full, so the node closes a connection to the ${port} port of the user who holds most. ` +
+        'That client should read its responses, or send fewer large requests at a time',
+    );
+    close();
+  };
+  return account.open('connections', { user, giveWay, mayExceedAlone: true });
+}

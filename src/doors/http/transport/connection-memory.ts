@@ -1,0 +1,87 @@
+import type { Socket } from 'node:net';
+import type { Logger } from '../../../runtime/logger.ts';
+import type { Holding, User, WorkingMemory } from '../../../runtime/working-memory.ts';
+import { connectionHolding } from '../../connection-holding.ts';
+import type { Chunk } from './streams.ts';
+
+/** Fewer bytes are a part of what any connection costs, and are not worth the time to count them. */
+export const countedBytesMin = 16 * 1024;
+
+/** Output that some sockets have yet to pass to the operating system. */
+interface Unsent {
+  readonly holding: Holding;
+  readonly sockets: Set<Socket>;
+}
+
+/**
+ * Counts the bodies of requests and the output that clients have not read in working memory. A connection gives way
+ * by closing.
+ */
+export class ConnectionMemory {
+  readonly #account: WorkingMemory;
+  readonly #logger: Logger;
+  /** The key is a chunk that several sockets may share, or else the socket. */
+  readonly #unsent = new WeakMap<Chunk | Socket, Unsent>();
+  /** The keys of `#unsent` that each socket is waiting to send. */
+  readonly #keys = new WeakMap<Socket, Set<Chunk | Socket>>();
+
+  constructor(account: WorkingMemory, logger: Logger) {
+    this.#account = account;
+    this.#logger = logger;
+  }
+
+  /** Returns a holding for what a request keeps, such as its body. The caller must release it. */
+  open(socket: Socket, user: User): Holding {
+    return this.#open(new Set([socket]), user);
+  }
+
+  /** Counts the bytes that wait in a socket, and the `keptBytes` that wait for them, until it has sent them. */
+  countUnsent(socket: Socket, user: User, keptBytes = 0): void {
+    this.#count(socket, user, socket, socket.writableLength + keptBytes);
+  }
+
+  /** Counts a chunk that was just written. It counts once, however many sockets it waits in. */
+  countChunk(socket: Socket, user: User, chunk: Chunk): void {
+    this.#count(socket, user, chunk, chunk.framed.length);
+  }
+
+  #count(socket: Socket, user: User, key: Chunk | Socket, bytes: number): void {
+    // Only a socket that needs to drain is sure to tell when it has.
+    if (bytes < countedBytesMin || socket.writableLength === 0 || !socket.writableNeedDrain) return;
+    let unsent = this.#unsent.get(key);
+    if (unsent === undefined) {
+      const sockets = new Set<Socket>();
+      unsent = { holding: this.#open(sockets, user), sockets };
+      this.#unsent.set(key, unsent);
+    }
+    unsent.sockets.add(socket);
+    unsent.holding.resize(bytes);
+    (this.#keys.get(socket) ?? this.#follow(socket)).add(key);
+  }
+
+  #follow(socket: Socket): Set<Chunk | Socket> {
+    const keys = new Set<Chunk | Socket>();
+    const release = (): void => {
+      for (const key of keys) {
+        const { holding, sockets } = this.#unsent.get(key)!;
+        sockets.delete(socket);
+        if (sockets.size > 0) continue;
+        holding.release();
+        this.#unsent.delete(key);
+      }
+      keys.clear();
+    };
+    // The listener has to run before those that write again.
+    socket.prependListener('drain', release).once('close', release);
+    this.#keys.set(socket, keys);
+    return keys;
+  }
+
+  #open(sockets: ReadonlySet<Socket>, user: User): Holding {
+    const close = (): void => {
+      for (const socket of sockets) socket.destroy();
+    };
+    const address = (): string | undefined => [...sockets][0]?.remoteAddress;
+    return connectionHolding(this.#account, this.#logger, { port: 'HTTP', user: () => user, address, close });
+  }
+}

@@ -1,0 +1,76 @@
+import { connect, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+/** A request's method and path, and its body. */
+export type Request = readonly [line: string, body?: object | string];
+
+/** Requests are this far apart, which is the default limit of 200 a second. */
+const spacingMs = 5;
+
+/** A user of the HTTP port who sends each request on a new connection, as fast as the default limits allow. */
+export class HeavyUser {
+  /** Counts the responses by their request's line and their status. */
+  readonly statuses = new Map<string, number>();
+  readonly #port: number;
+  readonly #token: string;
+  readonly #sockets = new Set<Socket>();
+  #spaced: Promise<void> = Promise.resolve();
+  #sent = 0;
+
+  constructor(port: number, token: string) {
+    this.#port = port;
+    this.#token = token;
+  }
+
+  /** Reads the whole response. */
+  async read(request: Request): Promise<void> {
+    const socket = await this.#open(request, this.#textOf(request, 'close'));
+    await new Promise((resolve) => socket.on('close', resolve).resume());
+  }
+
+  /** Sends the request `count` times on one connection, and stops reading once `mark` has arrived. */
+  async pause(request: Request, { count = 1, mark = '' } = {}): Promise<void> {
+    const socket = await this.#open(request, this.#textOf(request, 'keep-alive').repeat(count));
+    await new Promise((resolve) => {
+      socket.on('close', resolve).on('data', (bytes: Buffer) => {
+        if (bytes.includes(mark) || bytes.includes('"code":')) resolve(socket.pause());
+      });
+    });
+  }
+
+  /** Sends all of the request but its last byte. */
+  async leaveUnfinished(request: Request): Promise<void> {
+    await this.#open(request, this.#textOf(request, 'keep-alive').slice(0, -1));
+  }
+
+  leave(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  async #open([line]: Request, text: string): Promise<Socket> {
+    this.#spaced = this.#spaced.then(() => sleep(spacingMs));
+    await this.#spaced;
+    const socket = connect(this.#port, '127.0.0.1');
+    this.#sockets.add(socket);
+    socket.on('error', () => {}).on('close', () => this.#sockets.delete(socket));
+    socket.once('data', (bytes: Buffer) => {
+      const name = `${line} ${bytes.toString('latin1', 9, 12)}`;
+      this.statuses.set(name, (this.statuses.get(name) ?? 0) + 1);
+    });
+    socket.write(text);
+    return socket;
+  }
+
+  #textOf([line, body = '']: Request, connection: string): string {
+    const text = typeof body === 'string' ? body : JSON.stringify(body);
+    const fields = [
+      'Host: localhost',
+      `Authorization: Bearer ${this.#token}`,
+      `Connection: ${connection}`,
+      'Content-Type: application/json',
+      ...(text === '' ? [] : [`Content-Length: ${text.length}`]),
+      ...(line.includes('/insert') ? [`Idempotency-Key: ${this.#sent++}`] : []),
+    ];
+    return `${line} HTTP/1.1\r\n${fields.join('\r\n')}\r\n\r\n${text}`;
+  }
+}

@@ -1,0 +1,61 @@
+import { expect } from 'chai';
+import { nextTurn } from '../../../src/runtime/turns.ts';
+import { type Holder, type Part, WorkingMemory } from '../../../src/runtime/working-memory.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+
+describe('working memory', () => {
+  let clock: FakeClock;
+  let account: WorkingMemory;
+  let ended: string[];
+
+  beforeEach(() => {
+    clock = new FakeClock();
+    account = new WorkingMemory(1_000, clock);
+    ended = [];
+  });
+
+  async function hold(user: string, bytes: number, part: Part = 'connections', more: Holder = {}): Promise<void> {
+    account.open(part, { user: () => user, giveWay: () => ended.push(`${user} ${bytes}`), ...more }).resize(bytes);
+    await nextTurn();
+  }
+
+  it('takes memory from the user who holds most, and not from the largest or the latest holder', async () => {
+    for (const bytes of [200, 250, 150]) await hold('ana', bytes);
+    await hold('bob', 400, 'log');
+    expect(ended).to.deep.equal([]);
+    await hold('eve', 10);
+    expect(ended).to.deep.equal(['ana 250']);
+    expect([account.bytesOf('connections'), account.bytesOf('log')]).to.deep.equal([360, 400]);
+  });
+
+  it("ends a user's stalled holder before a larger one that is new", async () => {
+    await hold('ana', 200);
+    await clock.pass(5_000);
+    await hold('ana', 900);
+    expect(ended).to.deep.equal(['ana 200']);
+  });
+
+  it('empties large caches first, but leaves small ones', async () => {
+    await hold('cache', 200, 'caches');
+    await hold('cache', 100, 'caches');
+    await hold('ana', 800);
+    expect(ended).to.deep.equal(['cache 200']);
+    await hold('bob', 200);
+    expect(ended).to.deep.equal(['cache 200', 'ana 800']);
+  });
+
+  it('leaves connections a quarter, whatever those take that cannot give way', async () => {
+    await hold('ana', 300);
+    await hold('bob', 200);
+    account.open('live').resize(1_000);
+    await nextTurn();
+    expect(ended).to.deep.equal(['ana 300']);
+  });
+
+  it('lets a request with a limit of its own exceed the account only while it is alone', async () => {
+    await hold('ana', 2_000, 'connections', { mayExceedAlone: true });
+    expect(ended).to.deep.equal([]);
+    await hold('bob', 100);
+    expect(ended).to.deep.equal(['ana 2000']);
+  });
+});
