@@ -55,7 +55,7 @@ export class LongResponse extends LongList {
 /** Waits for the client. Meanwhile, the unsent output and the caller's `keptBytes` count in working memory. */
 export function drainedOrClosed({ api, tables, request, response }: Call, keptBytes = 0): Promise<void> {
   // node:http holds a chunk back until the next tick.
-  process.nextTick(() => api.memory.countUnsent(request.socket, tables.client?.entry.name, keptBytes));
+  process.nextTick(() => api.memory.countUnsent(request, tables.client?.entry.name, keptBytes));
   return new Promise((resolve) => {
     const end = (): void => {
       response.off('drain', end).off('close', end);

@@ -41,6 +41,6 @@ export function plainAnswers(
       return table && responseAtOnce(table, values, body);
     },
     count: (credentials) => access?.count(credentials),
-    onUnsent: (socket, credentials) => memory.countUnsent(socket, access?.userOf(credentials)),
+    onUnsent: (socket, credentials) => memory.countUnsent({ socket }, access?.userOf(credentials)),
   };
 }

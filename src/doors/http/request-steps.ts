@@ -165,7 +165,7 @@ export class RequestSteps implements RequestHandler {
   #holdBody(exchange: Exchange, bytes: number): void {
     const { request, user } = exchange;
     if (bytes < countedBytesMin || request.socket.destroyed) return;
-    exchange.heldBody ??= this.#options.api.memory.open(request.socket, user);
+    exchange.heldBody ??= this.#options.api.memory.open(request, user);
     exchange.heldBody.resize(bytes);
   }
 
@@ -173,7 +173,7 @@ export class RequestSteps implements RequestHandler {
   #count({ route, path, methodLabel, request, response, user, heldBody }: Exchange, startedMs: number): void {
     const { api, requestMetrics } = this.#options;
     heldBody?.release();
-    api.memory.countUnsent(request.socket, user);
+    api.memory.countUnsent(request, user);
     const label = route === undefined ? 'other' : path;
     requestMetrics.count(label, methodLabel, response.statusCode, api.clock.monotonicMs() - startedMs);
   }

@@ -9,8 +9,8 @@ const spacingMs = 5;
 
 /** A user of the HTTP port who sends each request on a new connection, as fast as the default limits allow. */
 export class HeavyUser {
-  /** Counts the responses by their request's line and their status. */
-  readonly statuses = new Map<string, number>();
+  /** The line of each request, with the status of its response. */
+  readonly statuses = new Set<string>();
   readonly #port: number;
   readonly #token: string;
   readonly #sockets = new Set<Socket>();
@@ -53,10 +53,7 @@ export class HeavyUser {
     const socket = connect(this.#port, '127.0.0.1');
     this.#sockets.add(socket);
     socket.on('error', () => {}).on('close', () => this.#sockets.delete(socket));
-    socket.once('data', (bytes: Buffer) => {
-      const name = `${line} ${bytes.toString('latin1', 9, 12)}`;
-      this.statuses.set(name, (this.statuses.get(name) ?? 0) + 1);
-    });
+    socket.once('data', (bytes: Buffer) => this.statuses.add(`${line} ${bytes.toString('latin1', 9, 12)}`));
     socket.write(text);
     return socket;
   }

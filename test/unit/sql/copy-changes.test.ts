@@ -182,6 +182,7 @@ describe('the copy of a table for SQL', () => {
   it('takes a later moment if too much changes ahead of it, also with rows of 10 MB', async () => {
     const large = (n: number): string => `{"n":${n},"pad":"${'x'.repeat(10_000_000)}"}`;
     const topic = await rig.add([large(1), large(1), large(1)]);
+    Object.assign(topic.table.working.account, { bytesMax: 15_000_000 });
     rig.onReply = async ({ pulled }) => {
       if (pulled === undefined) return;
       rig.onReply = undefined;

@@ -353,7 +353,7 @@ class ResultStream {
         if (typeof member === 'string') longMembers.set(outcome, chunkOf(member));
         this.#writeParts(head, longMembers.get(outcome)!, tail);
         const { api, request, tables } = this.#call;
-        api.memory.countChunk(request.socket, tables.client?.entry.name, longMembers.get(outcome)!);
+        api.memory.countChunk(request, tables.client?.entry.name, longMembers.get(outcome)!);
         return;
       }
       if (shortLines.size === 0) queueMicrotask(() => shortLines.clear());

@@ -187,7 +187,7 @@ async function sendChanges(
       const { chunk, count } = await events;
       if (signal.aborted) return;
       send(response, chunk);
-      api.memory.countChunk(request.socket, tables.client?.entry.name, chunk);
+      api.memory.countChunk(request, tables.client?.entry.name, chunk);
       sent += count;
     }
     if (isCurrent && (!isSynced || changes.length === 0)) {

@@ -7,6 +7,11 @@ import type { Chunk } from './streams.ts';
 /** Fewer bytes are a part of what any connection costs, and are not worth the time to count them. */
 export const countedBytesMin = 16 * 1024;
 
+/** A request, which may have bypassed node:http. */
+interface OnSocket {
+  readonly socket: Socket;
+}
+
 /** Output that some sockets have yet to pass to the operating system. */
 interface Unsent {
   readonly holding: Holding;
@@ -31,17 +36,17 @@ export class ConnectionMemory {
   }
 
   /** Returns a holding for what a request keeps, such as its body. The caller must release it. */
-  open(socket: Socket, user: User): Holding {
+  open({ socket }: OnSocket, user: User): Holding {
     return this.#open(new Set([socket]), user);
   }
 
   /** Counts the bytes that wait in a socket, and the `keptBytes` that wait for them, until it has sent them. */
-  countUnsent(socket: Socket, user: User, keptBytes = 0): void {
+  countUnsent({ socket }: OnSocket, user: User, keptBytes = 0): void {
     this.#count(socket, user, socket, socket.writableLength + keptBytes);
   }
 
   /** Counts a chunk that was just written. It counts once, however many sockets it waits in. */
-  countChunk(socket: Socket, user: User, chunk: Chunk): void {
+  countChunk({ socket }: OnSocket, user: User, chunk: Chunk): void {
     this.#count(socket, user, chunk, chunk.framed.length);
   }
 

@@ -213,7 +213,7 @@ describe('a busy connection of the Avro socket', () => {
 
   it('counts a message among that memory while its token is verified', async () => {
     const rig = new ConnectionRig({ heldBytesMax: 25_000 });
-    const access = { verify: () => new Promise(() => {}) } as unknown as Access;
+    const access = { verify: () => new Promise(() => {}), userOf: () => undefined } as unknown as Access;
     for (let i = 0; i < 3; i += 1) {
       await rig.open(undefined, access).socket.send(framed(0, client.opening(), Buffer.alloc(9_000)));
       await settled();

@@ -390,14 +390,17 @@ describe('a view', () => {
     await start(all({ id: 1, margin: 'x'.repeat(900_000) }));
     const { table } = orders;
     const listeners = table.store.listeners.with.rowChanging.length;
+    const { account } = table.working;
+    Object.assign(account, { bytesMax: 500_000 });
     const run = table.query.bind(table);
     table.query = (...given) => {
       table.query = run;
       return run(...given).finally(() => write(all({ id: 2 })));
     };
     const { entries, after } = (await query({})).json;
-    expect(entries.map(({ value }: { value: object }) => value)).to.deep.equal(Array(21).fill({ id: 1 }));
-    expect(await keysOf({ after })).to.deep.equal(keys.slice(21));
+    expect(entries.map(({ value }: { value: object }) => value)).to.deep.equal(Array(2).fill({ id: 1 }));
+    expect(await keysOf({ after })).to.deep.equal(keys.slice(2));
+    expect(account.bytesOf('saved_rows')).to.equal(0);
     expect(table.store.listeners.with.rowChanging).to.have.length(listeners);
   });
 

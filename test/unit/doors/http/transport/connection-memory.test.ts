@@ -4,11 +4,11 @@ import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
 import { ConnectionMemory } from '../../../../../src/doors/http/transport/connection-memory.ts';
 import { chunkOf } from '../../../../../src/doors/http/transport/streams.ts';
-import { silentLogger } from '../../../../support/rigs/kafka-log.ts';
 import { WorkingMemory } from '../../../../../src/runtime/working-memory.ts';
 import { HeavyUser, type Request } from '../../../../support/clients/heavy-user.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
 import { startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
+import { silentLogger } from '../../../../support/rigs/kafka-log.ts';
 import { until } from '../../../../support/until.ts';
 
 describe('the memory of HTTP connections', () => {
@@ -19,7 +19,7 @@ describe('the memory of HTTP connections', () => {
     const [reader, leaver] = [new PassThrough(), new PassThrough()] as unknown as [Socket, Socket];
     for (const socket of [reader, leaver]) {
       socket.write(chunk.framed);
-      memory.countChunk(socket, 'ana', chunk);
+      memory.countChunk({ socket }, 'ana', chunk);
     }
     expect(account.bytesOf('connections')).to.equal(chunk.framed.length);
     await once(reader.resume(), 'drain');
