@@ -71,6 +71,7 @@ export class RunningStream extends Openable {
   readonly #counts: Counts = { records: 0, failures: 0, deadLetters: 0 };
   #table: TopicTable<unknown> | undefined;
   /** Only a stream with `to` saves its positions. A stream with a table refuses to start without them. */
+  #hasWarnedOfResume = false;
   #saved: SavedPositions | undefined;
   #member: GroupMember | undefined;
   #tidying: NodeJS.Timeout | undefined;
@@ -276,6 +277,18 @@ export class RunningStream extends Openable {
     }
   }
 
+  /** Somebody may have deleted the group to make the stream start over, so even a program without a logger is told. */
+  #warnOfResume(topic: string, partition: number, position: number): void {
+    const { logger } = this.#kafka;
+    const text =
+      `the consumer group has no offset for partition ${partition} of "${topic}", so the stream continues at offset ` +
+      `${position}, which topic "${this.#saved!.topic}" has saved; to write everything again, stop the stream and run ` +
+      `"bitacora groups delete ${this.name}"`;
+    if (logger.level !== 'silent') logger.warn(text);
+    else if (!this.#hasWarnedOfResume) process.emitWarning(text, { code: 'BITACORA_STREAM_RESUMED' });
+    this.#hasWarnedOfResume = true;
+  }
+
   #start(topic: string, partition: number, before?: Promise<void>): void {
     const { client, logger } = this.#kafka;
     const { log, makeWork } = this.#stages.get(topic)!;
@@ -286,6 +299,7 @@ export class RunningStream extends Openable {
       log,
       writer: client.transactionalWriter(`${this.name}:${topic}:${partition}`, this.name),
       saved: this.#saved,
+      onResumed: (position) => this.#warnOfResume(topic, partition, position),
       work: makeWork(partition),
       onError: this.#options.onError ?? 'stop',
       deadLetterTopic: this.#deadLetterTopic,

@@ -32,6 +32,8 @@ export interface TaskOptions {
   readonly log: Log;
   readonly writer: TransactionalWriter;
   readonly saved: SavedPositions | undefined;
+  /** Called if the group has no offset, and the task continues at its saved position. */
+  readonly onResumed: (position: number) => void;
   readonly work: Work;
   readonly onError: OnError;
   readonly deadLetterTopic: string;
@@ -212,14 +214,11 @@ export class Task {
   }
 
   async #savedPosition(): Promise<number | undefined> {
-    const { topic, partition, log, saved, logger } = this.#options;
+    const { partition, log, saved, onResumed } = this.#options;
     const position = await saved?.find(partition);
     // Without topic ids, only its offsets show that the source was recreated.
     if (position === undefined || position > (await log.highWatermarks())[partition]!) return undefined;
-    logger.warn(
-      `the consumer group has no offset for partition ${partition} of "${topic}", so the stream continues at offset ` +
-        `${position}, which topic "${saved!.topic}" has saved; to write everything again, reset the group's offsets`,
-    );
+    onResumed(position);
     return position;
   }
 

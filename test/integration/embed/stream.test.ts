@@ -118,9 +118,9 @@ describe(`stream on ${kafkaName}`, function () {
     const copying = () => stream(orders, string).to(target);
     const produce = (value: string) => produceRaw(kafka, orders, [{ key: 'k', value, partition: 0 }]);
     /** Runs the stream until it has copied a new record, and returns all its output. */
-    const outputAfter = async (value: string): Promise<string[]> => {
+    const outputAfter = async (value: string, options?: Partial<RunStreamOptions>): Promise<string[]> => {
       await produce(value);
-      const started = await run(copying());
+      const started = await run(copying(), options);
       const output = await until(async () => {
         const values = (await rawRecords(kafka, target)).map((record) => String(record.value));
         return values.includes(value) ? values : undefined;
@@ -147,6 +147,21 @@ describe(`stream on ${kafkaName}`, function () {
       await outputOf(kafka, ['groups', 'delete', copying().name]);
       expect(await outputAfter('second')).to.deep.equal(['first', 'first', 'second']);
     });
+
+    for (const hasLogger of [true, false]) {
+      it(`names the command that starts over, ${hasLogger ? 'in its log' : 'in a warning of the process'}`, async () => {
+        const warnings: string[] = [];
+        const warn = (warning: unknown) => void warnings.push(String(warning));
+        const options = hasLogger ? { logger: { ...console, debug() {}, info() {}, warn } } : {};
+        await forgetOffsets();
+        process.on('warning', warn);
+        await outputAfter('second', options).finally(() => process.off('warning', warn));
+        const commands = warnings.flatMap((line) => /continues at offset 1,.*"bitacora (.+)"/.exec(line)?.[1] ?? []);
+        expect(commands).to.have.length(1);
+        await outputOf(kafka, commands[0]!.split(' '));
+        expect(await outputAfter('third')).to.deep.equal(['first', 'second', 'first', 'second', 'third']);
+      });
+    }
 
     it('repeats no output of a release that saved no positions, after one run without new records', async () => {
       const positions = `${copying().name}-positions`;
