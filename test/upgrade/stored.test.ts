@@ -13,7 +13,7 @@ import { batchEpochs } from '../support/kafka/epochs.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
-import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
+import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { outputOf } from '../support/nodes/cli-process.ts';
 import { createKey } from '../support/nodes/owners.ts';
 import { type Build, current, released, releases } from '../support/nodes/release.ts';
@@ -280,9 +280,9 @@ for (const commit of releases) {
       expect(response.status, await response.text()).to.equal(200);
     }
 
-    /** Returns the keys of the cheap rows by price, once the index on `price` finds them. */
-    async function cheapKeysOf(node: RunningNode): Promise<string[]> {
-      const init = { method: 'POST', body: JSON.stringify({ where: { price: { $lt: 3 } }, sort: ['price'] }) };
+    /** Returns the keys of the cheap rows by price, once the index on that field finds them. */
+    async function cheapKeysOf(node: RunningNode, field = 'price'): Promise<string[]> {
+      const init = { method: 'POST', body: JSON.stringify({ where: { [field]: { $lt: 3 } }, sort: [field] }) };
       const { entries } = await until(async () => {
         const response = await node.fetch('/rpc/query?consistency=linearizable', init);
         const page = (await response.json()) as { index?: unknown; entries: { key: string }[] };
@@ -523,5 +523,172 @@ for (const commit of releases) {
         await issuer.stop();
       }
     });
+
+    /**
+     * Lets the release write a snapshot with these markers. This version must resume from it, give the same answer, and
+     * build nothing again. Returns that answer.
+     */
+    async function answerAcrossSnapshot<Answer>(
+      settings: Record<string, string>,
+      markers: readonly string[],
+      ask: (node: RunningNode) => Promise<Answer>,
+    ): Promise<Answer> {
+      const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000', KAFKA_PARTITIONS: '1' };
+      const environment = { ...onKafka(), ...own, ...settings };
+      const before = await start(old, environment);
+      const answer = await ask(before);
+      await before.stop();
+      const [name] = await readdir(join(folder, 'snapshots'));
+      const snapshot = await readFile(join(folder, 'snapshots', name!), 'latin1');
+      expect(markers.filter((marker) => snapshot.includes(marker))).to.deep.equal(markers);
+
+      const after = await start(current, environment);
+      expect(await ask(after)).to.deep.equal(answer);
+      expect((await after.tables())[0]!.startedFrom).to.include({ place: 'snapshot' });
+      await after.stop();
+      expect(after.output).not.to.contain('wrote a snapshot');
+      return answer;
+    }
+
+    async function createWith(records: Parameters<typeof produceRaw>[2]): Promise<void> {
+      await createTopic(kafka, topic, { partitions: 1, config: { 'cleanup.policy': 'compact' } });
+      for (let at = 0; at < records.length; at += 500) await produceRaw(kafka, topic, records.slice(at, at + 500));
+    }
+
+    itSince('0a158ad7', 'a snapshot of version 3, which lacks some tombstones', async () => {
+      const deletions = Array.from({ length: 20_000 }, (_, i) => ({ key: `${i}`.padEnd(900, 'x'), value: null }));
+      await createWith([{ key: 'kept', value: '1' }, { key: deletions[0]!.key, value: '2' }, ...deletions]);
+      const entries = await answerAcrossSnapshot({ MEMORY_MAX: '16MiB' }, ['"forgottenMs"'], entriesOf);
+      expect(entries).to.have.length(1);
+      expect(entries[0]).to.include({ key: 'kept', value: '1' });
+    });
+
+    itSince('0a158ad7', 'an index of version 4, with a nested field', async () => {
+      await createWith([5, 2, 1].map((price) => ({ key: `${price}`, value: JSON.stringify({ item: { price } }) })));
+      const settings = { VALUE_FORMAT: 'json', INDEXES: 'item.price' };
+      const keys = await answerAcrossSnapshot(settings, ['"version":4'], (node) => cheapKeysOf(node, 'item.price'));
+      expect(keys).to.deep.equal(['1', '2']);
+    });
+
+    itSince('0a158ad7', 'a snapshot of change events without "op"', async () => {
+      await createWith([{ key: '1', value: JSON.stringify({ ...change({ price: 9, cost: 1 }), op: undefined }) }]);
+      const settings = { VALUE_FORMAT: 'debezium', KEEP: 'rows', KEEP_FIELDS: 'price' };
+      const [entry] = await answerAcrossSnapshot(settings, ['"readsBareEvents":true'], entriesOf);
+      expect(entry).to.deep.include({ value: { price: 9 } });
+    });
+
+    itSince('0a158ad7', 'a snapshot of Protobuf with a Duration, an Any and the key without bytes', async () => {
+      const BITACORA_SCHEMA_PATH = join(folder, 'job.proto');
+      await writeFile(
+        BITACORA_SCHEMA_PATH,
+        `syntax = "proto3";
+        import "google/protobuf/any.proto";
+        import "google/protobuf/duration.proto";
+        message Id { int32 id = 1; }
+        message Job { google.protobuf.Duration took = 1; google.protobuf.Any detail = 2; }`,
+      );
+      await createWith([{ key: Buffer.alloc(0), value: Buffer.from([10, 2, 8, 90]) }]);
+      const settings = { BITACORA_SCHEMA_PATH, KEY_FORMAT: 'protobuf/Id', VALUE_FORMAT: 'protobuf/Job', KEEP: 'rows' };
+      const [entry] = await answerAcrossSnapshot(settings, [' (durations) any', '"hasEmptyKey":true'], entriesOf);
+      expect(entry).to.nested.include({ key: '{}', 'value.took': '90s' });
+    });
+
+    /** Fills the topic with a record of an old schema, and one of a schema that adds `price` with the default 2. */
+    async function withTwoSchemas(test: (settings: Record<string, string>) => Promise<void>): Promise<void> {
+      const fields = [
+        { name: 'n', type: 'int' },
+        { name: 'price', type: 'int', default: 2 },
+      ];
+      const schemaOf = (count: number) => registered({ type: 'record', name: 'R', fields: fields.slice(0, count) });
+      const registry = await scriptedRegistry({
+        'schemas/ids/1': schemaOf(1),
+        'schemas/ids/2': schemaOf(2),
+        [`subjects/${topic}-value/versions/latest`]: { ...schemaOf(2), id: 2, version: 2 },
+      });
+      try {
+        await createWith([
+          { key: 'old', value: Buffer.from([0, 0, 0, 0, 1, 84]) },
+          { key: 'new', value: Buffer.from([0, 0, 0, 0, 2, 84, 2]) },
+        ]);
+        await test({ SCHEMA_REGISTRY_URL: registry.url, VALUE_FORMAT: 'registry', KEEP: 'rows' });
+      } finally {
+        await registry.stop();
+      }
+    }
+
+    itSince('0a158ad7', 'the schemas that a table has seen', () =>
+      withTwoSchemas(async (settings) => {
+        const hints = await answerAcrossSnapshot(settings, ['"seenSchemas"'], async (node) => {
+          const response = await node.fetch('/rpc/query?consistency=linearizable', {
+            method: 'POST',
+            body: '{"where":{"price":2}}',
+          });
+          return ((await response.json()) as { hints: { code: string }[] }).hints.map(({ code }) => code);
+        });
+        expect(hints).to.include('field_unfilled');
+      }),
+    );
+
+    itSince('0a158ad7', 'rows and an index that the newest schema has filled', () =>
+      withTwoSchemas(async (settings) => {
+        const filling = { ...settings, BITACORA_NEWEST_SCHEMA: 'true', INDEXES: 'price' };
+        const keys = await answerAcrossSnapshot(filling, ['under the newest schema 1'], cheapKeysOf);
+        expect(keys).to.deep.equal(['new', 'old']);
+      }),
+    );
+
+    itSince('0a158ad7', 'the positions of a stream whose group is gone', async () => {
+      const target = freshTopicName('copy');
+      for (const name of [topic, target]) await createTopic(kafka, name, { partitions: 1 });
+      for (const [key, build] of Object.entries({ first: old, second: current, third: old })) {
+        const { stream, string } = await build.library();
+        await produceRaw(kafka, topic, [{ key, value: 'v' }]);
+        const running = await stream(topic, string)
+          .to(target)
+          .run({ brokers: [kafka.brokerList] });
+        await until(async () => (await keysIn(target)).includes(key)).finally(() => running.close());
+        await withAdmin(kafka, (admin) => admin.deleteGroups([running.name]));
+      }
+      expect(await keysIn(target)).to.deep.equal(['first', 'second', 'third']);
+    });
+
+    itSince(
+      '0a158ad7',
+      'a file with rules for writes, and the key of an inserted row, which a retry finds',
+      async () => {
+        const issuer = await TestIssuer.start();
+        try {
+          const files = { CONFIG_FILE: join(folder, 'bitacora.yaml'), ACCESS_FILE: join(folder, 'access.txt') };
+          const own = { user: { $claim: 'sub' } };
+          const fields = ['text'];
+          const rules = { insert: { fields, set: own }, update: { fields }, delete: {}, rowsMax: 5, rowBytesMax: 100 };
+          const tables = JSON.stringify({
+            notes: { topic, valueFormat: 'json', sizeMax: '1MiB', strictColumns: true },
+          });
+          const views = JSON.stringify({ mine: { table: 'notes', where: own, fields, ...rules } });
+          await writeFile(
+            files.CONFIG_FILE,
+            `clusterName: ${topic}\n${issuer.yaml()}tables: ${tables}\nviews: ${views}\n`,
+          );
+          await writeFile(files.ACCESS_FILE, 'users jwt:acme/sub read:mine write:mine\n');
+          await createWith([]);
+          for (const build of [old, current]) {
+            const node = await start(build, { BROKER_LIST: kafka.brokerList, ...files });
+            node.token = issuer.token();
+            const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': 'note-1' };
+            const response = await node.fetch('/rpc/insert?table=mine', {
+              method: 'POST',
+              headers,
+              body: '{"text":"a"}',
+            });
+            expect(response.status).to.equal(200);
+            expect(await keysIn(topic)).to.deep.equal([((await response.json()) as { key: string }).key]);
+            await node.stop();
+          }
+        } finally {
+          await issuer.stop();
+        }
+      },
+    );
   });
 }

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -16,7 +16,7 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 const buildWithinMs = 600_000;
 
 /** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
-export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d'] as const;
+export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d', '0a158ad7'] as const;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {
@@ -98,6 +98,9 @@ export async function buildOf(commit: string): Promise<Build> {
     if ((await packagesOf(cwd)).some((each) => !installed.includes(each))) {
       await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--prefer-offline'], { cwd });
     }
+    // The console's build names this package's licence by its path, so it does not find it in this checkout.
+    const licensed = 'node_modules/oauth4webapi';
+    if (!existsSync(join(cwd, licensed))) await cp(join(root, licensed), join(cwd, licensed), { recursive: true });
     // The types were checked before the release.
     const settings = JSON.parse(await readFile(join(cwd, 'tsconfig.build.json'), 'utf8'));
     Object.assign(settings.compilerOptions, {
