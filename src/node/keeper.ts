@@ -245,10 +245,11 @@ export class TableKeeper implements Service {
   }
 
   #publish(): void {
+    const viewsByTable = new Map(this.#list.map(({ name, views }) => [name, views]));
     for (const { name, serving } of this.#slots.values()) {
       serving.table.relations = this.#changeover.relationsOf(name);
       // A changed view may take rights away, so it applies at once, even during a swap.
-      const views = this.#list.find((each) => each.name === name)?.views ?? [];
+      const views = viewsByTable.get(name) ?? [];
       serving.table.views = new Map(views.map((view) => [view.name, new NamedView(view)]));
     }
     for (const slot of this.#slots.values()) this.#markGuests(slot);

@@ -48,6 +48,8 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     // `explore` closes the topics that `table` is not asked for.
     openTable: (name) => (unopened === undefined && allows(name) && isOpen(name) ? apiOf(name) : undefined),
     view: (name) => (tables.views.includes(name) ? tables.named(name) : undefined),
+    // A change of the configuration replaces this list.
+    viewsVersion: () => tables.all,
     noticesOf(name) {
       const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
       const hidden = tables.all.find((table) => table.name === name)?.replica.hiddenOffsets;

@@ -3,8 +3,10 @@ import type { Claims } from './claims.ts';
 import type { Clock } from './clock.ts';
 import { FatalError } from './errors.ts';
 import { WatchedFiles } from './file-watch.ts';
+import { grantsNaming } from './grant-index.ts';
 import type { Service } from './lifecycle.ts';
 import type { Logger } from './logger.ts';
+import { getOrAdd } from './maps.ts';
 import { type Trouble, trouble } from './troubles.ts';
 import { isLimit, type Limits, parseLimits } from './user-limits.ts';
 
@@ -222,8 +224,8 @@ export function allows(entry: Pick<Entry, 'grants'>, right: Right, topic: string
  * no key.
  */
 export function prefixesOf({ grants }: Pick<Entry, 'grants'>, right: Right, topic: string): readonly string[] {
-  return grants
-    .filter((grant) => includes(grant, right) && (grant.table === undefined || grant.table === topic))
+  return [...grantsNaming(grants, topic), ...grantsNaming(grants, undefined)]
+    .filter((grant) => includes(grant, right))
     .map(({ prefix }) => prefix);
 }
 
@@ -241,14 +243,14 @@ function includes(grant: Grant, right: Right): boolean {
  */
 export function seesStatus(entry: Entry | undefined): boolean {
   if (entry?.login === undefined) return true;
-  return entry.grants.some(
-    ({ right, table, prefix }) => (right === 'status' || right === 'admin') && table === undefined && prefix === '',
+  return grantsNaming(entry.grants, undefined).some(
+    ({ right, prefix }) => (right === 'status' || right === 'admin') && prefix === '',
   );
 }
 
 /** Returns whether the client sees this name in lists of tables and views. */
 export function knowsOf(entry: Entry | undefined, name: string): boolean {
-  return seesStatus(entry) || entry!.grants.some(({ table = name }) => table === name);
+  return seesStatus(entry) || [undefined, name].some((table) => grantsNaming(entry!.grants, table).length > 0);
 }
 
 /**
@@ -259,11 +261,18 @@ export function maySql(entry: Entry, table: string): boolean {
   return prefixesOf(entry, 'sql', table).length > 0 && prefixesOf(entry, 'read', table).length > 0;
 }
 
+/** Caches `sqlRightsOf`, which a statement calls for each of its tables and batches. */
+const sqlFingerprints = new WeakMap<readonly Grant[], string>();
+
 /**
  * Returns a fingerprint of a client's rights in SQL: clients with the same fingerprint see the same rows. It is empty
  * if the client has no right `sql`.
  */
 export function sqlRightsOf({ grants }: Entry): string {
+  return getOrAdd(sqlFingerprints, grants, () => sqlFingerprintOf(grants));
+}
+
+function sqlFingerprintOf(grants: readonly Grant[]): string {
   const [sql, read] = (['sql', 'read'] as const).map((right) => {
     const own = grants.filter((grant) => includes(grant, right)).map(({ table = '*', prefix }) => `${table}/${prefix}`);
     return own.includes('*/') ? ['*/'] : [...new Set(own)].sort();

@@ -17,3 +17,10 @@ export function addToCount<K>(counts: Map<K, number>, key: K, change: number): v
   if (count === 0) counts.delete(key);
   else counts.set(key, count);
 }
+
+/** Works like `Map.groupBy`, which Node.js 20 lacks. */
+export function groupBy<K, V>(items: Iterable<V>, keyOf: (item: V) => K): Map<K, V[]> {
+  const groups = new Map<K, V[]>();
+  for (const item of items) getOrAdd(groups, keyOf(item), () => []).push(item);
+  return groups;
+}

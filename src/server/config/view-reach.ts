@@ -3,6 +3,7 @@ import type { Include, Link } from '../../query/include.ts';
 import { Relations } from '../../query/include-plan.ts';
 import type { NamedView } from '../../query/named-view.ts';
 import { overlap } from '../../query/write-rule.ts';
+import { groupBy } from '../../runtime/maps.ts';
 
 // A view keeps each written row inside itself. But other rows and other views trust the row's fields too: a relation
 // links by them, and a view compares them with claims. These checks find the writable fields that would let one company
@@ -22,15 +23,20 @@ interface End {
   readonly link: Link;
 }
 
-/** Says how a writable field of the view reaches across companies. Returns undefined if none does. */
-export function reachOf(
-  { table, view }: TableView,
-  views: readonly TableView[],
-  tables: TableList,
-): string | undefined {
+/** Returns a function that says how a writable field of a view reaches across companies, or undefined if none does. */
+export function reachAmong(views: readonly TableView[], tables: TableList): (view: TableView) => string | undefined {
+  // Of the views that use the same fields for claims, the first stands for all.
+  const alike = groupBy(views, ({ table, view }) => JSON.stringify([table, view.claimed, view.where.pinned]));
+  const distinct = [...alike.values()].map(([first]) => first!);
+  const viewsByTable = groupBy(distinct, ({ table }) => table);
+  const endsByTable = groupBy(endsOf(tables), ({ table }) => table);
+  return (each) => reachOf(each, viewsByTable.get(each.table)!, endsByTable.get(each.table) ?? []);
+}
+
+/** `views` and `ends` are those of the view's own table. */
+function reachOf({ table, view }: TableView, views: readonly TableView[], ends: readonly End[]): string | undefined {
   const { sharedTables = [] } = view.settings;
   const rules = Object.values(view.rules).filter(({ fields }) => fields.length > 0);
-  const ends = rules.length === 0 ? [] : endsOf(tables).filter((end) => end.table === table);
   const hasClaims = Object.values(view.rules).some(
     ({ where, check, claimsSet }) => where.hasClaims || check.hasClaims || claimsSet.length > 0,
   );
@@ -53,8 +59,8 @@ export function reachOf(
       if (field === undefined || hasPinned(linking) || sharedTables.includes(otherTable)) continue;
       return `With "${kind}", users choose "${field}", by which the relation ${relation} links "${table}" with "${otherTable}". So they could reach the rows of other companies. ${cureOf(link, pinned[0])} If all users may see and link to all rows of "${otherTable}", add "sharedTables: [${otherTable}]" to the view.`;
     }
-    for (const { table: otherTable, view: other } of views) {
-      const field = otherTable === table ? chosenAmong(other.claimed) : undefined;
+    for (const { view: other } of views) {
+      const field = chosenAmong(other.claimed);
       if (field === undefined || hasPinned(other.where.pinned)) continue;
       return `With "${kind}", users choose "${field}", which the view "${other.name}" compares with a claim. So they could put rows into the view of other companies. Move "${field}" into "set", or let each view require the company's field to equal a claim.`;
     }
@@ -84,7 +90,7 @@ function endsOf(tables: TableList): End[] {
         ...within(link.table, include, owner),
       ];
     });
-  const relationsOf = (name: string): readonly Include[] =>
-    new Relations(tables.find((table) => table.name === name)?.relations).all;
+  const relations = new Map(tables.map((table) => [table.name, new Relations(table.relations).all]));
+  const relationsOf = (name: string): readonly Include[] => relations.get(name) ?? [];
   return tables.flatMap(({ name }) => within(name, relationsOf(name), name));
 }

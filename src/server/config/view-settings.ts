@@ -9,13 +9,14 @@ import { checkHaveFields, type Includable, planIncludes, Relations } from '../..
 import { NamedView, type ViewSettings } from '../../query/named-view.ts';
 import { ruleMembers, type WriteKind } from '../../query/write-rule.ts';
 import { BitacoraError, FatalError, orError } from '../../runtime/errors.ts';
+import { groupBy } from '../../runtime/maps.ts';
 import { nameSuggestion } from '../../runtime/options/file-options.ts';
 import { topicName } from '../../runtime/options/option-types.ts';
 import { byteSize } from '../../runtime/options/quantities.ts';
 import type { YamlValue } from '../../runtime/options/yaml-file.ts';
 import type { FileView } from './file-content.ts';
 import { jsonOf } from './relation-settings.ts';
-import { reachOf } from './view-reach.ts';
+import { reachAmong } from './view-reach.ts';
 
 const names = { type: 'array', minItems: 1, items: { type: ['string', 'number'] } };
 const object = { type: 'object' };
@@ -121,26 +122,31 @@ function textsIn(list: YamlValue): string[] {
  * cannot serve.
  */
 export function withViews(tables: TableList, views: readonly FileView[], isSharded: boolean): TableList {
-  const checkEach = (problemIn: (view: FileView) => string | undefined): void => {
-    for (const view of views) {
-      const problem = orError(() => problemIn(view));
+  const checkEach = (problemIn: (view: FileView, index: number) => string | undefined): void => {
+    for (const [index, view] of views.entries()) {
+      const problem = orError(() => problemIn(view, index));
       if (problem === undefined) continue;
       const reason = problem instanceof BitacoraError ? problem.detail : problem;
       throw new FatalError(`${view.place}: view "${view.settings.name}" cannot be served. ${reason}`);
     }
   };
+  const byName = new Map(tables.map((table) => [table.name, table]));
+  const byTopic = new Map(tables.map((table) => [table.topic, table]));
+  const viewsByTable = groupBy(views, ({ table }) => table);
   // A user may write through one view, and include through another.
-  const sharedBy = (name: string): string[] =>
-    views.flatMap(({ table, settings }) => (table === name && settings.sharedTables) || []);
+  const shared = new Map(
+    [...viewsByTable].map(([table, own]) => [table, own.flatMap(({ settings }) => settings.sharedTables ?? [])]),
+  );
   checkEach(({ table, settings }) =>
     isSharded
       ? 'With SHARD, a node keeps only a part of each table. Serve views on a node without SHARD.'
-      : problemOf(settings, table, tables, sharedBy(table)),
+      : problemOf(settings, table, { byName, byTopic }, shared.get(table)!),
   );
   const all = views.map(({ table, settings }) => ({ table, view: new NamedView(settings) }));
-  checkEach((each) => reachOf(all[views.indexOf(each)]!, all, tables));
+  const reachOf = reachAmong(all, tables);
+  checkEach((_, index) => reachOf(all[index]!));
   return tables.map(({ views: _, ...table }) => {
-    const own = views.filter((view) => view.table === table.name).map(({ settings }) => settings);
+    const own = (viewsByTable.get(table.name) ?? []).map(({ settings }) => settings);
     return own.length === 0 ? table : { ...table, views: own };
   }) as unknown as TableList;
 }
@@ -152,14 +158,14 @@ export function withViews(tables: TableList, views: readonly FileView[], isShard
 function problemOf(
   settings: ViewSettings,
   tableName: string,
-  tables: TableList,
+  { byName, byTopic }: Record<'byName' | 'byTopic', ReadonlyMap<string, TableSettings>>,
   sharedTables: readonly string[],
 ): string | undefined {
   // In the access file, tables, views and the embedded broker's topics share one namespace. A right to the view would
   // therefore also apply to a table or topic of the same name.
-  const rival = tables.find(({ name, topic }) => settings.name === name || settings.name === topic);
+  const rival = byName.get(settings.name) ?? byTopic.get(settings.name);
   if (rival !== undefined) return `Table "${rival.name}" or its topic has that name. Rename the view.`;
-  const table = tables.find(({ name }) => name === tableName);
+  const table = byName.get(tableName);
   if (table === undefined) return `There is no table ${JSON.stringify(tableName)}. Name one that this node serves.`;
   if (table.rows === 'records' && settings.fields.includes('$record')) {
     return '"$record" has the whole value of some records, with all hidden fields. Name its parts, such as "$record.time".';
@@ -173,7 +179,7 @@ function problemOf(
     ...check.tested,
   ]);
   const read = [...new Set([...settings.fields, ...view.tested, ...ruled])];
-  const unwritable = writeProblemOf(view, table, tables);
+  const unwritable = writeProblemOf(view, table, byName);
   if (unwritable !== undefined) return unwritable;
   const item = read.find((name) => Path.of(name).indexes.some((index, depth) => depth > 0 && index >= 0));
   if (item !== undefined) return `"${item}" may mean an item of an array. Name the field that has the number in it.`;
@@ -181,7 +187,7 @@ function problemOf(
   if (unkept !== undefined) return `Table "${tableName}" does not keep "${unkept}". Add it to keepFields.`;
   if (settings.relations.length === 0) return undefined;
   const find = (name: string): Includable => {
-    const found = tables.find((each) => each.name === name)!;
+    const found = byName.get(name)!;
     return includableOf(found, new Relations(found.relations), false);
   };
   const plan = planIncludes(parseIncludes(JSON.stringify(settings.relations)), find(tableName), find);
@@ -197,7 +203,11 @@ function problemOf(
   );
 }
 
-function writeProblemOf({ rules, settings }: NamedView, table: TableSettings, tables: TableList): string | undefined {
+function writeProblemOf(
+  { rules, settings }: NamedView,
+  table: TableSettings,
+  tables: ReadonlyMap<string, TableSettings>,
+): string | undefined {
   if (Object.keys(rules).length === 0) {
     const idle = (['rowBytesMax', 'rowsMax', 'bytesMax', 'sharedTables'] as const).find(
       (name) => settings[name] !== undefined,
@@ -214,6 +224,6 @@ function writeProblemOf({ rules, settings }: NamedView, table: TableSettings, ta
     return `The key of an inserted row is a text, which the key format ${table.keyFormat} cannot hold. Use a table with the key format auto or string.`;
   }
   for (const rule of Object.values(rules)) rule.checkSet(withTypes(plain.value, table.types).types);
-  const unknown = settings.sharedTables?.find((name) => tables.every((each) => each.name !== name));
+  const unknown = settings.sharedTables?.find((name) => !tables.has(name));
   return unknown && `"sharedTables" has ${JSON.stringify(unknown)}, which is no table of this node.`;
 }

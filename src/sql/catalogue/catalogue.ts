@@ -28,6 +28,8 @@ const widerThanName = /(?:<>|!=|~\*?|\bnot\s+(?:in\s*\(|i?like))\s*'([^^'][^']*)
  * finding no rows. PostgreSQL opens a table's file when it plans the statement.
  */
 const missingFile = 4_000_000_000;
+/** The type that briefly holds a table's new columns. No table has a space in its name. */
+const newColumns = 'public."new columns"';
 /** Tables are created in batches of this size, because a transaction can hold only a limited number of locks. */
 const tablesAtOnce = 50;
 
@@ -107,19 +109,21 @@ export class Catalogue {
    */
   define({ name: fullName, columns }: TableShape): void {
     const name = shortName(fullName);
-    const additions = columns.map((column) => `add ${quoted(column.name)} ${column.type}`);
-    if (columns.some((column) => column.name === '_key')) {
-      additions.push(`add constraint ${quoted(shortName(`${name}~pkey`))} primary key (_key)`);
-    }
-    const definition = additions.join();
+    const definition = columns.map((column) => `${quoted(column.name)} ${column.type}`).join();
     if (this.#defined.get(name) === definition) return;
     if (!this.#defined.has(name)) this.#create([name]);
     const table = `public.${quoted(name)}`;
+    const addKey = `alter table ${table} add constraint ${quoted(shortName(`${name}~pkey`))} primary key (_key)`;
+    // ALTER TABLE reads all columns again for each one that it adds. So the columns are made at once, and then moved.
     this.#postgres.define(`${withFile(name, 'oid')};
       alter table ${table} drop if exists _key;
       delete from pg_attribute where attrelid = '${table}'::regclass and attnum > 0;
-      update pg_class set relnatts = 0 where oid = '${table}'::regclass;
-      alter table ${table} ${definition};
+      create type ${newColumns} as (${definition});
+      with moved as (update pg_attribute set attrelid = '${table}'::regclass where attrelid = '${newColumns}'::regclass),
+        emptied as (update pg_class set relnatts = 0 where oid = '${newColumns}'::regclass)
+        update pg_class set relnatts = ${columns.length} where oid = '${table}'::regclass;
+      drop type ${newColumns};
+      ${columns.some((column) => column.name === '_key') ? addKey : ''};
       ${withFile(name, missingFile)}`);
     this.#defined.set(name, definition);
   }

@@ -35,6 +35,8 @@ export interface SqlClient extends LogClient {
   openTable?(name: string): TableApi | undefined;
   /** Returns the named view that has this name now, or undefined if the name is a table's or is unknown. */
   view(name: string): TableApi | undefined;
+  /** Returns an object that stays the same for as long as no view changes. */
+  viewsVersion?(): object;
   /** Estimates how many rows the client may read in each of `tables`. A table without an estimate is left out. */
   estimates?(): Promise<ReadonlyMap<string, number>>;
   /** Reads some rows of each of these `tables`, which are not open, and does not open them. */
@@ -100,6 +102,8 @@ export class Job implements JobEvents {
    * Holds the result of `definitionOf` for each name that the job has opened, from the time when it was first opened.
    */
   readonly #definitions: Map<string, string | undefined>;
+  /** The `viewsVersion` at which `#definitions` last held. A statement on the catalogue has one for every table. */
+  #checkedVersion: object | undefined;
   /** The open statements of the transaction, if this is its job. */
   readonly #statements = new Set<Job>();
   readonly #options: JobOptions;
@@ -149,14 +153,20 @@ export class Job implements JobEvents {
     this.#readAtMs = clock.monotonicMs();
     try {
       if (client.rights() !== rights) throw rightsChanged();
-      for (const [name, definition] of this.#definitions) {
-        if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
+      const version = client.viewsVersion?.();
+      if (version === undefined || version !== this.#checkedVersion) {
+        for (const name of this.#definitions.keys()) if (this.#hasChanged(name)) throw viewChanged(name);
       }
+      this.#checkedVersion = version;
       this.#log.checkRights();
     } catch (error) {
       this.onEnd(error as Error);
       throw error;
     }
+  }
+
+  #hasChanged(name: string): boolean {
+    return definitionOf(this.#options.client.view(name)) !== this.#definitions.get(name);
   }
 
   get isTransaction(): boolean {
@@ -250,6 +260,8 @@ export class Job implements JobEvents {
       // A statement on the catalogue pins nothing, so its transaction must not remember the table.
       if (tables.length === 0 && this.#options.transaction !== undefined) return found;
       if (!this.#definitions.has(name)) this.#definitions.set(name, definitionOf(found));
+      // The view may have changed since it was found, and before the last check.
+      if (this.#hasChanged(name)) this.#checkedVersion = undefined;
       this.tables.set(name, {
         name,
         topic: found.topic,

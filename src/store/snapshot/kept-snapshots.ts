@@ -14,12 +14,31 @@ export interface SnapshotPaths {
   readonly keptPath?: string | undefined;
 }
 
-/** Returns the paths of the snapshots that were set aside. Earlier releases named them after `path`. */
-export async function keptSnapshots({ path, keptPath = path }: SnapshotPaths): Promise<string[]> {
+/** The latest listing of each folder. All tables of a node watch one folder, and so share a listing. */
+const listings = new Map<string, { readonly names: Promise<string[]>; readonly readers: Set<string> }>();
+
+/**
+ * Returns the paths of the snapshots that were set aside. Earlier releases named them after `path`. With `isPoll`, it
+ * may use a listing that another table has made since this table's last call.
+ */
+export async function keptSnapshots(
+  { path, keptPath = path }: SnapshotPaths,
+  { isPoll = false } = {},
+): Promise<string[]> {
   const folder = dirname(path);
   const starts = [path, keptPath].map((each) => basename(each) + keptInfix);
-  const names = await readdir(folder).catch(() => []);
+  let listing = isPoll ? listings.get(folder) : undefined;
+  if (listing === undefined || listing.readers.has(path)) {
+    listing = { names: keptNamesIn(folder), readers: new Set() };
+    listings.set(folder, listing);
+  }
+  listing.readers.add(path);
+  const names = await listing.names;
   return names.filter((name) => starts.some((start) => name.startsWith(start))).map((name) => join(folder, name));
+}
+
+async function keptNamesIn(folder: string): Promise<string[]> {
+  return (await readdir(folder).catch(() => [])).filter((name) => name.includes(keptInfix));
 }
 
 /** Gives the snapshot another name, so that no later snapshot replaces it. Returns its new path. */
@@ -28,6 +47,7 @@ export async function setAside(paths: SnapshotPaths, timeMs: number): Promise<st
   const kept = join(dirname(path), `${basename(keptPath)}${keptInfix}${timeMs}`);
   if ((await keptSnapshots(paths)).includes(kept)) return setAside(paths, timeMs + 1);
   await move(path, kept);
+  listings.delete(dirname(path));
   await syncFolder(dirname(path));
   return kept;
 }

@@ -312,15 +312,15 @@ export class SnapshotKeeper {
 
   async #listAtIntervals(): Promise<void> {
     const { signal } = this.#stopping;
-    while (!signal.aborted) {
-      await this.#listKept();
+    for (let isPoll = false; !signal.aborted; isPoll = true) {
+      await this.#listKept({ isPoll });
       await pause(this.#options.clock, listEveryMs, signal);
     }
   }
 
-  async #listKept(): Promise<void> {
+  async #listKept({ isPoll = false } = {}): Promise<void> {
     const { file, keptPath } = this.#options;
-    this.#kept = await keptSnapshots({ path: file.path, keptPath });
+    this.#kept = await keptSnapshots({ path: file.path, keptPath }, { isPoll });
   }
 
   /** Writes a last snapshot, for as long as that makes progress. The caller must have stopped applying records. */

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { NamedView } from '../../../src/query/named-view.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
@@ -90,6 +91,28 @@ describe('the guards of SQL', function () {
   after(async () => {
     await sql?.stop();
     await rig?.stop();
+  });
+
+  it('check the views of a statement again only after one may have changed', async () => {
+    let version = {};
+    let view: TableApi | undefined;
+    let checks = 0;
+    const counting: SqlClient = {
+      ...client,
+      viewsVersion: () => version,
+      view() {
+        checks += 1;
+        return view;
+      },
+    };
+    const open = await run(manyRows, {}, counting);
+    checks = 0;
+    for (let batch = 0; batch < 3; batch += 1) await open.next();
+    expect(checks).to.equal(0);
+    const named = new NamedView({ name: 't', where: '{}', fields: ['n'], relations: [] });
+    view = new TableApi(topic.table, undefined, undefined, undefined, named);
+    version = {};
+    expect(await failure(open.next())).to.match(/view.*changed/);
   });
 
   it('count a statement among the running queries of its user until it ends, fails or is closed', async () => {

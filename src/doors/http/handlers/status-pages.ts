@@ -6,6 +6,7 @@ import { retentionEffect } from '../../../kafka/follow/retention.ts';
 import type { ClientTables, Need } from '../../../node/tables.ts';
 import { knowsOf, prefixesOf, seesStatus } from '../../../runtime/access.ts';
 import { unlessAborted } from '../../../runtime/clock.ts';
+import { getOrAdd } from '../../../runtime/maps.ts';
 import { type Trouble, troublesOf } from '../../../runtime/troubles.ts';
 import { paced } from '../../../runtime/turns.ts';
 import type { TableApi } from '../../../table/api/table-api.ts';
@@ -16,6 +17,7 @@ import type { ApiContext, NodeFacts, Operation, PageResult } from '../operation.
 import { Query, strict } from '../parameters.ts';
 import { resourceMetadata, resourcePath } from '../protected-resource.ts';
 
+type TableStatus = ReturnType<Table['status']>;
 type Show = (api: ApiContext, response: ServerResponse, client: ClientTables, values: unknown) => void | Promise<void>;
 
 function page(
@@ -321,12 +323,17 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
   const allViews = tables.views.map((name) => client.named(name, 'login'));
   const views = allViews.filter(({ rights }) => rights.mayRead);
   const lackingClaims = allViews
-    .filter((view) => !views.includes(view) && (!entry || prefixesOf(entry, 'read', view.name).length > 0))
+    .filter((view) => !view.rights.mayRead && (!entry || prefixesOf(entry, 'read', view.name).length > 0))
     .map(({ name }) => name);
   const viewed = views.map((view) => [view, tables.find(view.tableName)] as const);
   const described = await Promise.all(shown);
   // Describe the views one at a time and not in parallel, because each runs a query.
-  for (const [view, table] of viewed) described.push(await viewJson(view, table));
+  const statuses = new Map<Table, TableStatus>();
+  for (const [view, table] of viewed) {
+    const status = getOrAdd(statuses, table, () => table.status());
+    described.push(await viewJson(view, table, status));
+    await pace();
+  }
   const head = (mode ? `"mode":"${mode}",` : '') + (seesStatus(entry) ? '' : '"status":false,');
   const troubles = seesStatus(entry) ? troublesIn(api).filter((each) => maySee(client, each)) : [];
   const tail = troubles.length === 0 ? '' : `,"troubles":${JSON.stringify(troubles)}`;
@@ -347,9 +354,8 @@ function maySee(client: ClientTables, { code, table }: Trouble): boolean {
  * Returns the description of a view in `/tables`, which looks like that of a read-only table. It reveals nothing about
  * rows or fields that the view hides.
  */
-async function viewJson(own: TableApi, table: Table): Promise<string> {
+async function viewJson(own: TableApi, table: Table, { state, ready }: TableStatus): Promise<string> {
   const { view, format, queries } = own;
-  const { state, ready } = table.status();
   const times = ready ? await queries.timeFieldsOfView() : { timeFields: [] };
   const types = Object.entries(typeListOf(table.format.value.types) ?? {}).filter(([field]) => view!.shows(field));
   return JSON.stringify({
