@@ -14,7 +14,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
   const { client } = login;
   const { unopened } = tables;
   const allows = (name: string): boolean => client === undefined || maySql(client.latestEntry(), name);
-  const isOpen = (name: string): boolean => tables.all.some((table) => table.name === name || table.views.has(name));
+  const isOpen = (name: string): boolean => tables.kindOf(name) !== undefined;
   const apiOf = (name: string): TableApi =>
     (client === undefined ? tables : tables.for({ ...client, entry: client.latestEntry() })).named(name, 'login');
   return {
@@ -47,12 +47,12 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     samples: async (names, signal) => (await unopened?.samples(names.filter(allows), signal)) ?? new Map(),
     // `explore` closes the topics that `table` is not asked for.
     openTable: (name) => (unopened === undefined && allows(name) && isOpen(name) ? apiOf(name) : undefined),
-    view: (name) => (tables.views.includes(name) ? tables.named(name) : undefined),
+    view: (name) => (tables.kindOf(name) === 'view' ? tables.named(name) : undefined),
     // A change of the configuration replaces this list.
     viewsVersion: () => tables.all,
     noticesOf(name) {
       const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
-      const hidden = tables.all.find((table) => table.name === name)?.replica.hiddenOffsets;
+      const hidden = tables.kindOf(name) === 'table' && tables.find(name).replica.hiddenOffsets;
       if (!hidden) return doubts;
       const records = hidden === 1 ? '1 record' : `up to ${withCommas(hidden)} records`;
       return [...doubts, `An open transaction hides ${records} of "${name}" until it ends.`];

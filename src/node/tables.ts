@@ -131,6 +131,11 @@ export class Tables implements ClientTables {
     return [...this.#byView.keys()];
   }
 
+  /** Returns whether a table or a view has this name, or undefined if none has. */
+  kindOf(name: string): 'table' | 'view' | undefined {
+    return this.#byView.has(name) ? 'view' : this.#byName.has(name) ? 'table' : undefined;
+  }
+
   /** Returns the table or view with this name, without any check of access rights. */
   named(name: string | null | undefined, _need?: Need, mayBeTopic = false): TableApi {
     return this.#apiOf(name, mayBeTopic, undefined);

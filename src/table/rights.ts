@@ -2,6 +2,7 @@ import { embedsSchemas } from '../formats/formats.ts';
 import type { NamedView } from '../query/named-view.ts';
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
+import { rightsIn } from '../runtime/grant-index.ts';
 import type { Place } from '../runtime/user-limits.ts';
 import type { LogSource } from './log/source.ts';
 import type { RowTerms } from './protocol/operation.ts';
@@ -218,7 +219,7 @@ export class Rights {
    */
   get shown(): View {
     const { grants = [], login } = this.#entry ?? {};
-    if (grants.length === 0 ? login === undefined : grants.some(({ right }) => right === 'status')) return View.all;
+    if (grants.length === 0 ? login === undefined : rightsIn(grants).includes('status')) return View.all;
     return this.table.kind.viewOf([...this.#prefixes('read'), ...this.#prefixes('write')]);
   }
 
@@ -228,7 +229,7 @@ export class Rights {
    */
   get summary(): RightsSummary | undefined {
     if (this.#entry === undefined) return undefined;
-    const rights = new Set<Right>(['read', 'write', ...this.#entry.grants.map(({ right }) => right)]);
+    const rights = new Set<Right>(['read', 'write', ...rightsIn(this.#entry.grants)]);
     const encoded = (prefix: Buffer): string =>
       prefix
         .toString('latin1')

@@ -1,4 +1,5 @@
 import { Backoff, pause } from '../../runtime/clock.ts';
+import { firstWhere } from '../../runtime/first-where.ts';
 import { apis } from '../connection/apis.ts';
 import type { Brokers } from '../connection/brokers.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
@@ -77,8 +78,8 @@ export async function batchesAt(
   const metadata = brokers.known(topic) ?? (await brokers.metadata(topic));
   try {
     if (metadata.errorCode !== 0) throw kafkaErrorOf(metadata.errorCode, `topic ${topic}`);
-    const led = metadata.partitions.find((each) => each.partition === partition);
-    if (led === undefined || led.leader < 0) {
+    const led = metadata.partitions[firstWhere(metadata.partitions, (each) => each.partition >= partition)];
+    if (led?.partition !== partition || led.leader < 0) {
       throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${partition} has no leader`);
     }
     const { leader, leaderEpoch } = led;

@@ -79,6 +79,8 @@ export class Meter {
   readonly #limits: LogLimits;
   readonly #signal: AbortSignal;
   #pieceBytes: number;
+  /** When the query last found that no table lags. */
+  #withoutLagAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(limits: LogLimits, signal: AbortSignal) {
     const { allowance, bytesPerSecond = Number.POSITIVE_INFINITY } = limits.options;
@@ -120,18 +122,26 @@ export class Meter {
     }
   }
 
+  /** Returns whether a table lags. A check visits every partition of every table, so it serves many fetches. */
+  #lagsAt(nowMs: number): boolean {
+    if (nowMs < this.#withoutLagAtMs + lookEveryMs) return false;
+    if (this.#limits.options.isLagging?.()) return true;
+    this.#withoutLagAtMs = nowMs;
+    return false;
+  }
+
   /**
    * Waits until a fetch harms nobody. All connections of a process share one quota, so a query that went on while Kafka
    * throttles them would leave the tables stale.
    */
   async #giveWay(log: LogSource['log']): Promise<void> {
-    const { clock, isLagging } = this.#limits.options;
+    const { clock } = this.#limits.options;
     const lagEndMs = clock.monotonicMs() + lagPauseMsMax;
     for (;;) {
       this.#signal.throwIfAborted();
       const nowMs = clock.monotonicMs();
       const throttle = log.quotaError?.()?.reason;
-      const lags = nowMs < lagEndMs && isLagging?.();
+      const lags = nowMs < lagEndMs && this.#lagsAt(nowMs);
       this.whyPaused = throttle ?? (lags ? 'a table has fallen behind its topic, and goes first' : undefined);
       if (this.whyPaused === undefined && nowMs >= this.#limits.restUntilMs) return;
       // Kafka throttles for as long as the last fetch has exceeded the quota, so smaller fetches mean shorter

@@ -9,6 +9,7 @@ import { Deadline } from '../../../../src/table/consistency.ts';
 import { boundMsOf, type LogProgress } from '../../../../src/table/log/log-query.ts';
 import { Allowance } from '../../../../src/table/memory/allowance.ts';
 import { View } from '../../../../src/table/view.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import {
   askLog,
@@ -411,6 +412,17 @@ describe('a query over the log', () => {
       expect(fetches).to.equal(0);
       throttle = undefined;
       expect((await asking).count).to.equal(100);
+    });
+
+    it('does not check all tables for each partition that it reads', async () => {
+      const topic = await start('orders', 20, 100);
+      let checks = 0;
+      const isLagging = (): boolean => {
+        checks += 1;
+        return false;
+      };
+      await askLog([topic], { count: true }, { limits: logLimits({ isLagging }, new FakeClock()) });
+      expect(checks).to.equal(1);
     });
 
     it('gives way to a table that lags, but ends even if that table never catches up', async () => {
